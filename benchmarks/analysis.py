@@ -24,15 +24,15 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.line import AlertLines
+from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
-from garrison.analysis.decoders.decode import Decoding
-from garrison.analysis.decoders.predecode import Header, cut_header
+from garrison.analysis.decoders.decode import EventDecoder
+from garrison.analysis.decoders.predecode import Header, split_syslog_header
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Event
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, get_build_variant
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
 ALERTING = 0.58
@@ -80,9 +80,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"no reference ruleset in {wanted.reference}: name its folder with --reference", file=sys.stderr
         )
         return 2
-    program, cpu_s = _timed(lambda: compile_program(load_folder(wanted.reference / "ruleset/full")))
+    program, cpu_s = _timed(
+        lambda: compile_program(load_ruleset_from_folder(wanted.reference / "ruleset/full"))
+    )
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    print(f"the analysis is {build_form()}")
+    print(f"the analysis is {get_build_variant()}")
     print(f"{len(program.rules)} rules compiled in {cpu_s:.2f} CPU-seconds, {memory_mb:.0f} MB resident")
     gc.collect()
     gc.freeze()
@@ -95,7 +97,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     print(table(results))
     if wanted.json:
         figures = {
-            "form": build_form(),
+            "form": get_build_variant(),
             "compile_cpu_s": cpu_s,
             "memory_mb": memory_mb,
             "streams": [asdict(each) for each in results],
@@ -149,7 +151,7 @@ def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Resu
         Arrival(queue="1", location=b"/var/log/x", message=log, at=1.7e9 + number / A_SECOND)
         for number, log in enumerate(logs)
     ]
-    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLines(CONTEXT)
+    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLineEncoder(CONTEXT)
     alerts = _judge_all(analyzer, lines, arrivals)
     seconds = [_timed(lambda: _judge_all(analyzer, lines, arrivals))[1] for _ in range(rounds)]
     median = statistics.median(seconds)
@@ -164,29 +166,32 @@ def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Resu
     )
 
 
-def _judge_all(analyzer: Analyzer, lines: AlertLines, arrivals: Sequence[Arrival]) -> int:
+def _judge_all(analyzer: Analyzer, lines: AlertLineEncoder, arrivals: Sequence[Arrival]) -> int:
     alerts = 0
     for number, arrival in enumerate(arrivals):
         verdict = analyzer.analyze(arrival)
         if verdict is not None and verdict.is_alert:
-            lines.alert(verdict, f"{int(arrival.at)}.{number}")
+            lines.encode_alert(verdict, f"{int(arrival.at)}.{number}")
             alerts += 1
     return alerts
 
 
 def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
     """Return each stage's share of the time in percent. Stages run alone; the remainder counts for the rules."""
-    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLines(CONTEXT)
+    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLineEncoder(CONTEXT)
     _judge_all(analyzer, lines, arrivals)
     whole = _least(lambda: _judge_all(analyzer, lines, arrivals))
-    headers = [cut_header(each.message) for each in arrivals]
+    headers = [split_syslog_header(each.message) for each in arrivals]
     gates: list[set[int] | None] = [None] * len(headers)
-    spent = {"header": _least(lambda: [cut_header(each.message) for each in arrivals]), "prefilter": 0.0}
+    spent = {
+        "header": _least(lambda: [split_syslog_header(each.message) for each in arrivals]),
+        "prefilter": 0.0,
+    }
     if program.prefilter is not None:
-        scan = program.prefilter.scanner().scan
+        scan = program.prefilter.create_scanner().scan
         gates = [scan(each.log) for each in headers]
         spent["prefilter"] = _least(lambda: [scan(each.log) for each in headers])
-    decoding = Decoding(program.decoders)
+    decoding = EventDecoder(program.decoders)
     waiting = [
         [_event_of(each, header) for each, header in zip(arrivals, headers, strict=True)]
         for _ in range(BEST_OF)
@@ -194,7 +199,7 @@ def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
     spent["decode"] = _least(lambda: _decode_all(decoding, waiting.pop(), gates, headers))
     verdicts = [verdict for each in arrivals if (verdict := analyzer.analyze(each)) is not None]
     alerts = [verdict for verdict in verdicts if verdict.is_alert]
-    spent["encode"] = _least(lambda: [lines.alert(verdict, "1.1") for verdict in alerts])
+    spent["encode"] = _least(lambda: [lines.encode_alert(verdict, "1.1") for verdict in alerts])
     shares = {stage: round(100 * seconds / whole) for stage, seconds in spent.items()}
     return {**shares, "rules": 100 - sum(shares.values())}
 
@@ -220,7 +225,7 @@ def _event_of(arrival: Arrival, header: Header) -> Event:
 
 
 def _decode_all(
-    decoding: Decoding,
+    decoding: EventDecoder,
     events: Sequence[Event],
     gates: Sequence[set[int] | None],
     headers: Sequence[Header],

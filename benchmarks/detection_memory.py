@@ -26,8 +26,8 @@ import psutil
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.memory_table import DEFAULT_BYTES
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.ruleset import FOLDER
 
 EVENTS, AGENTS, ATTACKS, SECONDS = 10_000_000, 10_000, 1_000, 2_500
@@ -75,7 +75,7 @@ def main() -> int:
     dice, exposed = random.Random(1), agents * options.exposed
     plan = plan_attacks(attacks, dice)
     places = [b"[%03d] (host%d) any->/var/log/syslog" % (n, n) for n in range(1, agents + 1)]
-    program = compile_program(load_folder(FOLDER))
+    program = compile_program(load_ruleset_from_folder(FOLDER))
     analyzer = Analyzer(program, host_name=b"manager", memory_bytes=int(DEFAULT_BYTES * options.scale))
     table, process = analyzer.state.table, psutil.Process()
     levels: dict[int, set[int]] = defaultdict(set)
@@ -99,13 +99,13 @@ def main() -> int:
         peak_bytes = max(peak_bytes, process.memory_info().rss - idle_bytes)
         peak_estimate = max(peak_estimate, table.size)
     complete = sum({10, 12} <= seen for seen in levels.values())
-    print(f"{events:,} events of {agents:,} agents in {SECONDS:,} s of their time; {build_form()}")
+    print(f"{events:,} events of {agents:,} agents in {SECONDS:,} s of their time; {get_build_variant()}")
     print(f"attacks with alerts of level 10 and 12: {complete:,} of {attacks:,}")
     print(
         f"peak growth of the process: {peak_bytes / 1e6:.0f} MB; the table's estimate: {peak_estimate / 1e6:.0f} MB"
     )
     print(
-        f"cut entries: {sum(table.forgotten.values()):,}, of {len({cut.sender for cut in table.cuts()})} senders"
+        f"cut entries: {sum(table.forgotten.values()):,}, of {len({cut.sender for cut in table.list_evictions()})} senders"
     )
     print(f"CPU time: {(time.process_time() - began) / events * 1e6:.0f} µs an event")
     return int(complete < attacks or peak_bytes > MAX_MB * 1e6 * max(options.scale, 1))

@@ -19,16 +19,16 @@ import uvloop
 from garrison.config.home import Home
 from garrison.config.model import WalMode
 from garrison.core.clock import SystemClock
-from garrison.ingest.intake import GATHER_FOR_S
+from garrison.ingest.intake import READ_BATCH_S
 from garrison.ingest.wal import WriteAheadLog, journal_folder
 from garrison.registry.model import Agent
-from garrison.wire.agent_message import CipherMethod, derive_channel_key, open_envelope, seal_envelope
+from garrison.wire.agent_message import CipherMethod, decrypt_envelope, derive_channel_key, encrypt_envelope
 from garrison.wire.counters import START
 
 ROUNDS, ROUND_EVENTS = 120, 250
 LINE = b"1:/var/log/auth.log:Dec 10 06:55:46 web sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
 KEY = derive_channel_key(Agent(id="001", name="web", ip="any", key="a" * 64).entry)
-ENVELOPE = seal_envelope(LINE, KEY, CipherMethod.AES, START, 7)
+ENVELOPE = encrypt_envelope(LINE, KEY, CipherMethod.AES, START, 7)
 
 
 async def cost_us(one_round: Callable[[], object]) -> float:
@@ -36,7 +36,7 @@ async def cost_us(one_round: Callable[[], object]) -> float:
     began = time.process_time()
     for _ in range(ROUNDS):
         one_round()
-        await asyncio.sleep(GATHER_FOR_S)
+        await asyncio.sleep(READ_BATCH_S)
     return (time.process_time() - began) / ROUNDS / ROUND_EVENTS * 1e6
 
 
@@ -52,7 +52,7 @@ async def journal_us(home: Home, mode: WalMode, read_events: int) -> float:
         for _ in range(ROUND_EVENTS // read_events):
             journal.append("001", 1e9, read, is_sealed=True)
         positions.append(journal.position)
-        journal.release(positions.pop(0))
+        journal.release_up_to(positions.pop(0))
 
     try:
         cost = await cost_us(one_round)
@@ -65,7 +65,7 @@ async def journal_us(home: Home, mode: WalMode, read_events: int) -> float:
 
 async def main(home: Home) -> None:
     idle = await cost_us(lambda: None)
-    decryption = await cost_us(lambda: [open_envelope(ENVELOPE, KEY) for _ in range(ROUND_EVENTS)]) - idle
+    decryption = await cost_us(lambda: [decrypt_envelope(ENVELOPE, KEY) for _ in range(ROUND_EVENTS)]) - idle
     print(f"decryption of {len(ENVELOPE)} bytes: {decryption:.1f} µs")
     for mode in (WalMode.MEMORY, WalMode.DISK, WalMode.SYNCED):
         for read_events in (1, 10):

@@ -23,9 +23,9 @@ from typing import Any
 
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
-from garrison.alerts.attack import mitre_object
-from garrison.alerts.event_spool import SpoolLines
-from garrison.alerts.line import AlertLines
+from garrison.alerts.attack import cached_mitre_object
+from garrison.alerts.event_spool import SpoolLineEncoder
+from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.cli.terminal.output import format_table
@@ -33,8 +33,8 @@ from garrison.core.process import ParentChannel
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS
-from garrison.history.source_logs import read_log_info
-from garrison.history.upkeep_store import survey_local_folders
+from garrison.history.source_logs import read_log_file_metadata
+from garrison.history.upkeep_store import scan_local_history_folders
 
 ROOT = Path(__file__).resolve().parents[1]
 FORMER = "564a2c3"
@@ -62,7 +62,10 @@ def _file(logs: Path, stream: OutputStream, day: date = FIRST_DAY) -> Path:
 def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
     """Start the sealer as long as a node would, and add its costs."""
     now_ms = int(at * 1000)
-    while any(each.due(DAY_S) or each.merges() for each in survey_local_folders(logs, now_ms)):
+    while any(
+        each.find_files_to_seal(DAY_S) or each.find_segments_to_merge()
+        for each in scan_local_history_folders(logs, now_ms)
+    ):
         command = [sys.executable, "-m", "garrison.history.sealer", str(logs), str(now_ms), str(DAY_S)]
         mine, theirs = socket.socketpair()
         with mine, subprocess.Popen(command, stdin=theirs) as child:
@@ -75,8 +78,10 @@ def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
 
 def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
     """Write and seal the data, and return the costs of its first day."""
-    context = Context(manager_name="manager", cluster_name="cluster", node_name="m1", mitre=mitre_object)
-    lines, spool_lines, costs = AlertLines(context), SpoolLines(context, 0), Counter[str]()
+    context = Context(
+        manager_name="manager", cluster_name="cluster", node_name="m1", mitre=cached_mitre_object
+    )
+    lines, spool_lines, costs = AlertLineEncoder(context), SpoolLineEncoder(context, 0), Counter[str]()
     events, first = day_of_events(reference, BEGIN, count), _file(logs, ALERTS_JSON)
     with first.open("wb") as alerts, _file(logs, EVENT_SPOOL).open("wb") as spool:
         for stream in (ALERTS_JSON, EVENT_SPOOL):
@@ -84,7 +89,7 @@ def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
         while batch := list(islice(events, BATCH)):
             for arrival, verdict in batch:
                 if verdict.is_alert:
-                    alerts.write(lines.alert(verdict, f"{int(arrival.at)}.{alerts.tell()}"))
+                    alerts.write(lines.encode_alert(verdict, f"{int(arrival.at)}.{alerts.tell()}"))
             began = time.process_time()
             spool.write(b"".join(spool_lines.encode(batch)))
             costs.update(spool_s=time.process_time() - began, count=len(batch))
@@ -93,12 +98,16 @@ def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
     _run_sealer(logs, BEGIN + 2 * DAY_S, costs)
     costs["json"] = first.stat().st_size
     for folder in (SegmentFolder(logs, kind) for kind in KINDS):
-        costs[folder.kind] = sum(map(folder.size_of, folder.segments()))
+        costs[folder.kind] = sum(map(folder.get_size_bytes, folder.list_segments()))
     for day in (FIRST_DAY + timedelta(number) for number in range(1, DAYS)):
         head = f'{{"timestamp":"{day}'.encode()
         with first.open("rb") as source, _file(logs, ALERTS_JSON, day).open("wb") as copy:
             copy.writelines(head + line[len(head) :] for line in source)
-        list(seal_log_file(SegmentFolder(logs, "alerts"), read_log_info(_file(logs, ALERTS_JSON, day))))
+        list(
+            seal_log_file(
+                SegmentFolder(logs, "alerts"), read_log_file_metadata(_file(logs, ALERTS_JSON, day))
+            )
+        )
     return costs
 
 
@@ -187,7 +196,9 @@ def result_table(
         ["  of that in the analyzer", "0", f"{spool_us:.1f} µs", "-", "-"],
         ["memory of the sealer at its peak", "-", f"{costs['seal_mb']} MB", "-", "-"],
     ]
-    return format_table([f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows + jobs)
+    return format_table(
+        [f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows + jobs
+    )
 
 
 def main() -> None:

@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.analysis import read_streams
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 
 AGENTS, ADDRESSES = 500, 50_000
@@ -30,7 +30,7 @@ _VARIABLE = re.compile(
 
 def day_of_events(reference: Path, begin: float, count: int) -> Iterator[tuple[Arrival, Verdict]]:
     """Yield `count` events of the 24 hours from `begin`; a third of them raise an alert."""
-    program = compile_program(load_folder(reference / "ruleset/full"))
+    program = compile_program(load_ruleset_from_folder(reference / "ruleset/full"))
     analyzer, chance = Analyzer(program, host_name=b"manager"), random.Random(1)
     pools: tuple[list[bytes], list[bytes]] = ([], [])
     for _, logs in read_streams(reference, program)[1:]:

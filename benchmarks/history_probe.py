@@ -22,13 +22,13 @@ def _forked(messages: Any, logs: Path, request: Any, is_present: bool) -> dict[s
     mine, theirs = socket.socketpair()
     if is_present:
         from garrison.core.process import ParentChannel
-        from garrison.history.search.search_process import serve
+        from garrison.history.search.search_process import serve_search_request
     else:
-        from garrison.search.engine_serve import serve
+        from garrison.search.engine_serve import serve as serve_search_request
     if not (child := os.fork()):
         time.monotonic = lambda: 0.0  # no time limit: at full size the former search takes minutes
         os.nice = lambda _: 0
-        serve(ParentChannel(theirs) if is_present else theirs, logs)
+        serve_search_request(ParentChannel(theirs) if is_present else theirs, logs)
         os._exit(0)
     theirs.close()
     if is_present:
@@ -77,10 +77,7 @@ def garrison(
     requests["rules"] = messages.CountValues(filter=wanted(DAYS), by=("rule.id",), within_s=120)
     requests["newest"] = find(DAYS)
     requests["events"] = find(1, kind="events", address=address)
-    runs = {
-        name: [_forked(messages, logs, each, True) for _ in range(3)]
-        for name, each in requests.items()
-    }
+    runs = {name: [_forked(messages, logs, each, True) for _ in range(3)] for name, each in requests.items()}
     return {name: sorted(each, key=lambda run: run["cpu"])[1] for name, each in runs.items()}
 
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from html import escape
 from pathlib import Path
 
-from garrison.bench.result import Result, read_result
+from garrison.bench.result import Result, parse_result
 from garrison.bench.table import format_number
 from garrison.core.errors import Refused
 
@@ -158,7 +158,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--folder", type=Path, default=Path("docs/plots"), help="where the pictures go")
     wanted = parser.parse_args(arguments)
     try:
-        results = [(path.stem, read_result(path.read_text("utf-8"), str(path))) for path in wanted.files]
+        results = [(path.stem, parse_result(path.read_text("utf-8"), str(path))) for path in wanted.files]
     except (OSError, Refused) as error:
         print(f"benchmarks.node_plots: {error}", file=sys.stderr)
         return 2

@@ -16,8 +16,8 @@ from pathlib import Path
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
 from garrison.analysis.memory_table import DEFAULT_BYTES
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form, decoding_order
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, decoding_order, get_build_variant
 from garrison.analysis.source import Source
 from garrison.core.garbage import reduce_gc_frequency
 from garrison.history.reader import HistoryReader
@@ -30,7 +30,7 @@ from garrison.history.rehearsal.orders import (
     ProcessOrder,
     QuietTask,
     RehearsalTask,
-    describe_task,
+    describe_job_task,
 )
 from garrison.history.rehearsal.period import ReplayPeriod
 
@@ -44,7 +44,7 @@ def run_job(
     task: JobTask, logs: Path, ruleset: Source, period: ReplayPeriod, expected: bytes
 ) -> dict[str, float]:
     """Return the costs of a job, whose report must contain `expected`."""
-    kind, about = describe_task(task)
+    kind, about = describe_job_task(task)
     header = JobHeader(
         id="0" * 16,
         kind=kind,
@@ -82,7 +82,7 @@ def stages(logs: Path, ruleset: Source, period: ReplayPeriod) -> dict[str, float
     analyzer, costs, events = Analyzer(compile_program(ruleset), host_name=b"manager"), Counter[str](), 0
     with HistoryReader(logs, "events", period.since, period.until) as reader:
         began = time.process_time()
-        for batch in reader.arrivals():
+        for batch in reader.iter_event_batches():
             read = time.process_time()
             found = {place: analyzer.decode(batch[place]) for place in decoding_order(batch)}
             decoded = time.process_time()
@@ -98,14 +98,14 @@ def main(logs: str, reference: str, since: str, until: str) -> None:
     reduce_gc_frequency()
     given = (
         Path(logs),
-        load_folder(Path(reference) / "ruleset/full"),
+        load_ruleset_from_folder(Path(reference) / "ruleset/full"),
         ReplayPeriod(since=float(since), until=float(until)),
     )
     chance = random.Random(1)
     hashes = [chance.randbytes(32).hex() for _ in range(INDICATORS // 2 - 1)]
     addresses = [".".join(map(str, chance.randbytes(4))) for _ in range(INDICATORS // 2)]
     found = {
-        "form": build_form(),
+        "form": get_build_variant(),
         "rehearsal": run_job(RehearsalTask(files={"etc/rules/new.xml": RULE}), *given, b'"after":[109000]'),
         # `ru_maxrss` would include the peak of the parent, which made the data.
         "mb": int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) // 1024,

@@ -20,13 +20,13 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
-from garrison.analysis.sigma.model import encode_set
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.analysis.sigma.model import encode_rule_set
 from garrison.analysis.source import SourceFile
 from garrison.ruleset import FOLDER
-from garrison.sigma.convert import SourceOptions, convert
-from garrison.sigma.rule_ids import RuleNumbers
+from garrison.sigma.convert import SourceOptions, convert_sigma_files
+from garrison.sigma.rule_ids import RuleIdMap
 from tests.sigma.recorded_attacks import RecordedEvent, matched_uuids, public_rules, recorded_events
 
 BATCH = 100
@@ -52,16 +52,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 2
     paths = sorted(options.rules.glob("rules*/**/*.yml")) if options.rules else []
     files = [SourceFile(path=str(path), text=path.read_bytes()) for path in paths] or public_rules(folder)
-    conversion = convert(files, SourceOptions(), RuleNumbers().number_of)
+    conversion = convert_sigma_files(files, SourceOptions(), RuleIdMap().get_or_assign_id)
     print(f"rules that convert: {len(conversion.rules)} of {len(files)}")
-    starter = load_folder(FOLDER)
-    sigma_set = SourceFile(path="public.sigma.jsonl", text=encode_set(conversion.rules.values()))
+    starter = load_ruleset_from_folder(FOLDER)
+    sigma_set = SourceFile(path="public.sigma.jsonl", text=encode_rule_set(conversion.rules.values()))
     without = Analyzer(compile_program(starter), host_name=b"manager")
     begun = time.process_time()
     loaded = Analyzer(
         compile_program(replace(starter, rules=(*starter.rules, sigma_set))), host_name=b"manager"
     )
-    print(f"loaded in {time.process_time() - begun:.1f} CPU-seconds; the analysis is {build_form()}")
+    print(f"loaded in {time.process_time() - begun:.1f} CPU-seconds; the analysis is {get_build_variant()}")
     results = [(event, matched_uuids(loaded.analyze(event.arrival))) for event in recorded_events(folder)]
     _print_shares(results)
     for event, matched in results if options.differences else ():

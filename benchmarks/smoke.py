@@ -22,12 +22,12 @@ from pathlib import Path
 
 import orjson
 
-from garrison.alerts.line import AlertLines
+from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.ruleset import FOLDER
 
 SAMPLES = Path(__file__).resolve().parents[1] / "tests/ruleset/samples"
@@ -42,7 +42,7 @@ _FIELDS = re.compile(rb"for (\S+) from (\S+) port (\d+)")
 
 def kind() -> str:
     """Return the Python version and the form of a recorded ratio, such as `3.11 plain`."""
-    return f"{sys.version_info[0]}.{sys.version_info[1]} {build_form()}"
+    return f"{sys.version_info[0]}.{sys.version_info[1]} {get_build_variant()}"
 
 
 def processor() -> str:
@@ -109,15 +109,15 @@ def fixed_work(times: int) -> int:
 
 def measure(rounds: int = ROUNDS) -> float:
     """CPU of one event over that of one piece of fixed work: the median of all rounds."""
-    program = compile_program(load_folder(FOLDER))
-    analyzer, lines = Analyzer(program, host_name=b"gate"), AlertLines(Context(manager_name="gate"))
+    program = compile_program(load_ruleset_from_folder(FOLDER))
+    analyzer, lines = Analyzer(program, host_name=b"gate"), AlertLineEncoder(Context(manager_name="gate"))
     arrivals = stream()
 
     def judge_all() -> None:
         for arrival in arrivals:
             verdict = analyzer.analyze(arrival)
             if verdict is not None and verdict.is_alert:
-                lines.alert(verdict, "1.1")
+                lines.encode_alert(verdict, "1.1")
 
     judge_all()
     times = len(arrivals)

@@ -26,7 +26,7 @@ from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import rpc
 from garrison.vulnerabilities.feeds.build_store import build_feed
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.findings.judged import FleetJudge
+from garrison.vulnerabilities.findings.judged import PackageEvaluator
 from garrison.vulnerabilities.findings.messages import AlertCursor, AlertPosition, EventRequest
 from garrison.vulnerabilities.verdicts.subject import HostPlatform
 from garrison.wire.event_line import decode_event
@@ -61,7 +61,7 @@ def prepare(sources: Path, root: Path, hosts: int) -> None:
             kernel = f"6.1.0-{agent % VARIANTS}-amd64"
             image = deb(f"linux-image-{kernel}", f"6.1.{187 + agent % VARIANTS}-1", "linux")
             events = row_event(OSINFO, **DEBIAN | {"release": kernel}), row_event(PACKAGES, **image)
-            messages += [(agent, each.queue, each.text) for each in map(decode_event, events)]
+            messages += [(agent, queue, text) for queue, _, text in map(decode_event, events)]
         lab.apply(messages=messages)
         lab.db.execute(
             "SAVEPOINT copies"
@@ -88,7 +88,7 @@ def timed(name: str, work: Callable[[], Any]) -> Any:
 def count_events(lab: FindingLab) -> int:
     count = 0
     while True:
-        found = lab.engine.answer(EventRequest(lab.context, lab.cursor))
+        found = lab.engine.handle_request(EventRequest(lab.context, lab.cursor))
         count, lab.cursor = count + len(found.events), found.cursor
         if not found.cursor.target:
             return count
@@ -97,7 +97,10 @@ def count_events(lab: FindingLab) -> int:
 def measure_fleet(lab: FindingLab, hosts: int) -> None:
     lab.use(lab.root / "old")
     with lab.read() as reader:
-        timed("yardstick", lambda: sum(len(reader.content_ids(PACKAGES, agent)) for agent in range(hosts)))
+        timed(
+            "yardstick",
+            lambda: sum(len(reader.list_host_content_ids(PACKAGES, agent)) for agent in range(hosts)),
+        )
         lab.cursor = AlertCursor(AlertPosition(reader.moment, lab.context.feed))
     lab.use(lab.root / "new", day(1))
     print(timed("new feed: all findings", partial(lab.ask, rpc.ShowExposure)))
@@ -114,9 +117,12 @@ def measure_fleet(lab: FindingLab, hosts: int) -> None:
 def measure_host(sources: Path, feed: FeedFile) -> None:
     rows = read_rows(sources / "hosts/debian-13.jsonl")[:178]
     platform = HostPlatform("debian:13", "6.12.122+deb13-cloud-amd64")
-    first, second = FleetJudge(feed), FleetJudge(feed)
+    first, second = PackageEvaluator(feed), PackageEvaluator(feed)
     for name, judge in (("feed on disk", first), ("new to the fleet", second), ("known", second)):
-        timed(f"178 packages, {name}", lambda judge=judge: [judge.package(platform, row) for row in rows])
+        timed(
+            f"178 packages, {name}",
+            lambda judge=judge: [judge.evaluate_package(platform, row) for row in rows],
+        )
 
 
 def main() -> None:

@@ -28,21 +28,21 @@ from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
-from garrison.bench.load.sealing import Sealer
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.bench.load.sealing import MessageEncryptor
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.garbage import reduce_gc_frequency
-from garrison.core.tasks import Stop, start
-from garrison.ingest.intake import GATHER_FOR_S
+from garrison.core.tasks import Stop, start_task
+from garrison.ingest.intake import READ_BATCH_S
 from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.server import AgentServer
 from garrison.ingest.tcp_peer import TcpPeer
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
-from garrison.wire.event_line import internal_location
+from garrison.wire.event_line import format_agent_location
 
 READS_A_TURN = 32
 """Connections with data in each turn of the event loop."""
@@ -61,10 +61,10 @@ class Quiet:
     def agent(self, identity: str) -> Agent | None:
         return self.agents.get(identity)
 
-    def bundle(self, groups: tuple[str, ...]) -> None:
+    def get_bundle(self, groups: tuple[str, ...]) -> None:
         return None
 
-    async def may_take(self, identity: str) -> bool:
+    async def can_serve_agent(self, identity: str) -> bool:
         return True
 
     def record_startup(self, *words: object) -> None: ...
@@ -103,7 +103,7 @@ async def measure(program: Program, logs: list[bytes], agents: int, rounds: int,
         )  # fmt: skip
         server = AgentServer(RemoteConfig(), InternalOptions(garrison_admit_per_s=0), deps)
         stop = Stop()
-        writing = start(outputs.run(stop), name="outputs")
+        writing = start_task(outputs.run(stop), name="outputs")
         reads = await _connected(server, list(rest.agents.values()), logs)
         gc.collect()
         gc.freeze()
@@ -114,7 +114,7 @@ async def measure(program: Program, logs: list[bytes], agents: int, rounds: int,
                 peer.data_received(frame)
                 if number % READS_A_TURN == 0:
                     await asyncio.sleep(0)
-            await asyncio.sleep(2 * GATHER_FOR_S)
+            await asyncio.sleep(2 * READ_BATCH_S)
             await outputs.flush()
 
         await whole()
@@ -143,7 +143,7 @@ def _alone(analyzer: Analyzer, outputs: AlertSink, logs: list[bytes], rounds: in
     arrivals = [
         Arrival(
             queue="1",
-            location=internal_location("001", "host-1", "any", b"/var/log/x"),
+            location=format_agent_location("001", "host-1", "any", b"/var/log/x"),
             message=log,
             at=time.time(),
         )
@@ -167,14 +167,17 @@ async def _connected(
     """Connect all agents, and return their frames in the order of sending."""
     peers = []
     for agent in agents:
-        peer, sealer = TcpPeer(server.driver), Sealer(agent.entry, 1)
+        peer, sealer = TcpPeer(server.driver), MessageEncryptor(agent.entry, 1)
         peer.connection_made(cast(asyncio.Transport, Wire()))
-        peer.data_received(sealer.frame(b'#!-agent startup {"version":"v4.14.7"}'))
+        peer.data_received(sealer.encrypt_and_frame(b'#!-agent startup {"version":"v4.14.7"}'))
         peers.append((peer, sealer))
     await asyncio.sleep(0.05)
     assert all(peer.session.is_greeted for peer, _ in peers)
     return [
-        (peers[number % len(peers)][0], peers[number % len(peers)][1].frame(b"1:/var/log/x:" + log))
+        (
+            peers[number % len(peers)][0],
+            peers[number % len(peers)][1].encrypt_and_frame(b"1:/var/log/x:" + log),
+        )
         for number, log in enumerate(logs)
     ]
 
@@ -189,8 +192,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--profile", action="store_true")
     wanted = parser.parse_args(arguments)
-    program = compile_program(load_folder(wanted.reference / "ruleset/full"))
-    print(f"the analysis is {build_form()}")
+    program = compile_program(load_ruleset_from_folder(wanted.reference / "ruleset/full"))
+    print(f"the analysis is {get_build_variant()}")
     logs = read_streams(wanted.reference, program)[0][1] * REPEATED
     uvloop.run(measure(program, logs, wanted.agents, wanted.rounds, profiles=wanted.profile))
     return 0

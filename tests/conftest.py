@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from garrison.config.home import Home
-from garrison.config.memory_names_store import memory_paths
+from garrison.config.memory_names_store import derive_shared_memory_paths
 from garrison.core.garbage import reduce_gc_frequency
 
 if sys.dont_write_bytecode:
@@ -57,7 +57,7 @@ def _clean_shared_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[N
     for root, folders, _ in os.walk(tmp_path_factory.getbasetemp()):
         if "queue" in folders:
             folders.clear()
-            paths = memory_paths(Home(Path(root)))
+            paths = derive_shared_memory_paths(Home(Path(root)))
             paths.counts.unlink(missing_ok=True)
             shutil.rmtree(paths.journal, ignore_errors=True)
 

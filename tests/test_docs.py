@@ -55,7 +55,7 @@ def headings(page: Path) -> set[str]:
     return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in found}
 
 
-def test_the_index_lists_every_page() -> None:
+def test_the_docs_index_links_to_every_documentation_page() -> None:
     """A folder with a README.md lists its own pages."""
     docs = ROOT / "docs"
     listed = {docs / target for target in LINK.findall((docs / "index.md").read_text("utf-8"))}
@@ -63,13 +63,13 @@ def test_the_index_lists_every_page() -> None:
     assert [page for page in pages if page not in listed] == [docs / "index.md"]
 
 
-def test_nothing_advises_to_install_the_name_that_is_not_ours() -> None:
+def test_docs_and_source_never_suggest_pip_installing_the_unrelated_pypi_package_garrison() -> None:
     """The name `garrison` on PyPI belongs to another project."""
     advice = re.compile(r"\bgarrison\[[a-z]|pipx? install ['\"]?garrison\b")
     assert [path for path in (*PAGES, *SOURCE.rglob("*.py")) if advice.search(path.read_text("utf-8"))] == []
 
 
-def test_decisions_that_the_code_names_exist() -> None:
+def test_decision_records_referenced_in_code_exist() -> None:
     named = {
         (path, name)
         for folder in ("src", "tests", "benchmarks", "scripts")
@@ -89,7 +89,7 @@ def cited_sections(text: str) -> list[tuple[str, str]]:
     ]
 
 
-def test_a_citation_gives_each_section_also_after_a_line_break() -> None:
+def test_citation_parser_extracts_all_section_numbers_across_line_breaks() -> None:
     text = "Source: docs/protocol/rules.md 2.2 to 2.4,\n    9; docs/protocol/alerts.md. Then 3 more words."
     assert cited_sections(text) == [
         ("rules.md", "2.2"),
@@ -99,7 +99,7 @@ def test_a_citation_gives_each_section_also_after_a_line_break() -> None:
     ]
 
 
-def test_cited_pages_and_sections_on_protocols_exist() -> None:
+def test_protocol_doc_sections_cited_in_the_source_code_exist() -> None:
     sections = {
         (page.name, number)
         for page in (ROOT / "docs/protocol").glob("*.md")
@@ -114,13 +114,13 @@ def test_cited_pages_and_sections_on_protocols_exist() -> None:
     assert sorted((path, section) for path, section in citations if section not in sections) == []
 
 
-def test_no_module_cites_notes_outside_of_the_repository() -> None:
+def test_no_source_file_refers_to_the_spec_folder_that_is_outside_the_repository() -> None:
     assert [
         path for path in SOURCE.rglob("*.py") if re.search(r"(?<![\w/-])spec/", path.read_text("utf-8"))
     ] == []
 
 
-def test_dotted_names_in_docstrings_exist() -> None:
+def test_every_dotted_garrison_name_in_a_docstring_resolves_to_an_existing_definition() -> None:
     """A name such as `garrison.coordination.link.Bucket` must lead to a module, and to a word in it."""
     named = {
         name
@@ -142,7 +142,7 @@ def is_defined(name: str) -> bool:
     )
 
 
-def test_commands_inside_sentences_exist(capsys: pytest.CaptureFixture[str]) -> None:
+def test_cli_commands_and_options_mentioned_inline_in_docs_exist(capsys: pytest.CaptureFixture[str]) -> None:
     """A sentence may leave out arguments, so the test looks for its options in the command's help."""
     inline = re.compile(r"`garrison ((?:[a-z][a-z-]*(?: |(?=`)))+)([^`\n]*)`")
     pages = [page for page in PAGES if page.name != "CONTRIBUTING.md"]  # its recipes invent a command
@@ -158,7 +158,7 @@ def test_commands_inside_sentences_exist(capsys: pytest.CaptureFixture[str]) -> 
     assert wrong == []
 
 
-def test_source_files_that_pages_name_exist() -> None:
+def test_source_files_referenced_in_docs_exist() -> None:
     """A path begins at the root of the repository or at `src/garrison`."""
     named = {
         (page.name, "".join(found))
@@ -173,7 +173,7 @@ def test_source_files_that_pages_name_exist() -> None:
     ] == []
 
 
-def test_recipes_use_names_that_their_files_have() -> None:
+def test_identifiers_mentioned_in_the_contributing_guide_exist_in_the_referenced_files() -> None:
     """A step names its files and, in the same line, the functions and tables in them."""
     recipes = (
         (ROOT / "CONTRIBUTING.md").read_text("utf-8").partition("## Recipes")[2].partition("## Style")[0]
@@ -188,7 +188,7 @@ def test_recipes_use_names_that_their_files_have() -> None:
     assert missing == []
 
 
-def test_each_term_of_the_glossary_names_its_file() -> None:
+def test_each_glossary_entry_references_a_source_file() -> None:
     rows = re.findall(r"^\| (.*) \|$", (ROOT / "docs/glossary.md").read_text("utf-8"), re.MULTILINE)
     terms = [row.split(" | ") for row in rows if not row.startswith(("---", "term |"))]
     assert len(terms) > 40
@@ -211,7 +211,7 @@ def test_the_architecture_page_lists_every_package() -> None:
     assert set(TABLE_ROW.findall(page)) == folders | {"ruleset/decoders", "ruleset/rules"}
 
 
-def test_tests_that_pages_name_exist() -> None:
+def test_test_functions_referenced_in_docs_exist() -> None:
     named = {found for page in PAGES for found in TEST.findall(page.read_text("utf-8"))}
     assert len(named) > 30
     assert [
@@ -221,14 +221,14 @@ def test_tests_that_pages_name_exist() -> None:
     ] == []
 
 
-def test_each_class_of_weakness_has_a_test() -> None:
+def test_each_threat_listed_in_the_security_doc_references_a_test() -> None:
     rows = re.findall(r"^\| T(\d+) \|(.*)\|$", (ROOT / "docs/security.md").read_text("utf-8"), re.MULTILINE)
     assert [int(number) for number, _ in rows] == list(range(1, 14))
     assert all(TEST.search(row) for _, row in rows)
 
 
 @pytest.mark.parametrize("name", TRANSLATIONS)
-def test_a_translation_has_the_same_commands_and_shape(name: str) -> None:
+def test_chinese_translation_has_the_same_commands_and_structure_as_the_english_page(name: str) -> None:
     english, chinese = ((ROOT / each).read_text("utf-8") for each in (name, TRANSLATIONS[name]))
     assert BLOCK.findall(english) == BLOCK.findall(chinese)
     shapes = [
@@ -240,7 +240,7 @@ def test_a_translation_has_the_same_commands_and_shape(name: str) -> None:
     assert name == "README.md" or set(inline.findall(english)) == set(inline.findall(chinese))
 
 
-def test_troubleshooting_quotes_messages_that_exist() -> None:
+def test_every_message_quoted_in_the_troubleshooting_guide_exists_in_the_source_code() -> None:
     cells = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/troubleshooting.md").read_text("utf-8"), re.MULTILINE)
     code = "".join(path.read_text("utf-8") for path in SOURCE.rglob("*.py"))
     assert cells and [text for text in re.findall("`(.+?)`", " ".join(cells)) if text not in code] == []

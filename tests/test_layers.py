@@ -38,19 +38,24 @@ BY_NAME = {
 }
 
 REVIEWED = {
-    "analysis/rules/tree.py": "_overwrite*2",
+    "analysis/rules/tree.py": "_overwrite_existing_rule*2",
     "access/model.py": "encode_security",
-    "access/change.py": "_find_dependents existing_ids remove*2 with_item",
-    "access/link_change.py": "link_role unlink_role*3",
-    "api/security/link_views.py": "make*3",
-    "api/security/views.py": "_authorize_and_change_item build_security_item list_items make*2",
+    "access/change.py": (
+        "_find_affected_users_and_roles copy_security_with_entity delete_security_entities*2 filter_existing_ids"
+    ),
+    "access/link_change.py": "add_policies_or_rules_to_role remove_policies_or_rules_from_role*3",
+    "api/security/link_views.py": "apply_assignment_change*3",
+    "api/security/views.py": (
+        "_authorize_and_update_entity apply_deletion list_security_entities"
+        " security_entity_to_json update_entity_if_present"
+    ),
     "bench/load/tally.py": "from_json*2 sum_tallies*4 to_json",
     "cli/agent_auth.py": "parse_options*2",
     "cli/agent_control.py": "__init__*2",
     "config/options.py": "read_options",
     "cluster/control/client.py": "_strip_terminal_codes",
-    "node/config_reload.py": "_changed_sections*2 unapplied*2",
-    "cluster/settings/commands.py": "_check*2",
+    "node/config_reload.py": "_list_sections_changed_since_start*2 describe_unapplied_changes*2",
+    "cluster/settings/commands.py": "_validate_config_locally*2",
     "cluster/network/placement.py": "_read_identity_bundle",
     "outputs/destinations/kafka/client.py": "__getattr__",
     "registry/statuses/model.py": "encode_status status_after_keepalive",
@@ -118,7 +123,7 @@ def place(path: Path) -> str:
     return str(path.relative_to(SOURCE))
 
 
-def test_the_import_contracts_hold() -> None:
+def test_import_linter_finds_no_violation_of_the_layering_contracts() -> None:
     command = [Path(sys.executable).with_name("lint-imports"), "--no-cache"]
     done = subprocess.run(command, cwd=SOURCE.parents[1], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -131,7 +136,7 @@ def test_no_modules_import_each_other_in_a_cycle() -> None:
     assert len(list(TopologicalSorter(graph).static_order())) == len(names)
 
 
-def test_modules_that_call_themselves_pure_import_nothing_with_effects() -> None:
+def test_modules_declared_pure_import_no_modules_with_side_effects() -> None:
     pure = {place(path): module for path, module in modules().items() if module.is_pure}
     assert len(pure) > 200
     assert [

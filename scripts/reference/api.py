@@ -10,7 +10,7 @@ from typing import Any
 from scripts.reference.markdown import escaped, page, table
 
 from garrison.api.http.openapi import build_openapi_document
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.core import version
 
 _COMMON = ("pretty", "wait_for_complete")
@@ -23,7 +23,7 @@ _MAX_SHOWN = 2**31 - 1
 def render() -> str:
     """Return a section for each operation, grouped by the beginning of the path."""
     groups: dict[str, list[str]] = defaultdict(list)
-    for path, operations in build_openapi_document(all_routes(), version.PROTOCOL)["paths"].items():
+    for path, operations in build_openapi_document(build_all_routes(), version.PROTOCOL)["paths"].items():
         group = "/".join(path.split("/")[: 4 if path.startswith("/x/") else 2])
         for method, operation in operations.items():
             groups[group] += [f"### `{method.upper()} {path}`", *_operation(operation)]

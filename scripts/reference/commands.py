@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from scripts.reference.markdown import escaped, page, table
 
 from garrison.cli.main import make_parser
-from garrison.cli.subcommand import walk_parsers, list_subcommands
-from garrison.cli.terminal.man_pages import ENVIRONMENT, options_of
+from garrison.cli.subcommand import list_subcommands, walk_parsers
+from garrison.cli.terminal.man_pages import ENVIRONMENT, iter_option_help
 
 
 def render() -> str:
@@ -36,7 +36,7 @@ def _paragraphs() -> Iterator[str]:
         )
         yield table(
             ("argument", "description"),
-            ((f"`{name}`", escaped(text)) for name, text in options_of(parser) if name != "-h, --help"),
+            ((f"`{name}`", escaped(text)) for name, text in iter_option_help(parser) if name != "-h, --help"),
         )
         yield escaped(parser.epilog or "")
     yield "## Environment"

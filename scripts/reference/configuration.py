@@ -13,7 +13,7 @@ from garrison.api.http.settings import KEYS, SECURITY_KEYS
 from garrison.config import catalog, internal, pushed, unused
 from garrison.config.catalog import Block
 from garrison.config.model import InternalOptions
-from garrison.config.options import IGNORED, NO_EFFECT, Option, ValueType, options_of
+from garrison.config.options import IGNORED, NO_EFFECT, Option, ValueType, list_options
 
 PAGE = Path(__file__).parents[2] / "docs/configuration.md"
 
@@ -67,8 +67,8 @@ def _paragraphs() -> Iterator[str]:
         "Write lines of `name=number` into `etc/local_internal_options.conf`, and restart the node or the agent. "
         "They win over `etc/internal_options.conf`."
     )
-    yield _table(options_of(InternalOptions))
-    yield f"Other names have no effect. The range of these is checked all the same: {_names(internal.UNUSED)}."
+    yield _table(list_options(InternalOptions))
+    yield f"Other names have no effect. The range of these is checked all the same: {_names(internal.UNUSED_OPTION_RANGES)}."
     yield "## api.yaml"
     yield "The file is `api/configuration/api.yaml`. A node without it serves neither the API nor the console."
     yield _table(_yaml_options(KEYS))

@@ -11,7 +11,7 @@ import yaml
 from msgspec import inspect
 from scripts.reference.markdown import escaped, page, table
 
-from garrison.api.nodes.metrics import ANSWER_BOUNDS_S, api_metrics, node_metrics
+from garrison.api.nodes.metrics import RESPONSE_TIME_BUCKETS_S, build_api_metrics, build_node_metrics
 from garrison.api.rpc import MetricFigures
 
 RULES = Path(__file__).parents[2] / "contrib/prometheus"
@@ -20,7 +20,10 @@ RULES = Path(__file__).parents[2] / "contrib/prometheus"
 def render() -> str:
     """Return a table of all metrics, each with the alert rules that watch it."""
     figures = msgspec.convert(_sample(inspect.type_info(MetricFigures)), MetricFigures)
-    metrics = [*node_metrics(figures), *api_metrics({200: 1}, [0] * (len(ANSWER_BOUNDS_S) + 1), 0, 0, 0)]
+    metrics = [
+        *build_node_metrics(figures),
+        *build_api_metrics({200: 1}, [0] * (len(RESPONSE_TIME_BUCKETS_S) + 1), 0, 0, 0),
+    ]
     files = [yaml.safe_load(path.read_text("utf-8")) for path in sorted(RULES.glob("*.y*ml"))]
     rules = [rule for file in files for group in file.get("groups", ()) for rule in group["rules"]]
     rows = []

@@ -13,7 +13,7 @@ from garrison.agent.service import serve
 from garrison.config import template
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control, event_line
 from garrison.wire.agent_frame import FrameReader
@@ -80,7 +80,7 @@ def decoded(stream: bytes, agent: Agent, *, is_agent: bool) -> list[bytes]:
         found = agent_message.classify_envelope(envelope)
         assert isinstance(found, ById) == is_agent
         assert not isinstance(found, agent_message.ClearPing)
-        opened = agent_message.open_envelope(found.rest, key)
+        opened = agent_message.decrypt_envelope(found.rest, key)
         assert opened.method is CipherMethod.AES and (last is None or opened.counters > last)
         last = opened.counters
         messages.append(opened.message)
@@ -90,7 +90,7 @@ def decoded(stream: bytes, agent: Agent, *, is_agent: bool) -> list[bytes]:
 def lay_out(home: Path, agent: Agent, ports: list[int], log: Path) -> None:
     for folder in ("etc/shared", "logs"):
         (home / folder).mkdir(parents=True)
-    (home / "etc/client.keys").write_text(agent.entry.line() + "\n")
+    (home / "etc/client.keys").write_text(agent.entry.format_line() + "\n")
     servers = tuple(template.ServerAnswer(address="127.0.0.1", port=port) for port in ports)
     answers = template.AgentAnswers(
         servers=servers, logs=(str(log),), max_retries=1, retry_interval_s=1, notify_time_s=1
@@ -104,7 +104,7 @@ def lay_out(home: Path, agent: Agent, ports: list[int], log: Path) -> None:
 @asynccontextmanager
 async def agent_running(home: Path) -> AsyncIterator[None]:
     stop = Stop()
-    task = start(serve(home, SystemClock(), SystemEntropy(), stop), name="agent")
+    task = start_task(serve(home, SystemClock(), SystemEntropy(), stop), name="agent")
     try:
         yield
     finally:
@@ -121,7 +121,7 @@ def texts(node: Node) -> list[str]:
     return [event.text.decode() for event in node.events if event.location.endswith(b".log")]
 
 
-def test_a_recorded_session_follows_the_protocol(tmp_path: Path) -> None:
+def test_captured_traffic_between_agent_and_manager_follows_the_wazuh_protocol(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path / "m")) as node:
             bundle = encode_bundle(
@@ -146,14 +146,18 @@ def test_a_recorded_session_follows_the_protocol(tmp_path: Path) -> None:
             events = [
                 event_line.WireEvent(*event_line.decode_event(message))
                 for message in from_agent
-                if not control.is_control(message)
+                if not control.is_control_message(message)
             ]
             assert events[0] == event_line.WireEvent(
                 "1", b"wazuh-agent", b"ossec: Agent started: 'web01->any'."
             )
             assert [event.text for event in events[1:]] == [b"one: |two|", b"three \\ vier"]
             assert from_agent[-1] == control.SHUTDOWN
-            kinds = {type(control.decode_from_agent(m)).__name__ for m in from_agent if control.is_control(m)}
+            kinds = {
+                type(control.decode_from_agent(m)).__name__
+                for m in from_agent
+                if control.is_control_message(m)
+            }
             assert kinds == {"Startup", "Keepalive", "Shutdown"}
             from_manager = decoded(bytes(heard), WEB, is_agent=False)
             assert from_manager[0] == control.ACK
@@ -166,7 +170,7 @@ def test_a_recorded_session_follows_the_protocol(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_nothing_is_lost_or_doubled_over_failover_restart_and_rotation(tmp_path: Path) -> None:
+def test_no_log_line_is_lost_or_duplicated_across_failover_restart_and_rotation(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path / "m1")) as first, running(Node(tmp_path / "m2")) as second:
             log, relay = tmp_path / "app.log", Relay(first.port)
@@ -174,7 +178,7 @@ def test_nothing_is_lost_or_doubled_over_failover_restart_and_rotation(tmp_path:
             async with relay.listening() as port:
                 lay_out(tmp_path / "a", WEB, [port, second.port], log)
                 async with agent_running(tmp_path / "a"):
-                    await until(lambda: first.server.connected() == 1)
+                    await until(lambda: first.server.count_connected_agents() == 1)
                     append(log, *(f"before {number}" for number in range(50)))
                     await until(lambda: len(texts(first)) == 50)
                 # the relay is gone now: the agent must find the second manager by itself
@@ -182,7 +186,7 @@ def test_nothing_is_lost_or_doubled_over_failover_restart_and_rotation(tmp_path:
             append(tmp_path / "app.log.1", "last words of the old file")
             append(log, "first words of the new file")
             async with agent_running(tmp_path / "a"):
-                await until(lambda: second.server.connected() == 1)
+                await until(lambda: second.server.count_connected_agents() == 1)
                 append(log, *(f"after {number}" for number in range(50)))
                 expected = ["last words of the old file", "first words of the new file"]
                 expected += [f"after {number}" for number in range(50)]
@@ -194,7 +198,7 @@ def test_nothing_is_lost_or_doubled_over_failover_restart_and_rotation(tmp_path:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_network_that_fails_again_and_again_doubles_nothing(tmp_path: Path, seed: int) -> None:
+def test_repeated_network_failures_cause_no_lost_or_duplicate_events(tmp_path: Path, seed: int) -> None:
     async def play() -> None:
         async with running(Node(tmp_path / "m")) as node:
             log, relay = tmp_path / "app.log", Relay(node.port)
@@ -203,7 +207,7 @@ def test_a_network_that_fails_again_and_again_doubles_nothing(tmp_path: Path, se
                 lay_out(tmp_path / "a", WEB, [port], log)
                 async with agent_running(tmp_path / "a"):
                     for round_ in range(3):
-                        await until(lambda: node.server.connected() == 1)
+                        await until(lambda: node.server.count_connected_agents() == 1)
                         append(log, *(f"{round_}.{number}" for number in range(20)))
                         await until(lambda r=round_: len(texts(node)) >= 20 * (r + 1))
                         relay.cut()

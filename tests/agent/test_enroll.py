@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 from garrison.agent.enroll import (
     EnrollmentRequest,
     OperatorLine,
-    agent_name,
-    ip_field,
+    any_name_matches_host,
+    build_ip_field,
+    choose_agent_name,
     is_reply_complete,
-    names_match,
+    parse_enrollment_reply,
     parse_password,
-    read_reply,
 )
 from garrison.agent.enroll_client import request_key
 from garrison.core.errors import PeerError
@@ -27,7 +27,7 @@ from tests.support.reference import vectors
 
 KEY = "e7135797f9bd25d3967f91779b401935e1c2b2b0facc1f37217c75eaf6a0ccd1"
 ENTRY = KeyEntry(id="001", name="web01", ip="any", key=KEY)
-SUCCESS = f"OSSEC K:'{ENTRY.line()}'".encode()
+SUCCESS = f"OSSEC K:'{ENTRY.format_line()}'".encode()
 
 CAPTURES = [
     "enroll-basic", "enroll-groups", "enroll-ip", "enroll-network", "enroll-source-ip", "enroll-ipv6",
@@ -37,14 +37,14 @@ CAPTURES = [
 
 
 @pytest.mark.parametrize("name", CAPTURES)
-def test_replies_are_read_as_the_stock_agent_reads_them(name: str) -> None:
+def test_enrollment_replies_give_the_same_key_and_log_line_as_on_a_wazuh_agent(name: str) -> None:
     capture = vectors(f"captures/{name}.json")
     reply = "".join(
         event["plaintext"]
         for event in capture["events"]
         if event["dir"] == "manager->agent" and "plaintext" in event
     )
-    outcome = read_reply(reply.encode())
+    outcome = parse_enrollment_reply(reply.encode())
     assert [f"{line.level}: {line.text}" for line in outcome.lines] == [capture["agent_log"][-1]]
     if capture["exit_code"] == 0:
         assert outcome.entry == decode_key_line(capture["client_keys_line"])
@@ -71,42 +71,44 @@ def test_replies_are_read_as_the_stock_agent_reads_them(name: str) -> None:
     ],
 )
 def test_refusals_and_malformed_replies_give_no_key_and_are_logged(reply: bytes, texts: list[str]) -> None:
-    outcome = read_reply(reply)
+    outcome = parse_enrollment_reply(reply)
     assert outcome.entry is None
     wanted = [text[1:] if text.startswith("!") else f"{text} (from manager)" for text in texts]
     assert [line.text for line in outcome.lines] == wanted
 
 
 @pytest.mark.parametrize("reply", [b"", b"junk", b"ERROR: "])
-def test_an_unusable_reply_is_logged_as_a_read_error(reply: bytes) -> None:
-    assert [line.text for line in read_reply(reply).lines] == [
+def test_an_unparsable_enrollment_reply_is_logged_as_an_ssl_read_error(reply: bytes) -> None:
+    assert [line.text for line in parse_enrollment_reply(reply).lines] == [
         "SSL read (unable to receive message)",
         "If Agent verification is enabled, agent key and certificates may be incorrect!",
     ]
 
 
 @given(st.binary(max_size=120), st.booleans())
-def test_any_reply_gives_printable_log_lines(reply: bytes, is_key: bool) -> None:
-    outcome = read_reply((b"OSSEC K:'" if is_key else b"") + reply)
+def test_arbitrary_enrollment_reply_bytes_produce_only_printable_log_lines(
+    reply: bytes, is_key: bool
+) -> None:
+    outcome = parse_enrollment_reply((b"OSSEC K:'" if is_key else b"") + reply)
     assert all(line.text.isprintable() for line in outcome.lines)
     assert outcome.lines
     is_reply_complete(reply)
 
 
-def test_enrollment_names_passwords_and_addresses_are_normalized() -> None:
-    assert agent_name(None, "demo host.local", allows_localhost=False) == "demohost.local"
-    assert agent_name("web01", "x", allows_localhost=False) == "web01"
+def test_agent_name_password_and_ip_address_are_validated_and_normalized_for_enrollment() -> None:
+    assert choose_agent_name(None, "demo host.local", allows_localhost=False) == "demohost.local"
+    assert choose_agent_name("web01", "x", allows_localhost=False) == "web01"
     with pytest.raises(PeerError, match='Invalid agent name "localhost"'):
-        agent_name(None, "localhost", allows_localhost=False)
-    assert agent_name(None, "localhost", allows_localhost=True) == "localhost"
+        choose_agent_name(None, "localhost", allows_localhost=False)
+    assert choose_agent_name(None, "localhost", allows_localhost=True) == "localhost"
     assert parse_password("demo secret\nmore") == "demo secret"
     assert parse_password("secret\r\n") == "secret"
     assert parse_password("\nsecret") is None
-    assert ip_field("2001:db8::5", use_source_ip=False) == "2001:0DB8:0000:0000:0000:0000:0000:0005"
-    assert ip_field(None, use_source_ip=True) == "src"
-    assert ip_field(None, use_source_ip=False) is None
+    assert build_ip_field("2001:db8::5", use_source_ip=False) == "2001:0DB8:0000:0000:0000:0000:0000:0005"
+    assert build_ip_field(None, use_source_ip=True) == "src"
+    assert build_ip_field(None, use_source_ip=False) is None
     with pytest.raises(PeerError):
-        ip_field("nowhere", use_source_ip=False)
+        build_ip_field("nowhere", use_source_ip=False)
 
 
 @pytest.mark.parametrize(
@@ -124,8 +126,10 @@ def test_enrollment_names_passwords_and_addresses_are_normalized() -> None:
         ([], "x", False),
     ],
 )
-def test_certificate_names_are_matched_against_the_host(names: list[str], host: str, matches: bool) -> None:
-    assert names_match(names, host) is matches
+def test_hostname_verification_passes_only_if_a_certificate_name_matches_the_host(
+    names: list[str], host: str, matches: bool
+) -> None:
+    assert any_name_matches_host(names, host) is matches
 
 
 def ask(tmp_path: Path, reply: bytes, **more: object) -> tuple[KeyEntry | None, list[str], list[bytes]]:
@@ -207,7 +211,7 @@ def test_a_closed_port_or_a_non_tls_service_is_logged_as_an_error(tmp_path: Path
     assert third.startswith("SSL error.")
 
 
-def test_a_silent_service_gives_a_read_error(tmp_path: Path) -> None:
+def test_enrollment_fails_with_a_read_error_if_the_server_sends_no_reply(tmp_path: Path) -> None:
     entry, told, _ = ask(tmp_path, b"")
     assert entry is None
     assert told[-2:] == [
@@ -216,6 +220,6 @@ def test_a_silent_service_gives_a_read_error(tmp_path: Path) -> None:
     ]
 
 
-def test_an_endless_reply_gives_no_key(tmp_path: Path) -> None:
+def test_enrollment_fails_if_the_server_reply_is_oversized(tmp_path: Path) -> None:
     entry, _, _ = ask(tmp_path, b"x" * 1_000_000)
     assert entry is None

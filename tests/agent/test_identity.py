@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from garrison.agent.identity import (
     MAX_UNAME_BYTES,
     Distribution,
-    System,
-    config_profile,
+    UnameInfo,
     decode_os_release,
-    uname_text,
+    format_config_profile,
+    format_uname_line,
 )
 from garrison.wire.keepalive import decode_keepalive
 
@@ -26,7 +26,7 @@ VERSION_CODENAME=bookworm
 ID=debian
 # a comment=not a value
 """
-SYSTEM = System(
+SYSTEM = UnameInfo(
     sysname="Linux",
     nodename="demo-host",
     release="6.1.0-28-amd64",
@@ -35,15 +35,15 @@ SYSTEM = System(
 )
 
 
-def test_the_uname_text_equals_that_of_a_stock_agent() -> None:
-    assert uname_text(SYSTEM, decode_os_release(DEBIAN), "v4.14.7") == (
+def test_the_uname_text_equals_that_of_a_wazuh_agent() -> None:
+    assert format_uname_line(SYSTEM, decode_os_release(DEBIAN), "v4.14.7") == (
         "Linux |demo-host |6.1.0-28-amd64 |#1 SMP PREEMPT_DYNAMIC Debian 6.1.119-1 (2024-11-22) |x86_64 "
         "[Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
     )
 
 
-def test_an_unknown_distribution_gives_the_plain_uname_text() -> None:
-    assert uname_text(SYSTEM, None, "v4.14.7") == (
+def test_the_uname_line_omits_os_release_details_if_the_distribution_is_unknown() -> None:
+    assert format_uname_line(SYSTEM, None, "v4.14.7") == (
         "Linux demo-host 6.1.0-28-amd64 #1 SMP PREEMPT_DYNAMIC Debian 6.1.119-1 (2024-11-22) x86_64 - Wazuh v4.14.7"
     )
 
@@ -57,7 +57,9 @@ def test_an_unknown_distribution_gives_the_plain_uname_text() -> None:
         ('NAME="un[cl]o|sed\nID=x\n', ("unclosed", "x", "")),
     ],
 )
-def test_os_release_of_other_distributions_is_decoded(text: str, wanted: tuple[str, str, str]) -> None:
+def test_os_release_files_are_parsed_into_distribution_name_platform_and_version(
+    text: str, wanted: tuple[str, str, str]
+) -> None:
     name, platform, version = wanted
     assert decode_os_release(text) == Distribution(name=name, platform=platform, version=version)
 
@@ -67,15 +69,17 @@ def test_an_unusable_os_release_gives_no_distribution(text: str) -> None:
     assert decode_os_release(text) is None
 
 
-def test_a_truncated_uname_text_keeps_the_version() -> None:
-    text = uname_text(replace(SYSTEM, version="ü" * 600), decode_os_release(DEBIAN), "v4.14.7")
+def test_an_overlong_uname_line_is_truncated_but_still_ends_with_the_agent_version() -> None:
+    text = format_uname_line(replace(SYSTEM, version="ü" * 600), decode_os_release(DEBIAN), "v4.14.7")
     assert len(text.encode()) <= MAX_UNAME_BYTES
     assert text.endswith("[Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7")
 
 
 @given(st.text(max_size=80), st.text(max_size=80))
-def test_no_host_name_breaks_the_keepalive(host: str, version: str) -> None:
-    text = uname_text(replace(SYSTEM, nodename=host, version=version), decode_os_release(DEBIAN), "v4.14.7")
+def test_the_keepalive_stays_parseable_with_any_host_name(host: str, version: str) -> None:
+    text = format_uname_line(
+        replace(SYSTEM, nodename=host, version=version), decode_os_release(DEBIAN), "v4.14.7"
+    )
     decoded = decode_keepalive(f"{text}\nx merged.mg\n\n")
     assert decoded is not None
     assert (decoded.version, decoded.os_name, decoded.merged_sum) == (
@@ -93,6 +97,6 @@ def test_no_host_name_breaks_the_keepalive(host: str, version: str) -> None:
         ("sid", "debian"),
     ],
 )
-def test_the_profile_names_the_system_as_stock_agents_do(version: str, profile: str) -> None:
-    assert config_profile(Distribution(name="x", platform="debian", version=version)) == profile
-    assert config_profile(None) == ""
+def test_the_config_profile_is_derived_from_the_distribution_as_in_wazuh(version: str, profile: str) -> None:
+    assert format_config_profile(Distribution(name="x", platform="debian", version=version)) == profile
+    assert format_config_profile(None) == ""

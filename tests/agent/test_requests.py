@@ -17,9 +17,9 @@ from garrison.agent.requests import (
     AgentView,
     CollectorStatistics,
     FileCount,
-    PendingAnswers,
+    PendingResponses,
     RetryRule,
-    answer_request,
+    build_response_to_manager_request,
     format_state_file,
 )
 from garrison.config.model import (
@@ -60,7 +60,7 @@ VIEW = AgentView(config=CONFIG, internal=format_internal_options(CONFIG.internal
 
 def said(question: str, view: AgentView = VIEW) -> str:
     target, _, payload = question.partition(" ")
-    return answer_request(target, payload, view).body.decode()
+    return build_response_to_manager_request(target, payload, view).body.decode()
 
 
 SAME = [
@@ -72,12 +72,12 @@ SAME = [
 
 
 @pytest.mark.parametrize("question", SAME)
-def test_a_request_gets_the_recorded_response(question: str) -> None:
+def test_a_manager_request_gets_the_same_response_as_from_a_recorded_wazuh_agent(question: str) -> None:
     recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     assert said(question) == recorded[question]
 
 
-def test_the_client_section_equals_that_of_a_stock_agent() -> None:
+def test_getconfig_client_returns_the_same_settings_as_a_wazuh_agent() -> None:
     recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     ours, theirs = (json.loads(text.split(" ", 1)[1])["client"] for text in (
         said("agent getconfig client"), recorded["agent getconfig client"]
@@ -88,7 +88,7 @@ def test_the_client_section_equals_that_of_a_stock_agent() -> None:
     assert list(ours) == list(theirs)
 
 
-def test_internal_options_are_those_of_a_stock_agent() -> None:
+def test_getconfig_internal_returns_the_same_option_names_as_a_wazuh_agent() -> None:
     recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     for question in ("agent getconfig internal", "logcollector getconfig internal"):
         theirs, ours = (
@@ -111,21 +111,21 @@ def test_internal_options_are_those_of_a_stock_agent() -> None:
         ("com getconfig logging", ActionAfterReply.NOTHING),
     ],
 )
-def test_a_command_request_is_confirmed_and_schedules_its_action(
+def test_a_restart_or_reload_request_returns_ok_and_schedules_the_action_after_the_response(
     question: str, after: ActionAfterReply
 ) -> None:
     target, payload = question.split(" ", 1)
-    reply = answer_request(target, payload, VIEW)
+    reply = build_response_to_manager_request(target, payload, VIEW)
     assert reply.after is after
     assert reply.body.startswith(b"ok ")
 
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("5", 5), ("-1", 3600), ("99999999", 3600), ("", None), ("x", None), ("1" * 40, None)],
+    [("5", 5), ("-1", 3600), ("99999999", 3600), ("", None), ("x", None), ("1" * 40, None), ("--5", None)],
 )
 def test_lock_restart_accepts_only_a_valid_duration(text: str, seconds: int | None) -> None:
-    reply = answer_request("com", f"lock_restart {text}", VIEW)
+    reply = build_response_to_manager_request("com", f"lock_restart {text}", VIEW)
     assert reply.lock_s == seconds
     assert reply.body.startswith(b"ok" if seconds is not None else b"err")
 
@@ -149,7 +149,7 @@ def test_the_collector_statistics_list_events_and_bytes_per_file() -> None:
     ]
 
 
-def test_the_localfile_configuration_includes_commands() -> None:
+def test_the_getconfig_localfile_response_includes_command_log_sources() -> None:
     command = LocalfileConfig(log_format="command", command="df -P", alias="disks", frequency_s=360)
     view = AgentView(config=AgentConfig(localfiles=(command,)), state=STATE)
     assert json.loads(said("logcollector getconfig localfile", view).split(" ", 1)[1]) == {
@@ -182,8 +182,8 @@ def test_the_state_file_shows_status_times_and_counters() -> None:
 
 
 @given(st.text(max_size=20), st.text(max_size=60))
-def test_any_request_gets_a_response(target: str, payload: str) -> None:
-    reply = answer_request(target, payload, VIEW)
+def test_arbitrary_request_text_always_gets_a_non_empty_response(target: str, payload: str) -> None:
+    reply = build_response_to_manager_request(target, payload, VIEW)
     assert reply.body
     assert reply.after is ActionAfterReply.NOTHING or payload.split()[0] in (
         "restart",
@@ -192,39 +192,39 @@ def test_any_request_gets_a_response(target: str, payload: str) -> None:
     )
 
 
-def test_over_udp_an_answer_is_repeated_until_its_ack() -> None:
-    one = PendingAnswers(RetryRule(interval_s=1, max_attempts=4))
-    assert one.open("1f")
-    assert one.knows("1f")
-    one.acknowledge("1f")
-    assert one.knows("1f"), "an ack of nothing changes nothing"
-    assert one.finish("1f", b"body", 0.0, True)
+def test_an_unacknowledged_udp_response_is_resent_up_to_the_attempt_limit() -> None:
+    one = PendingResponses(RetryRule(interval_s=1, max_attempts=4))
+    assert one.add_request("1f")
+    assert one.has_request("1f")
+    one.record_response_acknowledged("1f")
+    assert one.has_request("1f"), "an ack of nothing changes nothing"
+    assert one.record_response("1f", b"body", 0.0, True)
     sent = []
     for second in (1.0, 2.0, 3.0):
-        sent += one.expire(second)[0]
+        sent += one.collect_due_resends(second)[0]
     assert sent == [("1f", b"body")] * 3
-    assert one.expire(4.0) == ([], 1)
-    assert not one.knows("1f")
+    assert one.collect_due_resends(4.0) == ([], 1)
+    assert not one.has_request("1f")
 
 
-def test_an_ack_ends_the_repeating() -> None:
-    one = PendingAnswers(RetryRule())
-    one.open("1f")
-    one.finish("1f", b"body", 0.0, True)
-    one.acknowledge("1f")
+def test_an_ack_stops_the_retransmission_of_a_udp_response() -> None:
+    one = PendingResponses(RetryRule())
+    one.add_request("1f")
+    one.record_response("1f", b"body", 0.0, True)
+    one.record_response_acknowledged("1f")
     assert one.next_deadline() is None
-    assert one.expire(9.0) == ([], 0)
+    assert one.collect_due_resends(9.0) == ([], 0)
 
 
-def test_over_tcp_an_answer_is_sent_once() -> None:
-    one = PendingAnswers(RetryRule())
-    one.open("1f")
-    assert one.finish("1f", b"body", 0.0, False)
-    assert not one.knows("1f")
-    assert not one.finish("1f", b"body", 0.0, False)
+def test_a_response_over_tcp_is_not_retransmitted() -> None:
+    one = PendingResponses(RetryRule())
+    one.add_request("1f")
+    assert one.record_response("1f", b"body", 0.0, False)
+    assert not one.has_request("1f")
+    assert not one.record_response("1f", b"body", 0.0, False)
 
 
-def test_open_requests_are_bounded() -> None:
-    one = PendingAnswers(RetryRule())
-    assert all(one.open(str(number)) for number in range(MAX_OPEN_REQUESTS))
-    assert not one.open("more")
+def test_a_new_request_is_rejected_at_the_limit_of_pending_requests() -> None:
+    one = PendingResponses(RetryRule())
+    assert all(one.add_request(str(number)) for number in range(MAX_OPEN_REQUESTS))
+    assert not one.add_request("more")

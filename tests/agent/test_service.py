@@ -15,10 +15,10 @@ import pytest
 
 from garrison.agent.service import serve
 from garrison.core.clock import Clock, SystemClock
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry, decode_key_file
-from garrison.wire.merged import bundle_chunks, encode_bundle
+from garrison.wire.merged import encode_bundle, split_bundle_into_chunks
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.peers.scripted_manager import ScriptedManager, enrollment, manager
 from tests.support.ports import free_port
@@ -36,7 +36,7 @@ class Home:
         for folder in ("etc/shared", "logs", "active-response/bin"):
             (root / folder).mkdir(parents=True)
         if entry is not None:
-            (root / "etc/client.keys").write_text(entry.line() + "\n")
+            (root / "etc/client.keys").write_text(entry.format_line() + "\n")
         self.log = root / "app.log"
         self.log.touch()
         self.code: int | None = None
@@ -78,7 +78,7 @@ class Home:
     ) -> AsyncIterator[None]:
         stop = Stop()
         life = serve(self.root, clock or SystemClock(), SeededEntropy(), stop, reload=reload)
-        task = start(life, name="agent under test")
+        task = start_task(life, name="agent under test")
         try:
             yield
         finally:
@@ -141,7 +141,7 @@ def state(home: Home) -> str:
     return path.read_text() if path.exists() else ""
 
 
-def test_an_agent_with_a_fixed_address_omits_the_id_prefix(tmp_path: Path) -> None:
+def test_an_agent_with_a_fixed_ip_sends_messages_without_the_agent_id_prefix(tmp_path: Path) -> None:
     async def scene() -> None:
         entry = KeyEntry(id="002", name="web02", ip="127.0.0.1", key="b" * 64)
         home = Home(tmp_path, entry=entry)
@@ -156,10 +156,12 @@ def test_an_agent_with_a_fixed_address_omits_the_id_prefix(tmp_path: Path) -> No
 
 def push(node: ScriptedManager, content: bytes, md5: str | None = None) -> None:
     sum_ = md5 or hashlib.md5(content).hexdigest()
-    node.send(control.encode_file_begin(sum_, "merged.mg"), *bundle_chunks(content), control.FILE_END)
+    node.send(
+        control.encode_file_begin(sum_, "merged.mg"), *split_bundle_into_chunks(content), control.FILE_END
+    )
 
 
-def test_a_pushed_bundle_is_unpacked_and_applied_at_once(tmp_path: Path) -> None:
+def test_shared_config_pushed_by_the_manager_is_unpacked_and_applied_immediately(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         other = tmp_path / "other.log"
@@ -191,7 +193,7 @@ def test_a_pushed_bundle_is_unpacked_and_applied_at_once(tmp_path: Path) -> None
     played(scene)
 
 
-def test_a_push_at_each_keepalive_causes_no_keepalive_storm(tmp_path: Path) -> None:
+def test_repeated_shared_config_pushes_cause_no_keepalive_storm(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -209,7 +211,7 @@ def test_a_push_at_each_keepalive_causes_no_keepalive_storm(tmp_path: Path) -> N
     played(scene)
 
 
-def test_invalid_bundles_write_nothing_outside_and_delete_nothing(tmp_path: Path) -> None:
+def test_an_invalid_config_bundle_cannot_escape_the_shared_folder_or_delete_files(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         before = sorted(tmp_path.rglob("*"))
@@ -235,7 +237,9 @@ def test_invalid_bundles_write_nothing_outside_and_delete_nothing(tmp_path: Path
     played(scene)
 
 
-def test_requests_of_the_manager_are_answered(tmp_path: Path) -> None:
+def test_the_running_agent_responds_to_getconfig_and_getstate_requests_from_the_manager(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -257,7 +261,7 @@ def test_requests_of_the_manager_are_answered(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_answers_over_udp_are_acknowledged_and_sent_again(tmp_path: Path) -> None:
+def test_udp_requests_are_acknowledged_and_their_responses_are_retransmitted(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY, udp=True) as node:
@@ -298,7 +302,7 @@ def test_the_manager_can_restart_and_reload_the_agent(tmp_path: Path) -> None:
                 order = (
                     b'{"version":1,"origin":{"module":""},"command":"restart-wazuh0","parameters":{}} - null'
                 )
-                node.send(control.encode_execd(order))
+                node.send(control.encode_active_response(order))
                 await until(lambda: node.connections == 2)
                 home.append("two")
                 await until(lambda: node.lines == [b"one", b"two"])
@@ -308,7 +312,7 @@ def test_the_manager_can_restart_and_reload_the_agent(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_locked_restart_waits(tmp_path: Path) -> None:
+def test_an_agent_restart_is_deferred_until_the_restart_lock_expires(tmp_path: Path) -> None:
     async def scene() -> None:
         home, clock = Home(tmp_path), FakeClock()
         async with manager(ENTRY) as node:
@@ -327,7 +331,7 @@ def test_a_locked_restart_waits(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_faulty_configuration_changes_nothing(tmp_path: Path) -> None:
+def test_reloading_an_invalid_configuration_keeps_the_current_configuration(tmp_path: Path) -> None:
     async def scene() -> None:
         home, reload = Home(tmp_path), asyncio.Event()
         async with manager(ENTRY) as node:
@@ -343,7 +347,7 @@ def test_a_faulty_configuration_changes_nothing(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_start_without_a_usable_configuration_fails(tmp_path: Path) -> None:
+def test_the_agent_exits_with_code_1_if_ossec_conf_is_malformed_at_startup(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         (home.root / "etc/ossec.conf").write_text("<ossec_config><client>")
@@ -354,7 +358,7 @@ def test_a_start_without_a_usable_configuration_fails(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_start_without_key_and_enrollment_fails(tmp_path: Path) -> None:
+def test_the_agent_exits_with_code_1_if_it_has_no_key_and_enrollment_is_disabled(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path, entry=None)
         home.configure(1)
@@ -370,7 +374,7 @@ def test_the_agent_enrolls_stores_its_key_and_connects(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path, entry=None)
         (home.root / "etc/authd.pass").write_text("demo secret\n")
-        reply = f"OSSEC K:'{ENTRY.line()}'".encode()
+        reply = f"OSSEC K:'{ENTRY.format_line()}'".encode()
         async with manager(ENTRY) as node, enrollment(tmp_path / "tls", reply) as service:
             xml = (
                 f"<enabled>yes</enabled><port>{service.port}</port><agent_name>web01</agent_name>"
@@ -405,7 +409,7 @@ def test_a_refused_key_makes_the_agent_enroll_again(tmp_path: Path) -> None:
     async def scene() -> None:
         old = KeyEntry(id="001", name="web01", ip="any", key="f" * 64)
         home = Home(tmp_path, entry=old)
-        reply = f"OSSEC K:'{ENTRY.line()}'".encode()
+        reply = f"OSSEC K:'{ENTRY.format_line()}'".encode()
         async with enrollment(tmp_path / "tls", reply) as service, manager(ENTRY) as node:
             port = free_port()
             refusing = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", port)
@@ -421,12 +425,12 @@ def test_a_refused_key_makes_the_agent_enroll_again(tmp_path: Path) -> None:
                 await node.stop()
                 await node.listen(port)
                 await hello(node)
-        assert service.requests[0] == f"OSSEC A:'web01' V:'v4.14.7' K:'{old.hash()}'\n".encode()
+        assert service.requests[0] == f"OSSEC A:'web01' V:'v4.14.7' K:'{old.key_hash()}'\n".encode()
 
     played(scene)
 
 
-def test_failover_to_the_second_server_loses_and_doubles_nothing(tmp_path: Path) -> None:
+def test_failover_to_the_second_server_neither_loses_nor_duplicates_events(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as first, manager(ENTRY) as second:
@@ -481,11 +485,13 @@ def test_the_agent_holds_events_back_from_a_silent_manager_and_fails_over(tmp_pa
     played(scene)
 
 
-def test_a_refused_version_is_logged(tmp_path: Path) -> None:
+def test_the_agent_logs_the_error_when_the_manager_rejects_its_version(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
-            node.greeting = control.encode_err("Agent version must be lower or equal to manager version\n")
+            node.greeting = control.encode_handshake_error(
+                "Agent version must be lower or equal to manager version\n"
+            )
             home.configure(node.port)
             async with home.running():
                 await until(lambda: "Unable to connect to any server." in home.told)
@@ -495,7 +501,9 @@ def test_a_refused_version_is_logged(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_flood_from_the_local_queue_drops_events_and_reports_buffer_levels(tmp_path: Path) -> None:
+def test_a_flood_on_the_queue_socket_drops_excess_events_and_sends_buffer_full_warnings(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         options = "agent.tolerance=0\nagent.min_eps=50\n"
@@ -527,7 +535,7 @@ def test_a_flood_from_the_local_queue_drops_events_and_reports_buffer_levels(tmp
     played(scene)
 
 
-def test_a_flood_of_lines_waits_in_its_file(tmp_path: Path) -> None:
+def test_a_log_burst_larger_than_the_buffer_is_delivered_completely_and_in_order(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -544,7 +552,7 @@ def test_a_flood_of_lines_waits_in_its_file(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_restart_of_the_agent_loses_and_doubles_nothing(tmp_path: Path) -> None:
+def test_an_agent_restart_neither_loses_nor_duplicates_log_lines(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -565,7 +573,7 @@ def test_a_restart_of_the_agent_loses_and_doubles_nothing(tmp_path: Path) -> Non
     played(scene)
 
 
-def test_shutdown_takes_seconds_whatever_the_manager_does(tmp_path: Path) -> None:
+def test_the_agent_shuts_down_promptly_even_if_the_manager_is_unresponsive(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         mute = await asyncio.start_server(lambda reader, writer: asyncio.sleep(600), "127.0.0.1", 0)
@@ -592,11 +600,11 @@ def test_an_active_response_is_executed_and_then_reverted(tmp_path: Path) -> Non
                 await hello(node)
                 alert = '"parameters":{"extra_args":["two words","; rm -rf /"],"alert":{"data":{"srcip":"203.0.113.7"}}}}'
                 head = '{"version":1,"origin":{"name":"n","module":""},"command":'
-                node.send(control.encode_execd(f'{head}"demo-block15",{alert}'.encode()))
+                node.send(control.encode_active_response(f'{head}"demo-block15",{alert}'.encode()))
                 await until(lambda: said.exists() and said.read_text().count("\n") == 1)
-                node.send(control.encode_execd(f'{head}"nosuch0",{alert}'.encode()))
-                node.send(control.encode_execd(f'{head}"!../../../bin/sh",{alert}'.encode()))
-                node.send(control.encode_execd(b"not json"))
+                node.send(control.encode_active_response(f'{head}"nosuch0",{alert}'.encode()))
+                node.send(control.encode_active_response(f'{head}"!../../../bin/sh",{alert}'.encode()))
+                node.send(control.encode_active_response(b"not json"))
                 await until(lambda: home.told.count("(1311): Invalid command name") == 2)
 
                 async def is_taken_back() -> bool:
@@ -614,7 +622,9 @@ def test_an_active_response_is_executed_and_then_reverted(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_agent_survives_any_message_of_a_manager(tmp_path: Path, seed: int) -> None:
+def test_the_agent_keeps_sending_events_after_receiving_fuzzed_manager_messages(
+    tmp_path: Path, seed: int
+) -> None:
     async def scene() -> None:
         home, chance = Home(tmp_path), random.Random(seed)
         words = [
@@ -650,7 +660,7 @@ def test_the_agent_survives_any_message_of_a_manager(tmp_path: Path, seed: int) 
     played(scene)
 
 
-def test_a_file_that_appears_under_a_pattern_during_a_stop_is_read(tmp_path: Path) -> None:
+def test_a_file_matching_a_glob_is_read_if_created_during_agent_downtime(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         source = (

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.alerts.closing_store import close_days
+from garrison.alerts.closing_store import sign_and_compress_past_days
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT
 from garrison.core.errors import StoreError
 
@@ -24,10 +24,10 @@ def put(logs: Path, day: int, content: bytes, part: str = "") -> Path:
 
 
 def close(logs: Path, *, sign: bool = True, compress: bool = True) -> None:
-    close_days(logs, [ALERTS_JSON], TODAY, sign=sign, compress=compress)
+    sign_and_compress_past_days(logs, [ALERTS_JSON], TODAY, sign=sign, compress=compress)
 
 
-def test_a_day_is_signed_over_all_its_parts_then_compressed(tmp_path: Path) -> None:
+def test_all_alert_files_of_a_past_day_share_one_checksum_file_and_are_compressed(tmp_path: Path) -> None:
     first, second, current = (
         put(tmp_path, 24, b"one\n"),
         put(tmp_path, 24, b"two\n", "-001"),
@@ -44,7 +44,7 @@ def test_a_day_is_signed_over_all_its_parts_then_compressed(tmp_path: Path) -> N
     assert packed.stat().st_mode & 0o777 == 0o640
 
 
-def test_missed_days_are_signed_in_order_and_chained(tmp_path: Path) -> None:
+def test_the_checksum_file_of_each_past_day_chains_to_that_of_the_previous_day(tmp_path: Path) -> None:
     put(tmp_path, 23, b"one\n")
     put(tmp_path, 24, b"two\n")
     close(tmp_path)
@@ -56,7 +56,7 @@ def test_missed_days_are_signed_in_order_and_chained(tmp_path: Path) -> None:
     )
 
 
-def test_closing_a_day_twice_changes_nothing(tmp_path: Path) -> None:
+def test_signing_and_compressing_past_alert_files_is_idempotent(tmp_path: Path) -> None:
     put(tmp_path, 24, b"one\n")
     close(tmp_path)
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
@@ -64,7 +64,7 @@ def test_closing_a_day_twice_changes_nothing(tmp_path: Path) -> None:
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
 
 
-def test_a_kill_between_compressing_and_removing_is_recovered(tmp_path: Path) -> None:
+def test_alert_file_compression_interrupted_by_a_kill_is_redone_on_the_next_run(tmp_path: Path) -> None:
     plain = put(tmp_path, 24, b"one\n")
     packed = plain.with_name(plain.name + ".gz")
     packed.write_bytes(b"half")
@@ -77,20 +77,22 @@ def test_a_kill_between_compressing_and_removing_is_recovered(tmp_path: Path) ->
     ]
 
 
-def test_a_day_without_alerts_keeps_the_chain(tmp_path: Path) -> None:
+def test_a_day_without_alerts_still_gets_a_checksum_file(tmp_path: Path) -> None:
     close(tmp_path)
     assert ") = none" in (tmp_path / "alerts/2026/Nov/ossec-alerts-24.json.sum").read_text()
 
 
-def test_disabled_signing_and_compression_leave_the_file_alone(tmp_path: Path) -> None:
+def test_a_past_alert_file_gets_no_checksum_or_gz_file_if_signing_and_compression_are_off(
+    tmp_path: Path,
+) -> None:
     plain = put(tmp_path, 24, b"one\n")
     close(tmp_path, sign=False, compress=False)
     assert [path.name for path in plain.parent.iterdir()] == [plain.name]
 
 
-def test_a_folder_with_the_same_name_is_reported(tmp_path: Path) -> None:
+def test_compression_fails_and_keeps_the_alert_file_if_the_gz_path_is_a_directory(tmp_path: Path) -> None:
     plain = put(tmp_path, 24, b"one\n")
     plain.with_name(plain.name + ".gz").mkdir()
     with pytest.raises(StoreError):
-        close_days(tmp_path, [ALERTS_TEXT, ALERTS_JSON], TODAY, sign=True, compress=True)
+        sign_and_compress_past_days(tmp_path, [ALERTS_TEXT, ALERTS_JSON], TODAY, sign=True, compress=True)
     assert plain.exists()

@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.alerts import data_shape
-from garrison.alerts.data_shape import DataShapes, make_shape
+from garrison.alerts.data_shape import DataTemplateCache, build_data_template
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import data_object
+from garrison.alerts.record import build_data_object
 from garrison.analysis.event import STATIC_FIELDS
 from tests.alerts.samples import event
 
@@ -23,40 +23,42 @@ names = st.lists(
 
 
 @given(st.lists(st.sampled_from(STATIC_FIELDS), max_size=4, unique=True), names)
-def test_a_filled_template_equals_the_object(static: list[str], dynamic: list[bytes]) -> None:
+def test_json_from_a_filled_data_template_equals_the_directly_encoded_data_object(
+    static: list[str], dynamic: list[bytes]
+) -> None:
     values = [b"v%d" % place for place in range(len(static) + len(dynamic))]
     subject = event(
         static=dict(zip(static, values, strict=False)),
         dynamic=list(zip(dynamic, values[len(static) :], strict=True)),
     )
-    shape = make_shape((tuple(static), tuple(dynamic)))
+    shape = build_data_template((tuple(static), tuple(dynamic)))
     filled = b"".join(
         piece + values[place] for piece, place in zip(shape.pieces, shape.order, strict=False)
     ) + b"".join(shape.pieces[-1:])
-    wanted = data_object(subject)
+    wanted = build_data_object(subject)
     assert filled == (encode_json(wanted) if wanted else b"")
 
 
-def test_a_deeply_nested_name_gets_a_template() -> None:
-    shape = make_shape(((), (b".".join([b"a"] * 5_000),)))
+def test_a_json_template_is_built_for_a_field_name_nested_5000_levels_deep() -> None:
+    shape = build_data_template(((), (b".".join([b"a"] * 5_000),)))
     assert shape.order == [0]
     assert b"".join(shape.pieces) == b'{"a":' * 5_000 + b'""' + b"}" * 5_000
 
 
-def test_non_utf8_names_are_refused() -> None:
+def test_building_a_json_template_rejects_non_utf8_field_names() -> None:
     with pytest.raises(TypeError):
-        make_shape(((), (b"\xff",)))
+        build_data_template(((), (b"\xff",)))
 
 
-def test_the_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    shapes = DataShapes()
+def test_the_json_template_cache_stays_within_its_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    shapes = DataTemplateCache()
     long = ((), (b"n" * 9_000,))
-    assert shapes.of(long) is not shapes.of(long)
-    monkeypatch.setattr(data_shape, "MAX_KEPT_BYTES", 2_000)
+    assert shapes.get_template(long) is not shapes.get_template(long)
+    monkeypatch.setattr(data_shape, "MAX_CACHE_BYTES", 2_000)
     first = ((), (b"a",))
-    kept = shapes.of(first)
-    assert shapes.of(first) is kept
+    kept = shapes.get_template(first)
+    assert shapes.get_template(first) is kept
     for number in range(10):
-        shapes.of(((), (b"b%d" % number,)))
-    assert shapes.of(first) is not kept
-    assert 0 < len(shapes._known) < 5
+        shapes.get_template(((), (b"b%d" % number,)))
+    assert shapes.get_template(first) is not kept
+    assert 0 < len(shapes._templates) < 5

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_any_json, encode_json, escape_json_string
+from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_json, encode_json_fallback, escape_json_string
 
 SAMPLES: list[tuple[Any, bytes]] = [
     ({"a": "x/y", "b": 1}, b'{"a":"x/y","b":1}'),
@@ -28,16 +28,16 @@ SAMPLES: list[tuple[Any, bytes]] = [
 
 
 @pytest.mark.parametrize(("value", "expected"), SAMPLES)
-def test_both_encoders_give_the_expected_json(value: Any, expected: bytes) -> None:
+def test_the_fast_and_the_fallback_encoder_produce_the_expected_json(value: Any, expected: bytes) -> None:
     assert encode_json(value) == expected
-    assert encode_any_json(value) == expected
+    assert encode_json_fallback(value) == expected
 
 
-def test_a_lone_surrogate_is_encoded() -> None:
+def test_encode_json_writes_a_lone_surrogate_as_raw_bytes_instead_of_raising() -> None:
     assert encode_json({"a": "\ud800"}) == b'{"a":"\xed\xa0\x80"}'
 
 
-def test_deeply_nested_values_are_encoded() -> None:
+def test_encode_json_encodes_a_list_nested_3000_levels_deep_without_recursion_error() -> None:
     value: Any = "\udcff"
     for _ in range(3000):
         value = [value]
@@ -59,12 +59,12 @@ JSON = st.recursive(
 
 
 @given(JSON)
-def test_the_slow_encoder_equals_the_fast_one(value: Any) -> None:
-    assert encode_any_json(value) == orjson.dumps(value)
+def test_the_fallback_json_encoder_produces_the_same_bytes_as_orjson(value: Any) -> None:
+    assert encode_json_fallback(value) == orjson.dumps(value)
 
 
 @given(st.binary(max_size=80))
-def test_round_trip_of_bytes(raw: bytes) -> None:
+def test_arbitrary_bytes_survive_a_json_encode_decode_round_trip(raw: bytes) -> None:
     line = encode_json({"full_log": raw.decode("utf-8", "surrogateescape")})
     assert b"\n" not in line
     assert (
@@ -74,7 +74,7 @@ def test_round_trip_of_bytes(raw: bytes) -> None:
 
 
 @pytest.mark.parametrize("before", [b"", b"\xc3", b"x" * MAX_CHECKED_BYTES], ids=["alone", "UTF-8", "long"])
-def test_each_byte_is_escaped_as_the_slow_encoder_does(before: bytes) -> None:
+def test_escape_json_string_agrees_with_the_fallback_encoder_for_every_byte(before: bytes) -> None:
     for byte in range(256):
         text = before + bytes([byte])
-        assert b'"' + escape_json_string(text) + b'"' == encode_any_json(text)
+        assert b'"' + escape_json_string(text) + b'"' == encode_json_fallback(text)

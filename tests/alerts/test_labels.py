@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.alerts.labels import Labels, labels_of_keepalive, visible_labels
-from garrison.alerts.line import AlertLines
-from garrison.alerts.record import Context, alert_object
+from garrison.alerts.labels import Labels, filter_visible_labels, parse_keepalive_labels
+from garrison.alerts.line import AlertLineEncoder
+from garrison.alerts.record import Context, build_alert_object
 from tests.alerts.samples import event, verdict
 
 LINES = '"env.tier":prod\n!"owner":ana\n#"_agent_ip":10.0.0.5\n"_x":y\nnot a label\n"broken\n"empty":'
@@ -24,13 +24,13 @@ LINES = '"env.tier":prod\n!"owner":ana\n#"_agent_ip":10.0.0.5\n"_x":y\nnot a lab
     ],
 )
 def test_labels_are_parsed_from_a_keepalive(text: str, shows_hidden: bool, expected: Labels | None) -> None:
-    assert labels_of_keepalive(text, shows_hidden=shows_hidden) == expected
+    assert parse_keepalive_labels(text, include_hidden=shows_hidden) == expected
 
 
-def test_hidden_labels_of_the_manager_are_left_out() -> None:
+def test_hidden_and_underscore_prefixed_labels_are_filtered_out() -> None:
     labels = [("a", "1", False), ("b", "2", True), ("_c", "3", False)]
-    assert visible_labels(labels, shows_hidden=False) == (("a", "1"),)
-    assert visible_labels([], shows_hidden=False) is None
+    assert filter_visible_labels(labels, include_hidden=False) == (("a", "1"),)
+    assert filter_visible_labels([], include_hidden=False) is None
 
 
 @pytest.mark.parametrize(
@@ -40,15 +40,17 @@ def test_hidden_labels_of_the_manager_are_left_out() -> None:
 def test_alerts_contain_the_labels_of_their_agent(labels: Labels | None, expected: dict[str, object]) -> None:
     context = Context(manager_name="vm", labels=lambda identity: labels)
     subject = event(agent_id=b"001")
-    agent = alert_object(verdict(subject), context, "1.0")["agent"]
+    agent = build_alert_object(verdict(subject), context, "1.0")["agent"]
     assert agent == {"id": "001", **expected}
-    assert (b'"labels"' in AlertLines(context).alert(verdict(subject), "1.0")) == (labels is not None)
+    assert (b'"labels"' in AlertLineEncoder(context).encode_alert(verdict(subject), "1.0")) == (
+        labels is not None
+    )
 
 
 def test_large_label_sets_are_not_cached() -> None:
     text = "\n".join(f'"key{number}":{"v" * 100}' for number in range(100))
-    found = labels_of_keepalive(text)
+    found = parse_keepalive_labels(text)
     assert found is not None and len(found) == 100
     context = Context(manager_name="vm", labels=lambda identity: found)
-    fast, made = AlertLines(context), verdict(event(agent_id=b"001"))
-    assert fast.alert(made, "1.0") == fast.alert(made, "1.0") and fast._agents == {}
+    fast, made = AlertLineEncoder(context), verdict(event(agent_id=b"001"))
+    assert fast.encode_alert(made, "1.0") == fast.encode_alert(made, "1.0") and fast._agents == {}

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.labels import Labels
-from garrison.alerts.line import AlertLines
-from garrison.alerts.record import Context, alert_object, archive_object
+from garrison.alerts.line import AlertLineEncoder
+from garrison.alerts.record import Context, build_alert_object, build_archive_object
 from garrison.analysis.event import STATIC_FIELDS, Arrival, DecoderInfo, MitreMark, RuleInfo, Verdict
 from garrison.analysis.run import Analyzer
 from tests.alerts.samples import AT, event, rule, verdict
@@ -32,14 +32,17 @@ CONTEXT = Context(
     labels=lambda identity: LABELS.get(identity),
     mitre=lambda mark: {"id": [each.decode() for each in mark.ids], "tactic": [], "technique": []},
 )
-FAST = AlertLines(CONTEXT)
+FAST = AlertLineEncoder(CONTEXT)
 
 
-def same(made: Verdict, fast: AlertLines = FAST, context: Context = CONTEXT) -> bytes:
+def same(made: Verdict, fast: AlertLineEncoder = FAST, context: Context = CONTEXT) -> bytes:
     """Return the alert's line after comparing both lines with the objects of `record`."""
-    alert = fast.alert(made, "1.0")
-    assert alert == encode_json(alert_object(made, context, "1.0")) + b"\n"
-    assert fast.archive(made, "1.0") == encode_json(archive_object(made, context, "1.0")) + b"\n"
+    alert = fast.encode_alert(made, "1.0")
+    assert alert == encode_json(build_alert_object(made, context, "1.0")) + b"\n"
+    assert (
+        fast.encode_archive_line(made, "1.0")
+        == encode_json(build_archive_object(made, context, "1.0")) + b"\n"
+    )
     return alert
 
 
@@ -63,7 +66,7 @@ def corpus() -> list[Verdict]:
     return found
 
 
-def test_both_encoders_agree_on_all_logs_of_the_corpus() -> None:
+def test_fast_and_generic_alert_encoders_give_equal_json_for_all_corpus_logs() -> None:
     if not lines("cases.jsonl"):
         pytest.skip(ABSENT)
     for made in corpus():
@@ -125,7 +128,7 @@ verdicts = st.builds(
 
 @settings(max_examples=300, deadline=None)
 @given(verdicts)
-def test_both_encoders_agree_on_any_event(parts: dict) -> None:  # type: ignore[type-arg]
+def test_fast_and_generic_alert_encoders_give_equal_json_for_random_events(parts: dict) -> None:  # type: ignore[type-arg]
     subject = event(
         at=AT + parts["after"],
         location=parts["location"],
@@ -148,31 +151,33 @@ def test_both_encoders_agree_on_any_event(parts: dict) -> None:  # type: ignore[
     )
 
 
-def test_file_integrity_is_encoded_by_record() -> None:
+def test_the_json_of_a_file_integrity_alert_contains_the_syscheck_object() -> None:
     subject = event()
     subject.extra = {"path": "/etc/a", "event": "modified"}
     assert b'"syscheck":{"path":"/etc/a","event":"modified"}' in same(verdict(subject))
 
 
-def test_both_encoders_agree_without_cluster_and_node_name() -> None:
+def test_fast_and_generic_alert_encoders_agree_if_cluster_or_node_name_is_unset() -> None:
     for context in (Context(manager_name="vm"), Context(manager_name="v\u00e4", cluster_name="c")):
-        same(verdict(), AlertLines(context), context)
+        same(verdict(), AlertLineEncoder(context), context)
 
 
-def test_a_changed_agent_name_is_used_at_once() -> None:
+def test_a_changed_agent_ip_appears_in_the_next_alert() -> None:
     known: dict[str, str] = {}
     context = Context(manager_name="vm", agent_ip=known.get)
-    fast = AlertLines(context)
+    fast = AlertLineEncoder(context)
     subject = event(agent_id=b"001", location=b"(web01) any->x")
     assert b'"agent":{"id":"001","name":"gate"}' in same(verdict(subject), fast, context)
     known["001"] = "10.0.0.9"
     assert b'"ip":"10.0.0.9"' in same(verdict(subject), fast, context)
 
 
-def test_old_rules_do_not_accumulate(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("garrison.alerts.line.MAX_CACHED", 3)
-    fast = AlertLines(CONTEXT)
+def test_the_rule_cache_of_the_alert_encoder_stays_within_its_size_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("garrison.alerts.line.MAX_CACHE_ENTRIES", 3)
+    fast = AlertLineEncoder(CONTEXT)
     for number in range(10):
         rule_info = RuleInfo(id=number, level=3, description=b"x", groups=b"g,", path="x", line=1)
-        assert b'"id":"%d"' % number in fast.alert(replace(verdict(), rule=rule_info), "1.0")
+        assert b'"id":"%d"' % number in fast.encode_alert(replace(verdict(), rule=rule_info), "1.0")
     assert len(fast._rules) <= 3

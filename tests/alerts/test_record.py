@@ -8,7 +8,13 @@ import time
 import pytest
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, NestedFields, alert_object, data_object, format_local_time
+from garrison.alerts.record import (
+    Context,
+    NestedFields,
+    build_alert_object,
+    build_data_object,
+    format_local_time,
+)
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo, Verdict
 from tests.alerts.samples import event, rule, verdict
 
@@ -19,7 +25,7 @@ def made(subject: Event, rule_info: RuleInfo | None = None, alert_id: str = "179
     found = Verdict(
         event=subject, rule=rule_info, description=rule_info.description if rule_info else b"", fired_times=1
     )
-    return encode_json(alert_object(found, CONTEXT, alert_id)).decode()
+    return encode_json(build_alert_object(found, CONTEXT, alert_id)).decode()
 
 
 @pytest.fixture(autouse=True)
@@ -28,7 +34,7 @@ def _utc(monkeypatch: pytest.MonkeyPatch) -> None:
     time.tzset()
 
 
-def test_an_alert_of_an_agent_equals_the_stock_sample() -> None:
+def test_the_json_of_an_agent_alert_equals_the_wazuh_sample() -> None:
     """The first example of docs/protocol/alerts.md 2.6, without its ATT&CK names."""
     log = b"Mar  3 10:00:00 web01 sshd[411]: Failed password for invalid user eve from 203.0.113.9 port 4000 ssh2"
     subject = event(
@@ -61,7 +67,7 @@ def test_an_alert_of_an_agent_equals_the_stock_sample() -> None:
     )
 
 
-def test_an_event_without_decoder_or_rule_equals_the_stock_sample() -> None:
+def test_the_json_of_an_event_without_decoder_or_rule_equals_the_wazuh_sample() -> None:
     subject = event(
         at=1795576976.471,
         location=b"(web01) 10.0.0.5->/var/log/x.log",
@@ -76,7 +82,7 @@ def test_an_event_without_decoder_or_rule_equals_the_stock_sample() -> None:
     )
 
 
-def test_an_event_of_a_host_without_an_agent_equals_the_stock_sample() -> None:
+def test_the_json_of_an_agentless_event_equals_the_wazuh_sample() -> None:
     subject = event(
         at=1795577100.161,
         location=b"(ssh_integrity_check_linux) root@192.0.2.1->syscheck",
@@ -91,7 +97,7 @@ def test_an_event_of_a_host_without_an_agent_equals_the_stock_sample() -> None:
     )
 
 
-def test_an_assessment_alert_has_compliance_fields_and_file_lists() -> None:
+def test_an_sca_alert_has_compliance_tags_in_its_rule_and_the_checked_files_as_a_list() -> None:
     fields = {
         "sca.type": "check",
         "sca.check.id": "28500",
@@ -140,23 +146,23 @@ def test_only_rootcheck_rules_take_compliance_tags_from_the_log() -> None:
         (b"a>b", b"000", {"id": "000", "name": "vm"}, "a>b"),
     ],
 )
-def test_agent_and_location_are_derived_from_the_event_source(
+def test_the_agent_and_location_fields_of_an_alert_are_parsed_from_the_raw_event_location(
     location: bytes, agent_id: bytes, agent: dict[str, str], shown: str
 ) -> None:
     subject = event(location=location, agent_id=agent_id)
     subject.hostname = b""
-    found = alert_object(verdict(subject), CONTEXT, "1.0")
+    found = build_alert_object(verdict(subject), CONTEXT, "1.0")
     assert (found["agent"], found["location"]) == (agent, shown)
 
 
-def test_labels_nest_and_known_addresses_take_precedence() -> None:
+def test_the_agent_object_of_an_alert_has_the_stored_agent_ip_and_nests_dotted_labels() -> None:
     context = Context(
         manager_name="vm",
         agent_ip=lambda identity: "10.9.9.9",
         labels=lambda identity: (("a.b", "1"), ("A.c", "2"), ("a", "3")),
     )
     subject = event(location=b"(web01) 10.0.0.5->x", agent_id=b"001")
-    assert alert_object(verdict(subject), context, "1.0")["agent"] == {
+    assert build_alert_object(verdict(subject), context, "1.0")["agent"] == {
         "id": "001",
         "name": "gate",
         "ip": "10.9.9.9",
@@ -164,7 +170,7 @@ def test_labels_nest_and_known_addresses_take_precedence() -> None:
     }
 
 
-def test_milliseconds_are_cut() -> None:
+def test_alert_timestamps_are_truncated_to_milliseconds_not_rounded() -> None:
     assert [
         format_local_time(1795576975 + part)[19:23] for part in (0.0, 0.666, 0.6669, 0.999999, 0.001, 0.0009)
     ] == [
@@ -177,11 +183,11 @@ def test_milliseconds_are_cut() -> None:
     ]
 
 
-def test_header_stands_behind_data_when_only_the_host_is_known() -> None:
+def test_alert_json_puts_predecoder_after_data_if_the_syslog_header_has_only_a_hostname() -> None:
     subject = event()
     assert [
         name
-        for name in alert_object(verdict(subject), CONTEXT, "1.0")
+        for name in build_alert_object(verdict(subject), CONTEXT, "1.0")
         if name in ("predecoder", "decoder", "data")
     ] == [
         "decoder",
@@ -189,7 +195,7 @@ def test_header_stands_behind_data_when_only_the_host_is_known() -> None:
         "predecoder",
     ]
     subject.timestamp = b"Mar  3 10:00:00"
-    assert list(alert_object(verdict(subject), CONTEXT, "1.0"))[-4:] == [
+    assert list(build_alert_object(verdict(subject), CONTEXT, "1.0"))[-4:] == [
         "predecoder",
         "decoder",
         "data",
@@ -221,7 +227,7 @@ def test_dotted_field_names_become_nested_objects(
 ) -> None:
     static = {"srcip": b"0"} if fields[0][0] == "SrcIP" else {}
     subject = event(static=static, dynamic=[(name.encode(), value.encode()) for name, value in fields])
-    found = data_object(subject)
+    found = build_data_object(subject)
     assert found == expected
     assert json.dumps(found) == json.dumps(expected)
 
@@ -233,12 +239,12 @@ def test_a_deeply_nested_name_causes_no_stack_overflow() -> None:
     assert list(nested.members) == ["a"]
 
 
-def test_numbers_in_nested_arrays_are_written_as_the_reference_does() -> None:
+def test_numbers_in_nested_arrays_are_formatted_as_in_wazuh() -> None:
     fields = [(b"a", b'[{"b":[2.0]}]'), (b"c", b"[[18446744073709551617]]")]
     assert '"a":[{"b":[2]}],"c":[[18446744073709551617]]' in made(event(dynamic=fields))
 
 
 @pytest.mark.parametrize("levels", [901, 1024])
-def test_a_very_deep_array_stays_text(levels: int) -> None:
+def test_a_too_deeply_nested_array_field_is_encoded_as_a_json_string(levels: int) -> None:
     deep = "[" * levels + "1" + "]" * levels
     assert f'"a":"{deep}"' in made(event(dynamic=[(b"a", deep.encode())]))

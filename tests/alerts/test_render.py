@@ -8,13 +8,13 @@ from datetime import UTC, timedelta, timezone
 import pytest
 
 from garrison.alerts.render import (
-    alert_json,
-    alert_text,
-    archive_text,
-    custom_text,
-    firewall_text,
+    encode_alert_json_line,
+    format_alert_text,
+    format_archive_line,
+    format_custom_alert,
+    format_firewall_line,
     format_timestamp,
-    is_archived,
+    should_archive,
 )
 from tests.alerts.samples import AT, LOG, event, verdict
 
@@ -26,8 +26,8 @@ def test_a_timestamp_is_formatted_in_the_given_time_zone() -> None:
     assert format_timestamp(AT, timezone(timedelta(hours=-4))) == b"2026 Nov 24 23:22:55"
 
 
-def test_an_alert_of_the_manager_has_the_stock_text_format() -> None:
-    assert alert_text(verdict(), "1795576975.520", WHEN) == (
+def test_a_manager_alert_is_rendered_in_the_wazuh_alerts_log_format() -> None:
+    assert format_alert_text(verdict(), "1795576975.520", WHEN) == (
         b"** Alert 1795576975.520: - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
         b"2026 Nov 25 03:22:55 gate->/var/log/auth.log\n"
         b"Rule: 200101 (level 3) -> 'sshd: login accepted.'\n"
@@ -37,7 +37,7 @@ def test_an_alert_of_the_manager_has_the_stock_text_format() -> None:
     )
 
 
-def test_an_agent_alert_with_all_fields_has_the_stock_text_format() -> None:
+def test_an_agent_alert_with_all_fields_is_rendered_in_the_wazuh_alerts_log_format() -> None:
     subject = event(
         agent_id=b"001",
         location=b"(web01) 10.0.0.5->/var/log/auth.log",
@@ -46,7 +46,7 @@ def test_an_agent_alert_with_all_fields_has_the_stock_text_format() -> None:
         dynamic=[(b"a.b", b"[1]"), (b"empty", b""), (b"c", b"d")],
     )
     made = verdict(subject, is_mailed=True, previous=(b"newest", b"older"))
-    assert alert_text(made, "5.0", WHEN, (("city", "Bern"),)) == (
+    assert format_alert_text(made, "5.0", WHEN, (("city", "Bern"),)) == (
         b"** Alert 5.0: mail  - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
         b"2026 Nov 25 03:22:55 (web01) 10.0.0.5->/var/log/auth.log\n"
         b"city: Bern\n"
@@ -79,7 +79,7 @@ def test_a_file_integrity_alert_lists_the_file_attributes() -> None:
         "diff": "1c1",
         "tags": ["a", "b"],
     }
-    text = alert_text(verdict(subject, level=7), "5.0", WHEN).split(b"\n", 3)[3]
+    text = format_alert_text(verdict(subject, level=7), "5.0", WHEN).split(b"\n", 3)[3]
     assert text.decode() == (
         "File '/etc/a' modified\n\nAttributes:\n - Size: 13\n - Permissions: rw-r--r--\n"
         " - Date: Tue Mar  3 10:01:40 2026\n - Inode: 777\n - User: root (0)\n - MD5: 5eb6\n"
@@ -89,10 +89,10 @@ def test_a_file_integrity_alert_lists_the_file_attributes() -> None:
 
 
 def test_events_are_archived_as_one_line_except_keepalives() -> None:
-    assert archive_text(event(full_log=b"hello"), WHEN) == WHEN + b" gate->/var/log/auth.log hello\n"
-    assert not is_archived(event(location=b"ossec-keepalive"))
-    assert not is_archived(event(location=b"(a) any->ossec-keepalive"))
-    assert is_archived(event())
+    assert format_archive_line(event(full_log=b"hello"), WHEN) == WHEN + b" gate->/var/log/auth.log hello\n"
+    assert not should_archive(event(location=b"ossec-keepalive"))
+    assert not should_archive(event(location=b"(a) any->ossec-keepalive"))
+    assert should_archive(event())
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,9 @@ def test_events_are_archived_as_one_line_except_keepalives() -> None:
         (b"hm", b"UNKNOWN"),
     ],
 )
-def test_only_complete_firewall_events_get_a_firewall_line(action: bytes, word: bytes) -> None:
+def test_only_firewall_events_with_all_required_fields_produce_a_firewall_log_line(
+    action: bytes, word: bytes
+) -> None:
     six = {
         "action": action,
         "protocol": b"TCP",
@@ -115,24 +117,24 @@ def test_only_complete_firewall_events_get_a_firewall_line(action: bytes, word: 
         "dstip": b"10.0.0.9",
         "dstport": b"22",
     }
-    line = firewall_text(event(category="firewall", static=six), WHEN)
+    line = format_firewall_line(event(category="firewall", static=six), WHEN)
     assert line == WHEN + b" gate->/var/log/auth.log " + word + b" TCP 203.0.113.5:4000->10.0.0.9:22\n"
-    assert firewall_text(event(static=six), WHEN) is None
+    assert format_firewall_line(event(static=six), WHEN) is None
     del six["dstport"]
-    assert firewall_text(event(category="firewall", static=six), WHEN) is None
+    assert format_firewall_line(event(category="firewall", static=six), WHEN) is None
 
 
-def test_a_custom_layout_replaces_tokens_once() -> None:
+def test_a_custom_alert_format_expands_its_tokens_but_not_tokens_inside_the_log() -> None:
     layout = b"$TIMESTAMP|$FTELL|$RULEALERT|$HOSTNAME|$LOCATION|$RULEID|$RULELEVEL|"
     layout += b"$SRCIP|$DSTUSER|$FULLLOG|$RULECOMMENT|$X"
     subject = event(full_log=b"a\n$RULEID", static={})
-    assert custom_text(layout, verdict(subject, is_mailed=True), "7.9") == (
+    assert format_custom_alert(layout, verdict(subject, is_mailed=True), "7.9") == (
         b"7|9|mail |gate|/var/log/auth.log|200101|3|None|None|a\\n$RULEID|sshd: login accepted.|$X\n"
     )
 
 
-def test_an_alert_is_encoded_as_one_json_line_with_raw_bytes() -> None:
-    assert alert_json({"a": "\udcff/"}) == b'{"a":"\xff/"}\n'
+def test_an_alert_is_encoded_as_one_json_line_that_keeps_non_utf8_bytes_unchanged() -> None:
+    assert encode_alert_json_line({"a": "\udcff/"}) == b'{"a":"\xff/"}\n'
 
 
 FORGED = (
@@ -141,7 +143,7 @@ FORGED = (
 ).encode()
 
 
-def test_a_log_cannot_forge_a_record_or_control_a_terminal() -> None:
+def test_log_content_cannot_inject_fake_alerts_or_terminal_escapes_into_text_output() -> None:
     subject = event(
         full_log=FORGED,
         location=b"/var/log/a\n** Alert 8.8: - b",
@@ -150,27 +152,30 @@ def test_a_log_cannot_forge_a_record_or_control_a_terminal() -> None:
     )
     made = verdict(subject, previous=(FORGED, b"** Alert 6.6: - x"))
     made.description = b"by \n** Alert 7.7"
-    for text in (alert_text(made, "5.0", WHEN), custom_text(b"$FULLLOG $LOCATION", made, "5.0")):
+    for text in (
+        format_alert_text(made, "5.0", WHEN),
+        format_custom_alert(b"$FULLLOG $LOCATION", made, "5.0"),
+    ):
         assert not re.search(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e]", text.decode())
         lines = text.decode().splitlines()
         for head in ("** Alert", "Rule: ", "Src IP: ", "User: ", "2026 ", ""):
             assert sum(line.startswith(head) and bool(line) is bool(head) for line in lines) <= 1, head
-    assert archive_text(subject, WHEN).count(b"\n2026 ") == 0
+    assert format_archive_line(subject, WHEN).count(b"\n2026 ") == 0
 
 
-def test_a_log_of_several_lines_is_written_as_such() -> None:
+def test_a_multiline_log_keeps_its_line_breaks_in_the_text_alert() -> None:
     text = b"ossec: output: 'netstat':\ntcp 0.0.0.0:22\r\n\ttab \xc4\xe3 \xe4\xbd\xa0"
     made = verdict(
         event(full_log=text, static={}, dynamic=[(b"win.system.message", b'"An account\r\n\r\nSubject:"')])
     )
-    assert alert_text(made, "5.0", WHEN).split(b"\n", 3)[3] == (
+    assert format_alert_text(made, "5.0", WHEN).split(b"\n", 3)[3] == (
         text + b'\nwin.system.message: "An account\r\n\r\nSubject:"\n\n'
     )
 
 
 @pytest.mark.parametrize("before", [b"", b"\n", b"\xe2", b"\xe2\x80 "])
-def test_a_single_control_character_is_escaped_in_logs_names_and_values(before: bytes) -> None:
+def test_text_alerts_escape_control_characters_in_the_log_field_names_and_field_values(before: bytes) -> None:
     for char in "\x00\r\x1b\x1f\x7f\x85\u2028\u202e":
         text = before + char.encode() + b"x"
         subject = event(full_log=text, dynamic=[(text, b"plain"), (b"plain", text)])
-        assert char.encode() not in alert_text(verdict(subject), "1.0", WHEN)
+        assert char.encode() not in format_alert_text(verdict(subject), "1.0", WHEN)

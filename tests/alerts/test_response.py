@@ -7,22 +7,24 @@ from dataclasses import replace
 
 import pytest
 
-from garrison.alerts.line import AlertLines
+from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
-from garrison.alerts.response import ResponseOrder, ResponseRefused, Responses, WhiteList
+from garrison.alerts.response import ActiveResponseSelector, ResponseOrder, ResponseRefused, WhiteList
 from garrison.analysis.event import RuleInfo, Verdict
 from garrison.config.model import RespondingConfig, ResponseConfig
 from garrison.wire.response_order import MAX_ORDER_BYTES
 from tests.alerts.samples import event, rule, verdict
 
-LINES = AlertLines(Context(manager_name="gate"))
+LINES = AlertLineEncoder(Context(manager_name="gate"))
 DROP = ResponseConfig(name="drop600", executable="drop", timeout_s=600, on_sender=True, level=3)
 AGENT = b"(web01) any->/var/log/auth.log"
 
 
 def given(said: Verdict, *responses: ResponseConfig, white: tuple[str, ...] = ()) -> list[ResponseOrder]:
-    made = Responses(RespondingConfig(responses=responses, white_list=white), "node01")
-    return made.orders(said, made.of(said), LINES.alert(said, "1795576975.77"))
+    made = ActiveResponseSelector(RespondingConfig(responses=responses, white_list=white), "node01")
+    return made.build_commands(
+        said, made.find_triggered_responses(said), LINES.encode_alert(said, "1795576975.77")
+    )
 
 
 def rule_info(level: int = 5, groups: bytes = b"sshd,authentication_failed,", **more: bool) -> RuleInfo:
@@ -32,10 +34,12 @@ def rule_info(level: int = 5, groups: bytes = b"sshd,authentication_failed,", **
 def ordered(subject: RuleInfo, **binding: object) -> bool:
     response = replace(DROP, **{"level": 0, **binding})  # type: ignore[arg-type]
     said = Verdict(event=event(agent_id=b"001", location=AGENT), rule=subject, is_recorded=True)
-    return bool(Responses(RespondingConfig(responses=(response,)), "").of(said))
+    return bool(
+        ActiveResponseSelector(RespondingConfig(responses=(response,)), "").find_triggered_responses(said)
+    )
 
 
-def test_responses_are_triggered_by_level_group_and_rule_id() -> None:
+def test_an_active_response_triggers_only_for_rules_that_pass_its_level_group_or_id_filter() -> None:
     assert ordered(rule_info(), level=5) and not ordered(rule_info(), level=6)
     assert ordered(rule_info(), rules_group="authentication_failed|win") and not ordered(
         rule_info(), rules_group="^auth"
@@ -49,12 +53,12 @@ def test_responses_are_triggered_by_level_group_and_rule_id() -> None:
     assert not ordered(rule_info())
 
 
-def test_level_0_rules_and_rules_that_forbid_responses_trigger_none() -> None:
+def test_level_0_rules_and_no_ar_rules_trigger_no_active_response() -> None:
     assert not ordered(rule_info(level=0), rules_id=(200101,))
     assert not ordered(rule_info(allows_response=False), rules_id=(200101,))
 
 
-def test_an_ignored_event_triggers_no_response() -> None:
+def test_an_event_suppressed_by_the_ignore_option_triggers_no_active_response() -> None:
     assert given(verdict(level=5), DROP)
     quiet = verdict(level=5)
     quiet.is_recorded = False
@@ -106,7 +110,9 @@ def test_the_response_location_selects_the_target_agents(
         ("0.0.0.0/0", b"no address", False),
     ],
 )
-def test_a_white_list_entry_matches_only_its_addresses(text: str, address: bytes, is_spared: bool) -> None:
+def test_an_ip_white_list_entry_matches_only_addresses_inside_its_range(
+    text: str, address: bytes, is_spared: bool
+) -> None:
     assert (address in WhiteList([text])) == is_spared
 
 
@@ -132,20 +138,20 @@ def test_an_address_on_the_white_list_triggers_no_response() -> None:
         {"dstuser": b"\n"},
     ],
 )
-def test_invalid_addresses_and_users_are_refused(static: dict[str, bytes]) -> None:
+def test_an_active_response_is_refused_for_an_invalid_source_ip_or_user(static: dict[str, bytes]) -> None:
     with pytest.raises(ResponseRefused):
         given(verdict(event(static=static)), DROP)
 
 
 @pytest.mark.parametrize("user", [b"-l", b"a b", b"a" * 129])
-def test_an_invalid_user_does_not_prevent_blocking_the_address(user: bytes) -> None:
+def test_an_ip_block_command_is_still_sent_without_the_user_name_if_that_name_is_invalid(user: bytes) -> None:
     subject = event(agent_id=b"001", location=AGENT, static={"srcip": b"2001:db8::1", "dstuser": user})
     (order,) = given(verdict(subject), DROP)
     assert json.loads(order.payload)["parameters"]["alert"]["data"] == {"srcip": "2001:db8::1"}
     assert order.old.split()[1:3] == [b"-", b"2001:db8::1"]
 
 
-def test_the_address_of_a_windows_event_is_checked_too() -> None:
+def test_the_ip_of_a_windows_event_is_validated_and_checked_against_the_white_list() -> None:
     for address, wanted in ((b"203.0.113.9", 1), (b"10.0.0.7", 0)):
         subject = event(static={})
         subject.by_name[b"win.eventdata.ipaddress"] = address
@@ -155,7 +161,7 @@ def test_the_address_of_a_windows_event_is_checked_too() -> None:
         given(verdict(subject), DROP)
 
 
-def test_a_long_alert_is_sent_without_its_logs() -> None:
+def test_an_active_response_command_omits_full_log_if_the_alert_is_too_large() -> None:
     long = b"x" * 60_000
     (order,) = given(verdict(event(full_log=long), previous=(long, long)), DROP)
     alert = json.loads(order.payload)["parameters"]["alert"]

@@ -19,9 +19,9 @@ from garrison.alerts.rotation import (
     Rotation,
     choose_next_file,
     choose_resume_file,
-    decode_name,
-    find_unfinished_days,
+    find_days_to_sign_or_compress,
     format_sum_file,
+    parse_file_name,
 )
 
 DAY = date(2026, 11, 25)
@@ -38,11 +38,13 @@ FIRST = DayFile(stream=ALERTS_JSON, day=DAY)
         (FIREWALL_TEXT, 0, "firewall/2026/Nov/ossec-firewall-25.log", "firewall/firewall.log"),
     ],
 )
-def test_day_file_names_are_built_and_decoded(stream: OutputStream, part: int, path: str, link: str) -> None:
+def test_daily_alert_file_names_are_built_and_parsed_back_into_day_and_part(
+    stream: OutputStream, part: int, path: str, link: str
+) -> None:
     file = DayFile(stream=stream, day=DAY, part=part)
     assert file.path == path
     assert stream.link_path == link
-    found = decode_name(stream, file.name)
+    found = parse_file_name(stream, file.name)
     assert found is not None
     assert (found.day, found.part, found.is_compressed, found.is_sum) == (25, part, False, False)
 
@@ -58,8 +60,8 @@ def test_day_file_names_are_built_and_decoded(stream: OutputStream, part: int, p
         ".ossec-alerts-25.json.gz.tmp",
     ],
 )
-def test_unrelated_file_names_decode_to_none(name: str) -> None:
-    assert decode_name(ALERTS_JSON, name) is None
+def test_parse_file_name_returns_none_for_files_that_are_not_daily_alert_files(name: str) -> None:
+    assert parse_file_name(ALERTS_JSON, name) is None
 
 
 NIGHT = date(2026, 11, 26)
@@ -78,7 +80,7 @@ NIGHT = date(2026, 11, 26)
         (DAY, 9999, 0, Rotation(interval_s=3600), None),
     ],
 )
-def test_the_next_file_is_chosen_by_day_size_and_interval(
+def test_a_new_alert_file_is_started_on_a_new_day_at_the_size_limit_or_after_the_interval(
     today: date, open_for_s: float, size: int, rotation: Rotation, part: int | None
 ) -> None:
     found = choose_next_file(FIRST, today=today, open_for_s=open_for_s, size_bytes=size, rotation=rotation)
@@ -96,31 +98,35 @@ def test_the_next_file_is_chosen_by_day_size_and_interval(
         ({"ossec-alerts-25.json": 10, "ossec-alerts-25.json.gz": 10}, 1),
     ],
 )
-def test_a_restart_resumes_at_the_right_part_of_the_day(sizes: dict[str, int], part: int) -> None:
+def test_the_last_alert_file_is_reused_after_restart_unless_it_is_full_or_compressed(
+    sizes: dict[str, int], part: int
+) -> None:
     assert choose_resume_file(ALERTS_JSON, DAY, sizes, Rotation(max_bytes=1000)).part == part
 
 
-def test_unfinished_past_days_are_planned_for_signing_and_compression() -> None:
+def test_past_days_with_unsigned_or_uncompressed_alert_files_are_found() -> None:
     months = {
         (2026, 10): ["ossec-alerts-31.json", "ossec-alerts-30.json.gz", "ossec-alerts-99.json"],
         (2026, 11): ["ossec-alerts-24-001.json", "ossec-alerts-24.json", "ossec-alerts-25.json", "other"],
     }
-    ends = find_unfinished_days(ALERTS_JSON, months, DAY, sign=True, compress=True)
+    ends = find_days_to_sign_or_compress(ALERTS_JSON, months, DAY, sign=True, compress=True)
     assert [(end.day, [part.part for part in end.parts], end.sign) for end in ends] == [
         (date(2026, 10, 31), [0], True),
         (date(2026, 11, 24), [0, 1], True),
     ]
     signed = {(2026, 11): ["ossec-alerts-24.json", "ossec-alerts-24.json.sum"]}
-    assert [end.sign for end in find_unfinished_days(ALERTS_JSON, signed, DAY, sign=True, compress=True)] == [
-        False
-    ]
-    assert find_unfinished_days(ALERTS_JSON, signed, DAY, sign=True, compress=False) == []
-    assert [end.parts for end in find_unfinished_days(ALERTS_JSON, {}, DAY, sign=True, compress=True)] == [()]
-    assert find_unfinished_days(ALERTS_JSON, {}, DAY, sign=False, compress=True) == []
+    assert [
+        end.sign for end in find_days_to_sign_or_compress(ALERTS_JSON, signed, DAY, sign=True, compress=True)
+    ] == [False]
+    assert find_days_to_sign_or_compress(ALERTS_JSON, signed, DAY, sign=True, compress=False) == []
+    assert [
+        end.parts for end in find_days_to_sign_or_compress(ALERTS_JSON, {}, DAY, sign=True, compress=True)
+    ] == [()]
+    assert find_days_to_sign_or_compress(ALERTS_JSON, {}, DAY, sign=False, compress=True) == []
 
 
-def test_the_checksum_file_lists_current_and_chained_digests() -> None:
-    (end,) = find_unfinished_days(ALERTS_JSON, {}, DAY, sign=True, compress=False)
+def test_the_daily_checksum_file_lists_the_digests_of_that_day_and_of_the_previous_day() -> None:
+    (end,) = find_days_to_sign_or_compress(ALERTS_JSON, {}, DAY, sign=True, compress=False)
     assert format_sum_file(end, FileDigests(md5="a", sha1="b", sha256="c"), ABSENT) == (
         "Current checksum:\n"
         "MD5  (logs/alerts/2026/Nov/ossec-alerts-24) = a\n"

@@ -20,7 +20,7 @@ from garrison.alerts.rotation import Rotation
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.event import Verdict
 from garrison.core.clock import SystemClock
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.alerts.disks import FragileDisk
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock
@@ -42,7 +42,14 @@ class Stage:
         self.disk = disk
         context = Context(manager_name="gate.example", cluster_name="wazuh", node_name="node01")
         self.sink = AlertSink(
-            logs, plan, context, self.clock, zone=UTC, disk=disk, offload=inline, unwritten=logs / "unwritten"
+            logs,
+            plan,
+            context,
+            self.clock,
+            zone=UTC,
+            disk=disk,
+            offload=inline,
+            unwritten_path=logs / "unwritten",
         )
 
     def write(self, subject: Verdict | None = None, *, log: bytes = b"hello") -> None:
@@ -72,7 +79,7 @@ def play(
     async def run() -> Stage:
         stage = Stage(logs, plan or SinkPlan(), disk or FragileDisk(), begin)
         stop = Stop()
-        running = start(stage.sink.run(stop), name="sink")
+        running = start_task(stage.sink.run(stop), name="sink")
         try:
             await stage.clock.advance(0)
             await story(stage)
@@ -84,7 +91,7 @@ def play(
     return asyncio.run(run())
 
 
-def test_an_alert_is_in_both_files_within_the_flush_time(tmp_path: Path) -> None:
+def test_an_alert_is_written_to_the_json_and_text_files_within_the_flush_interval(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write()
         assert stage.sink.pending_bytes
@@ -96,7 +103,7 @@ def test_an_alert_is_in_both_files_within_the_flush_time(tmp_path: Path) -> None
     play(tmp_path, story)
 
 
-def test_the_id_is_the_offset_in_the_text_file(tmp_path: Path) -> None:
+def test_the_alert_id_contains_the_byte_offset_of_the_alert_in_alerts_log(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write()
         stage.write()
@@ -109,7 +116,7 @@ def test_the_id_is_the_offset_in_the_text_file(tmp_path: Path) -> None:
     assert text[offset:].startswith(f"** Alert {second['id']}:".encode())
 
 
-def test_without_the_text_file_the_offset_is_that_of_the_json_file(tmp_path: Path) -> None:
+def test_the_alert_id_uses_the_alerts_json_offset_if_alerts_log_is_disabled(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write()
         stage.write()
@@ -120,7 +127,7 @@ def test_without_the_text_file_the_offset_is_that_of_the_json_file(tmp_path: Pat
     assert not (stage.logs / "alerts/alerts.log").exists()
 
 
-def test_verdicts_are_routed_to_alerts_and_archives(tmp_path: Path) -> None:
+def test_alerts_json_gets_only_alerts_and_archives_json_gets_all_events(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(verdict(event(full_log=b"alert")))
         stage.write(verdict(event(full_log=b"level 0"), level=0))
@@ -135,7 +142,7 @@ def test_verdicts_are_routed_to_alerts_and_archives(tmp_path: Path) -> None:
     assert len((tmp_path / "archives/archives.log").read_bytes().splitlines()) == 4
 
 
-def test_write_gives_the_line_of_the_alert(tmp_path: Path) -> None:
+def test_write_returns_the_json_line_for_an_alert_and_none_for_other_events(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         (alert,) = stage.sink.write([(verdict(), b"")])
         assert alert is not None and json.loads(alert)["rule"]["id"] == "200101"
@@ -169,7 +176,7 @@ def test_firewall_events_are_written_to_the_firewall_log(tmp_path: Path) -> None
     assert b" DROP TCP 203.0.113.5:4000->10.0.0.9:22\n" in (tmp_path / "firewall/firewall.log").read_bytes()
 
 
-def test_files_rotate_at_midnight_without_any_event(tmp_path: Path) -> None:
+def test_alert_files_rotate_at_midnight_even_if_no_event_arrives(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(log=b"late")
         await stage.clock.advance(3)
@@ -198,7 +205,7 @@ def test_files_rotate_at_midnight_without_any_event(tmp_path: Path) -> None:
     play(tmp_path, story, begin=EVENING)
 
 
-def test_files_rotate_at_local_midnight(tmp_path: Path) -> None:
+def test_alert_files_rotate_at_midnight_of_the_local_time_zone(tmp_path: Path) -> None:
     async def run() -> None:
         clock = FakeClock(EVENING)
         sink = AlertSink(
@@ -216,7 +223,7 @@ def test_files_rotate_at_local_midnight(tmp_path: Path) -> None:
     assert (tmp_path / "alerts/2026/Nov/ossec-alerts-26.json").exists()
 
 
-def test_a_day_is_split_into_parts_without_losing_alerts(tmp_path: Path) -> None:
+def test_interval_rotation_splits_a_day_into_several_files_without_losing_alerts(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         for count in range(3):
             stage.write(log=b"%d" % count)
@@ -242,11 +249,11 @@ def test_a_full_disk_is_reported_and_loses_no_alerts(
         for count in range(1, 20):
             stage.write(log=b"%d" % count)
             await stage.clock.advance(2)
-        assert not stage.sink.healthy()
-        assert "No space left on device" in stage.sink.reason()
+        assert not stage.sink.is_healthy()
+        assert "No space left on device" in stage.sink.failure_reason()
         stage.disk.free_bytes = 1 << 30
         await stage.clock.advance(2)
-        assert stage.sink.healthy() and stage.sink.reason() == ""
+        assert stage.sink.is_healthy() and stage.sink.failure_reason() == ""
 
     stage = play(tmp_path, story)
     assert stage.logs_of("alerts/alerts.json") == [str(count) for count in range(20)]
@@ -262,7 +269,7 @@ def test_backpressure_lasts_until_the_disk_accepts_writes(tmp_path: Path) -> Non
         await stage.sink.wait_for_room()
         while stage.sink.pending_bytes < 4000:
             stage.write()
-        waiting = start(stage.sink.wait_for_room(), name="room")
+        waiting = start_task(stage.sink.wait_for_room(), name="room")
         await stage.clock.advance(5)
         assert not waiting.done() and not stage.sink.has_room()
         stage.disk.free_bytes = 1 << 30
@@ -273,7 +280,7 @@ def test_backpressure_lasts_until_the_disk_accepts_writes(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("free_bytes", [0, 700, 5000, 12_000])
-def test_alerts_that_find_a_full_disk_until_the_end_are_written_by_the_next_start(
+def test_alerts_blocked_by_a_full_disk_at_shutdown_are_written_after_restart(
     tmp_path: Path, free_bytes: int
 ) -> None:
     """The disk is full in the middle of a record, and still full at a second start."""
@@ -298,7 +305,9 @@ def test_alerts_that_find_a_full_disk_until_the_end_are_written_by_the_next_star
     assert not (tmp_path / "unwritten").exists()
 
 
-def test_alerts_of_yesterday_that_were_not_written_go_to_yesterdays_file(tmp_path: Path) -> None:
+def test_alerts_left_unwritten_before_midnight_go_to_the_previous_days_file_after_restart(
+    tmp_path: Path,
+) -> None:
     async def full(stage: Stage) -> None:
         stage.disk.free_bytes = 0
         stage.write(log=b"before midnight")
@@ -312,7 +321,7 @@ def test_alerts_of_yesterday_that_were_not_written_go_to_yesterdays_file(tmp_pat
     assert stage.logs_of("alerts/alerts.json") == ["after midnight"]
 
 
-def test_a_start_that_is_killed_while_it_replays_doubles_nothing(tmp_path: Path) -> None:
+def test_a_kill_during_the_replay_of_unwritten_alerts_causes_no_duplicates(tmp_path: Path) -> None:
     async def full(stage: Stage) -> None:
         stage.disk.free_bytes = 0
         for number in range(3):
@@ -331,10 +340,10 @@ def test_a_start_that_is_killed_while_it_replays_doubles_nothing(tmp_path: Path)
     assert stage.logs_of("alerts/alerts.json") == ["0", "1", "2"]
 
 
-def test_a_disk_that_hangs_until_the_end_delays_nothing_and_loses_nothing(
+def test_a_hanging_disk_neither_blocks_shutdown_nor_loses_alerts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(buffer_store, "END_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(buffer_store, "SHUTDOWN_TIMEOUT_S", 0.05)
     unwritten, hangs = tmp_path / "unwritten", threading.Event()
     hangs.set()
 
@@ -346,9 +355,9 @@ def test_a_disk_that_hangs_until_the_end_delays_nothing_and_loses_nothing(
     async def run(logs: list[bytes], *, is_hanging: bool) -> None:
         plan = replace(SinkPlan(), flush_after_s=0.001)
         context = Context(manager_name="gate")
-        sink = AlertSink(tmp_path, plan, context, SystemClock(), disk=HangingDisk(), unwritten=unwritten)
+        sink = AlertSink(tmp_path, plan, context, SystemClock(), disk=HangingDisk(), unwritten_path=unwritten)
         stop = Stop()
-        running = start(sink.run(stop), name="sink")
+        running = start_task(sink.run(stop), name="sink")
         if is_hanging:
             hangs.clear()
         for log in logs:
@@ -365,7 +374,7 @@ def test_a_disk_that_hangs_until_the_end_delays_nothing_and_loses_nothing(
     assert [json.loads(line)["full_log"] for line in lines] == ["0", "1", "2", "3"]
 
 
-def test_the_number_of_lost_alerts_is_logged_if_queue_fails_too(
+def test_the_lost_alert_count_is_logged_if_unwritten_alerts_cannot_be_saved_at_shutdown(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def story(stage: Stage) -> None:
@@ -378,19 +387,19 @@ def test_the_number_of_lost_alerts_is_logged_if_queue_fails_too(
     assert "before the end: 2 of alerts/alerts.json, 2 of alerts/alerts.log." in caplog.text
 
 
-def test_a_stopping_sink_accepts_all_received_events(tmp_path: Path) -> None:
+def test_the_sink_lifts_backpressure_during_shutdown(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.disk.free_bytes = 0
         while stage.sink.has_room():
             stage.write()
-        stage.sink.accept_remaining()
+        stage.sink.raise_limit_for_shutdown()
         assert stage.sink.has_room()
         await stage.sink.wait_for_room()
 
     play(tmp_path, story, SinkPlan(bound_bytes=4000))
 
 
-def test_a_day_is_not_closed_while_its_records_wait(tmp_path: Path) -> None:
+def test_a_daily_alert_file_is_not_compressed_while_it_has_pending_writes(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         await stage.clock.advance(0.1)
         stage.disk.free_bytes = 0
@@ -404,7 +413,7 @@ def test_a_day_is_not_closed_while_its_records_wait(tmp_path: Path) -> None:
     play(tmp_path, story, begin=EVENING)
 
 
-def test_a_restart_appends_to_the_same_file(tmp_path: Path) -> None:
+def test_after_a_restart_alerts_are_appended_to_the_existing_daily_file(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(log=b"x")
 
@@ -418,7 +427,7 @@ def test_a_restart_appends_to_the_same_file(tmp_path: Path) -> None:
     assert lines[1] == b'{"cut": "by a k'
 
 
-def test_a_thousand_alerts_need_two_writes_and_two_syncs(tmp_path: Path) -> None:
+def test_1000_alerts_are_batched_into_two_disk_writes_and_two_fsyncs(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         await stage.clock.advance(1)
         before = stage.disk.writes
@@ -438,7 +447,7 @@ def test_alerts_are_written_in_order_with_real_threads(tmp_path: Path) -> None:
         plan = replace(SinkPlan(), flush_after_s=0.001, sync_every_s=0.01)
         sink = AlertSink(tmp_path, plan, Context(manager_name="gate"), SystemClock())
         stop = Stop()
-        running = start(sink.run(stop), name="sink")
+        running = start_task(sink.run(stop), name="sink")
         for count in range(2000):
             sink.write([(verdict(event(full_log=b"%d" % count)), b"")])
             if count % 50 == 0:
@@ -452,7 +461,9 @@ def test_alerts_are_written_in_order_with_real_threads(tmp_path: Path) -> None:
     assert [json.loads(line)["full_log"] for line in lines] == [str(count) for count in range(2000)]
 
 
-def test_disabled_outputs_are_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_warning_is_logged_if_both_json_and_text_alert_outputs_are_disabled(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def story(stage: Stage) -> None:
         stage.write()
 
@@ -460,7 +471,7 @@ def test_disabled_outputs_are_logged(tmp_path: Path, caplog: pytest.LogCaptureFi
     assert "no alerts are written" in caplog.text
 
 
-def test_ids_do_not_depend_on_the_size_of_a_batch(tmp_path: Path) -> None:
+def test_alert_ids_do_not_depend_on_the_write_batch_size(tmp_path: Path) -> None:
     pairs = [(verdict(is_alert=is_alert), b"") for is_alert in (True, False, True, True)]
     quiet_lines = []
 
@@ -470,7 +481,7 @@ def test_ids_do_not_depend_on_the_size_of_a_batch(tmp_path: Path) -> None:
 
     async def together(stage: Stage) -> None:
         stage.sink.write(pairs)
-        quiet_lines.append(json.loads(stage.sink.line_of(pairs[1][0])))
+        quiet_lines.append(json.loads(stage.sink.format_alert_line(pairs[1][0])))
 
     plan = SinkPlan(archives_json=True)
     first, second = play(tmp_path / "singly", singly, plan), play(tmp_path / "together", together, plan)

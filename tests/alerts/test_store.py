@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, OutputStream, Rotation
-from garrison.alerts.store import StreamStore
+from garrison.alerts.store import OutputStreamWriter
 from garrison.core.errors import StoreError
 from tests.alerts.disks import FragileDisk
 
@@ -22,15 +22,15 @@ FOLDER = "alerts/2026/Nov"
 
 def store(
     logs: Path, disk: FragileDisk, stream: OutputStream = ALERTS_JSON, rotation: Rotation | None = None
-) -> StreamStore:
+) -> OutputStreamWriter:
     end = b"\n\n" if stream is ALERTS_TEXT else b"\n"
-    made = StreamStore(logs, stream, rotation or Rotation(), disk, record_end=end)
-    made.rotate(DAY, 0)
+    made = OutputStreamWriter(logs, stream, rotation or Rotation(), disk, record_end=end)
+    made.rotate_if_due(DAY, 0)
     return made
 
 
-def flush(subject: StreamStore) -> None:
-    subject.take()
+def flush(subject: OutputStreamWriter) -> None:
+    subject.stage_for_flush()
     subject.flush()
 
 
@@ -38,7 +38,7 @@ def text(logs: Path, name: str = "alerts.json") -> bytes:
     return (logs / "alerts" / name).read_bytes()
 
 
-def test_the_link_points_to_the_day_file_and_permissions_are_restricted(tmp_path: Path) -> None:
+def test_alerts_json_links_to_the_daily_file_and_is_not_world_readable(tmp_path: Path) -> None:
     old = os.umask(0o077)
     try:
         subject = store(tmp_path, FragileDisk())
@@ -51,9 +51,9 @@ def test_the_link_points_to_the_day_file_and_permissions_are_restricted(tmp_path
     assert [path.stat().st_mode & 0o777 for path in day_file.parents[:3]] == [0o750] * 3
 
 
-def test_the_offset_includes_pending_bytes(tmp_path: Path) -> None:
+def test_the_alert_file_offset_includes_bytes_not_yet_flushed(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk())
-    subject.accept(b"12345\n")
+    subject.buffer_records(b"12345\n")
     assert (subject.offset, subject.pending_bytes) == (6, 6)
     flush(subject)
     assert (subject.offset, subject.pending_bytes) == (6, 0)
@@ -61,25 +61,25 @@ def test_the_offset_includes_pending_bytes(tmp_path: Path) -> None:
     assert again.offset == 6
 
 
-def test_midnight_moves_the_link_and_removes_an_empty_day(tmp_path: Path) -> None:
+def test_midnight_rotation_relinks_alerts_json_and_deletes_an_empty_daily_file(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk())
     flush(subject)
-    subject.rotate(NIGHT, 60)
+    subject.rotate_if_due(NIGHT, 60)
     assert subject.offset == 0
-    subject.accept(b"new\n")
+    subject.buffer_records(b"new\n")
     flush(subject)
     assert text(tmp_path) == b"new\n"
     assert sorted(path.name for path in (tmp_path / FOLDER).iterdir()) == ["ossec-alerts-26.json"]
 
 
-def test_records_of_both_days_wait_in_order(tmp_path: Path) -> None:
+def test_records_blocked_by_a_full_disk_over_midnight_go_to_the_file_of_their_day(tmp_path: Path) -> None:
     disk = FragileDisk(free_bytes=0)
     subject = store(tmp_path, disk)
-    subject.accept(b"old\n")
+    subject.buffer_records(b"old\n")
     with pytest.raises(StoreError):
         flush(subject)
-    subject.rotate(NIGHT, 60)
-    subject.accept(b"new\n")
+    subject.rotate_if_due(NIGHT, 60)
+    subject.buffer_records(b"new\n")
     with pytest.raises(StoreError):
         flush(subject)
     disk.free_bytes = 100
@@ -89,15 +89,15 @@ def test_records_of_both_days_wait_in_order(tmp_path: Path) -> None:
     assert subject.is_idle
 
 
-def test_a_new_part_starts_at_the_size_limit_or_interval(tmp_path: Path) -> None:
+def test_the_alert_file_is_rotated_at_the_size_limit_or_time_interval(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk(), rotation=Rotation(max_bytes=4, interval_s=7000))
-    subject.accept(b"0123456\n")
-    subject.rotate(DAY, 599)
-    subject.accept(b"still\n")
-    subject.rotate(DAY, 600)
-    subject.accept(b"one\n")
-    subject.rotate(DAY, 7700)
-    subject.accept(b"two\n")
+    subject.buffer_records(b"0123456\n")
+    subject.rotate_if_due(DAY, 599)
+    subject.buffer_records(b"still\n")
+    subject.rotate_if_due(DAY, 600)
+    subject.buffer_records(b"one\n")
+    subject.rotate_if_due(DAY, 7700)
+    subject.buffer_records(b"two\n")
     flush(subject)
     parts = [(path.name, path.read_bytes()) for path in sorted((tmp_path / FOLDER).iterdir())]
     assert parts == [
@@ -107,16 +107,18 @@ def test_a_new_part_starts_at_the_size_limit_or_interval(tmp_path: Path) -> None
     ]
     assert text(tmp_path) == b"two\n"
     again = store(tmp_path, FragileDisk(), rotation=Rotation(max_bytes=4))
-    again.accept(b"three\n")
+    again.buffer_records(b"three\n")
     flush(again)
     assert text(tmp_path) == b"three\n"
 
 
-def test_writing_resumes_at_the_same_byte_after_a_full_disk(tmp_path: Path) -> None:
+def test_an_alert_write_interrupted_by_a_full_disk_resumes_at_the_first_unwritten_byte(
+    tmp_path: Path,
+) -> None:
     disk = FragileDisk()
     subject = store(tmp_path, disk)
     for record in (b"aaaa\n", b"bbbb\n", b"cccc\n"):
-        subject.accept(record)
+        subject.buffer_records(record)
     seen = 0
     for free_bytes, left_bytes in ((12, 3), (0, 3), (1, 2), (0, 2)):
         disk.free_bytes = free_bytes
@@ -127,33 +129,33 @@ def test_writing_resumes_at_the_same_byte_after_a_full_disk(tmp_path: Path) -> N
             "a file that shrinks is read again as a whole by those who follow it"
         )
         seen = len(text(tmp_path))
-    subject.accept(b"dddd\n")
+    subject.buffer_records(b"dddd\n")
     disk.free_bytes = 1000
     flush(subject)
     assert text(tmp_path) == b"aaaa\nbbbb\ncccc\ndddd\n"
 
 
-def test_writing_resumes_after_a_remount(tmp_path: Path) -> None:
+def test_alert_writing_resumes_without_loss_after_the_filesystem_is_remounted(tmp_path: Path) -> None:
     disk = FragileDisk(free_bytes=8)
     subject = store(tmp_path, disk)
-    subject.accept(b"12345\n")
-    subject.accept(b"67890\n")
+    subject.buffer_records(b"12345\n")
+    subject.buffer_records(b"67890\n")
     with pytest.raises(StoreError):
         flush(subject)
     disk.free_bytes = 1 << 30
     flush(subject)
     disk.stale = set(range(1000))
-    subject.accept(b"next\n")
+    subject.buffer_records(b"next\n")
     with pytest.raises(StoreError):
         flush(subject)
     flush(subject)
     assert text(tmp_path) == b"12345\n67890\nnext\n" and subject.pending_bytes == 0
 
 
-def test_a_half_record_whose_file_was_removed_is_written_whole(tmp_path: Path) -> None:
+def test_a_partly_written_record_is_rewritten_in_full_if_its_file_was_deleted(tmp_path: Path) -> None:
     disk = FragileDisk(free_bytes=3)
     subject = store(tmp_path, disk)
-    subject.accept(b"aaaa\n")
+    subject.buffer_records(b"aaaa\n")
     with pytest.raises(StoreError):
         flush(subject)
     (tmp_path / FOLDER / "ossec-alerts-25.json").unlink()
@@ -164,11 +166,11 @@ def test_a_half_record_whose_file_was_removed_is_written_whole(tmp_path: Path) -
     assert subject.pending_bytes == 0
 
 
-def test_a_failing_open_is_tried_again(tmp_path: Path) -> None:
+def test_a_failed_open_of_the_alert_file_is_retried_on_the_next_flush(tmp_path: Path) -> None:
     disk = FragileDisk()
     disk.can_open = False
     subject = store(tmp_path, disk)
-    subject.accept(b"a\n")
+    subject.buffer_records(b"a\n")
     for _ in range(2):
         with pytest.raises(StoreError):
             flush(subject)
@@ -187,7 +189,7 @@ def test_a_failing_open_is_tried_again(tmp_path: Path) -> None:
         (ALERTS_TEXT, b"** Alert 1\nx\n\n", b"** Alert 1\nx\n\n"),
     ],
 )
-def test_a_start_after_a_kill_ends_the_last_record(
+def test_a_record_truncated_by_a_kill_is_terminated_before_new_records_are_appended(
     tmp_path: Path, stream: OutputStream, cut: bytes, mended: bytes
 ) -> None:
     folder = tmp_path / FOLDER
@@ -195,27 +197,27 @@ def test_a_start_after_a_kill_ends_the_last_record(
     (folder / f"ossec-alerts-25{stream.suffix}").write_bytes(cut)
     subject = store(tmp_path, FragileDisk(), stream)
     assert subject.offset == len(mended)
-    subject.accept(b"next\n")
+    subject.buffer_records(b"next\n")
     flush(subject)
     assert text(tmp_path, stream.link) == mended + b"next\n"
 
 
-def test_removed_files_are_created_again(tmp_path: Path) -> None:
+def test_a_deleted_daily_alert_file_and_its_link_are_recreated_on_the_next_flush(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk())
-    subject.accept(b"gone\n")
+    subject.buffer_records(b"gone\n")
     flush(subject)
     (tmp_path / FOLDER / "ossec-alerts-25.json").unlink()
     (tmp_path / "alerts/alerts.json").unlink()
-    subject.accept(b"here\n")
+    subject.buffer_records(b"here\n")
     flush(subject)
     assert text(tmp_path) == b"here\n"
 
 
-def test_writes_are_batched(tmp_path: Path) -> None:
+def test_20000_buffered_alert_records_are_flushed_in_two_disk_writes(tmp_path: Path) -> None:
     disk = FragileDisk()
     subject = store(tmp_path, disk)
     for _ in range(20_000):
-        subject.accept(b"x" * 99 + b"\n")
+        subject.buffer_records(b"x" * 99 + b"\n")
     flush(subject)
     assert disk.writes == 2  # 2 MB in pieces of at most 1 MiB
     assert len(text(tmp_path)) == 2_000_000
@@ -229,7 +231,7 @@ def test_writes_are_batched(tmp_path: Path) -> None:
     ),
     max_bytes=st.integers(1, 30),
 )
-def test_any_sequence_of_failures_keeps_every_record_once_and_in_order(
+def test_every_alert_record_is_written_once_and_in_order_despite_random_disk_failures(
     tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], max_bytes: int
 ) -> None:
     logs = tmp_path_factory.mktemp("logs")
@@ -241,14 +243,14 @@ def test_any_sequence_of_failures_keeps_every_record_once_and_in_order(
         if step == "accept":
             record = b"%d:" % count + b"x" * size + b"\n"
             expected += record
-            subject.accept(record)
+            subject.buffer_records(record)
         elif step == "fill":
             disk.free_bytes = size
         elif step == "free":
             disk.free_bytes = 1 << 30
         elif step == "day" and day < 30:
             day += 1
-            subject.rotate(date(2026, 11, day), count)
+            subject.rotate_if_due(date(2026, 11, day), count)
         else:
             try:
                 flush(subject)
@@ -259,4 +261,4 @@ def test_any_sequence_of_failures_keeps_every_record_once_and_in_order(
     files = sorted(logs.glob("alerts/2026/*/*.json"))
     assert b"".join(path.read_bytes() for path in files) == expected
     assert subject.pending_bytes == 0
-    subject.end()
+    subject.close()

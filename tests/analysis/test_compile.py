@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from garrison.analysis.compile import compile_usable
+from garrison.analysis.compile import compile_skipping_broken_files
 from garrison.analysis.source import SourceFile
 from garrison.core.errors import Diagnostic
 from tests.analysis.lab import child, source
@@ -17,7 +17,7 @@ def ids(number_of: object) -> set[int]:
 
 
 def test_a_valid_ruleset_is_loaded_completely() -> None:
-    found = compile_usable(source(child(101, "")))
+    found = compile_skipping_broken_files(source(child(101, "")))
     assert (ids(found), found.left_out) == ({1, 100, 101, 200}, ())
 
 
@@ -29,7 +29,7 @@ def test_broken_files_are_skipped_and_dependent_rules_get_a_warning() -> None:
     half = SourceFile(
         path="half.xml", text=f'<group name="g,">{child(102, "")}{child(105, "<no/>")}</group>'.encode()
     )
-    found = compile_usable(replace(mine, rules=(*mine.rules, half, BROKEN, dangling)))
+    found = compile_skipping_broken_files(replace(mine, rules=(*mine.rules, half, BROKEN, dangling)))
     assert ids(found) == {1, 100, 101, 200}
     assert found.left_out == ("broken.xml", "half.xml")
     assert [fault.path for fault in found.program.warnings] == ["z.xml"]
@@ -37,12 +37,12 @@ def test_broken_files_are_skipped_and_dependent_rules_get_a_warning() -> None:
 
 def test_rule_files_that_need_a_missing_decoder_are_skipped() -> None:
     mine = source(child(101, "<decoded_as>tst</decoded_as>"), decoders="<decoder>")
-    found = compile_usable(mine)
+    found = compile_skipping_broken_files(mine)
     assert (ids(found), found.left_out) == ({1, 100, 200}, ("decoders.xml", "my.xml"))
 
 
 def test_compiling_terminates_even_if_all_files_are_broken() -> None:
-    assert compile_usable(replace(source(""), rules=(BROKEN,))).program.rules == []
+    assert compile_skipping_broken_files(replace(source(""), rules=(BROKEN,))).program.rules == []
     fault = Diagnostic(path="<ruleset>", line=0, found="x", expected="y")
-    found = compile_usable(replace(source(""), faults=(fault,)))
+    found = compile_skipping_broken_files(replace(source(""), faults=(fault,)))
     assert (ids(found), found.left_out) == ({1, 100, 200}, ("<ruleset>",))

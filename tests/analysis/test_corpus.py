@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.alerts.json_text import encode_json
-from garrison.cli.ruleset.logtest_jsonl import analyze_session_logs
+from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
 from tests.support.reference import ABSENT, ROOT, full_program
 
 FOLDER = ROOT / "ruleset"
@@ -38,9 +38,9 @@ def golden() -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("group", cases())
-def test_each_corpus_case_gives_the_reference_result(group: list[Any]) -> None:
+def test_each_corpus_log_gets_the_same_decoder_rule_and_level_as_in_wazuh(group: list[Any]) -> None:
     for case in group:
-        found = analyze_session_logs(full_program(), case["logs"], case["location"])
+        found = analyze_logs_in_new_session(full_program(), case["logs"], case["location"])
         expected = case["expected"]
         wanted = (expected["decoder"], expected["rule_id"], expected["level"])
         got = (found["decoder"], int(found["rule_id"]) if found["rule_id"] else None, found["level"])

@@ -72,7 +72,7 @@ CONDITIONS = {
 
 
 @pytest.mark.parametrize("name", CONDITIONS)
-def test_a_condition_accepts_one_log_and_rejects_another(name: str) -> None:
+def test_each_rule_condition_accepts_a_matching_log_and_rejects_a_non_matching_log(name: str) -> None:
     element, accepted, rejected = CONDITIONS[name]
     assert Lab(child(101, element), lists=LISTS).ids(accepted, rejected) == [101, 100]
 
@@ -92,7 +92,7 @@ CHOICES = {
 
 
 @pytest.mark.parametrize("name", CHOICES)
-def test_the_value_of_an_element_decides_whether_its_rule_matches(name: str) -> None:
+def test_each_rule_selector_element_matches_only_if_its_value_fits_the_event(name: str) -> None:
     content, *values = CHOICES[name]
     other = child(300, "<group>other,</group>", 'level="7"', parent="200")
     labs = [Lab(other + rule(101, content.format(value), 'level="9"')) for value in values]
@@ -110,7 +110,9 @@ GEOIP = [name for name in sorted(options.ELEMENTS) if name.endswith("geoip")]
 
 
 @pytest.mark.parametrize("name", GEOIP)
-def test_no_event_has_a_geographic_location(name: str) -> None:
+def test_geoip_patterns_never_match_and_any_two_events_count_as_having_different_geoip_values(
+    name: str,
+) -> None:
     """So no pattern matches it, and two events always count as different."""
     content = f"<{name}/>" if name in COMPARISONS else f"<{name}>^</{name}>"
     lab = Lab(rule(101, f"<if_matched_sid>100</if_matched_sid>{content}", 'level="9" frequency="2"'))
@@ -119,7 +121,9 @@ def test_no_event_has_a_geographic_location(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", [name for name in COMPARISONS if name not in GEOIP])
-def test_a_comparison_counts_only_events_with_the_same_or_another_value(name: str) -> None:
+def test_same_x_options_count_equal_field_values_and_different_x_options_count_unequal_ones(
+    name: str,
+) -> None:
     field, is_same = COMPARISONS[name]
     key = {"system_name": "systemname", "field": "tier"}.get(field, field)
     element = f"<{name}>tier</{name}>" if field == "field" else f"<{name}/>"
@@ -156,7 +160,7 @@ SEQUENCES: dict[str, tuple[str, list[Any], list[int | None]]] = {
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
-def test_a_sequence_of_logs_matches_the_expected_rules(name: str) -> None:
+def test_each_stateful_rule_option_fires_the_expected_rules_for_a_log_sequence(name: str) -> None:
     rules, steps, expected = SEQUENCES[name]
     lab, matches = Lab(rules, is_log_test=False), []
     for step in steps:
@@ -198,12 +202,12 @@ PROPERTIES = {
 
 
 @pytest.mark.parametrize("name", PROPERTIES)
-def test_an_element_sets_a_property_of_its_rule(name: str) -> None:
+def test_each_rule_metadata_element_sets_the_corresponding_rule_attribute(name: str) -> None:
     element, level, attribute, value = PROPERTIES[name]
     assert attrgetter(attribute)(Lab(child(101, element, f'level="{level}"')).analyze("text").rule) == value
 
 
-def test_a_description_shows_the_fields_that_it_names() -> None:
+def test_field_placeholders_in_a_rule_description_are_replaced_by_event_values() -> None:
     lab = Lab(child(101, "<description>$(srcip) $(tier) $(program_name) $(hostname) </description>"))
     assert lab.analyze(log(srcip="10.0.0.1", tier="db")).description == b"10.0.0.1 db tst host r101"
 
@@ -212,13 +216,19 @@ WITHOUT_EFFECT = ("same_agent", "not_same_agent", "check_if_ignored")
 
 
 @pytest.mark.parametrize("name", WITHOUT_EFFECT)
-def test_an_element_without_effect_gets_a_warning(name: str) -> None:
+def test_a_rule_element_that_has_no_effect_produces_a_warning(name: str) -> None:
     (warning,) = told(child(101, f"<{name}>srcip</{name}>"))
     assert "has no effect" in warning
 
 
-def test_each_option_of_a_rule_has_a_sample() -> None:
-    known = {*options.ELEMENTS, *rule_file.ATTRIBUTES, *options.FLAGS, *cdb.LOOKUPS, *conditions.COMPILED}
+def test_every_supported_rule_option_is_covered_by_a_test_case() -> None:
+    known = {
+        *options.ELEMENTS,
+        *rule_file.ATTRIBUTES,
+        *options.FLAGS,
+        *cdb.LOOKUPS,
+        *conditions.COMPILED_RULE_TESTS,
+    }
     tables = (CONDITIONS, CHOICES, COMPARISONS, GEOIP, SEQUENCES, PROPERTIES, WITHOUT_EFFECT)
     assert known.difference(*tables) == {"options", "throttle"}, (
         "PROPERTIES and a test of its own have these two"
@@ -247,7 +257,7 @@ FIELDS = {
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_a_decoder_option_decides_the_fields(name: str) -> None:
+def test_each_decoder_option_extracts_the_expected_fields(name: str) -> None:
     decoders, text, expected = FIELDS[name]
     assert fields(decoders, f"{HEAD}app: {text}") == expected
 
@@ -261,7 +271,7 @@ EVENT_PROPERTIES = {
 
 
 @pytest.mark.parametrize("name", EVENT_PROPERTIES)
-def test_a_decoder_option_sets_a_property_of_the_event(name: str) -> None:
+def test_each_decoder_metadata_option_sets_the_corresponding_event_attribute(name: str) -> None:
     element, attribute, value = EVENT_PROPERTIES[name]
     event = decode(decoder(f"<prematch>^user</prematch>{USER}{element}"), f"{HEAD}app: user ana")
     assert attrgetter(attribute)(event) == value
@@ -279,7 +289,7 @@ PLUGIN_LOGS = {
 
 
 @pytest.mark.parametrize("name", PLUGIN_LOGS)
-def test_a_plugin_extracts_a_field(name: str) -> None:
+def test_each_plugin_decoder_extracts_the_expected_field_from_its_sample_log(name: str) -> None:
     text, kind, field, value = PLUGIN_LOGS[name]
     event = decode(decoder(f"<plugin_decoder>{name}</plugin_decoder>"), f"{HEAD}app: {text}")
     assert dict(getattr(event, kind))[field] == value
@@ -292,7 +302,7 @@ WRAPPED_LOGS = {
 
 
 @pytest.mark.parametrize("name", WRAPPED_LOGS)
-def test_a_plugin_unwraps_the_event_of_another_program(name: str) -> None:
+def test_a_log_wrapped_by_another_program_is_unwrapped_and_matches_its_rule(name: str) -> None:
     prematch, text = WRAPPED_LOGS[name]
     wrapper = (
         f'<decoder name="w"><prematch>{prematch}</prematch><plugin_decoder>{name}</plugin_decoder></decoder>'
@@ -301,7 +311,7 @@ def test_a_plugin_unwraps_the_event_of_another_program(name: str) -> None:
     assert Lab("", decoders=DECODERS + wrapper, is_log_test=False).analyzer.analyze(arrival).rule.id == 200
 
 
-def test_each_option_of_a_decoder_has_a_sample() -> None:
+def test_every_supported_decoder_option_and_plugin_is_covered_by_a_test_case() -> None:
     assert set(decoder_file.ELEMENTS).difference(FIELDS, EVENT_PROPERTIES) == {"fts"}, (
         "if_fts in SEQUENCES has it"
     )

@@ -17,8 +17,8 @@ import orjson
 import pytest
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, alert_object, archive_object
-from garrison.analysis.decoders.tree import all_nodes
+from garrison.alerts.record import Context, build_alert_object, build_archive_object
+from garrison.analysis.decoders.tree import iter_decoder_nodes
 from garrison.analysis.event import Arrival
 from garrison.analysis.patterns.work_limit import MAX_S
 from garrison.analysis.run import Analyzer
@@ -57,10 +57,14 @@ def wanted_texts() -> list[bytes]:
     """Return texts that decoders and rules search for: an event with all of them passes every prefilter."""
     program = full_program()
     patterns = [
-        pattern for node in all_nodes(program.all_decoders()) for pattern in (node.prematch, node.regex)
+        pattern
+        for node in iter_decoder_nodes(program.list_root_decoders())
+        for pattern in (node.prematch, node.regex)
     ]
     patterns += [each.pattern for rule in program.rules for each in rule.conditions if each.subject == "log"]
-    return sorted({text for pattern in patterns if pattern is not None for text in pattern.required()})
+    return sorted(
+        {text for pattern in patterns if pattern is not None for text in pattern.required_substrings()}
+    )
 
 
 def mutated(dice: random.Random) -> bytes:
@@ -132,7 +136,7 @@ def events(seed: int) -> Iterator[tuple[str, bytes]]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
-def test_no_event_stops_or_stalls_the_reference_ruleset(seed: int) -> None:
+def test_fuzzed_events_neither_crash_nor_stall_analysis_with_the_wazuh_ruleset(seed: int) -> None:
     analyzer = Analyzer(full_program(), host_name=b"m")
     took: list[float] = []
     for number, (told, message) in enumerate(events(seed)):
@@ -142,7 +146,9 @@ def test_no_event_stops_or_stalls_the_reference_ruleset(seed: int) -> None:
         assert took[-1] < MAX_EVENT_S, f"{told}: {took[-1]:.3f} s, {message[:80]!r}"
         assert verdict is not None, told
         began = time.thread_time()
-        texts = [encode_json(make(verdict, CONTEXT, "1.0")) for make in (alert_object, archive_object)]
+        texts = [
+            encode_json(make(verdict, CONTEXT, "1.0")) for make in (build_alert_object, build_archive_object)
+        ]
         assert time.thread_time() - began < MAX_EVENT_S, told
         orjson.loads(texts[0].decode("utf-8", "replace"))
     assert statistics.median(took) < 0.05

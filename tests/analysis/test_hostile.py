@@ -10,9 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, alert_object, archive_object
+from garrison.alerts.record import Context, build_alert_object, build_archive_object
 from garrison.analysis.compile import compile_program
-from garrison.analysis.decoders.decode import Decoding
+from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.event import Arrival
 from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer
@@ -26,13 +26,15 @@ CONTEXT = Context(manager_name="m", cluster_name="c", node_name="n")
 def analyze(analyzer: Analyzer, message: bytes, location: bytes = b"/x", queue: str = "1") -> None:
     verdict = analyzer.analyze(Arrival(queue=queue, location=location, message=message, at=1e9))
     if verdict is not None:
-        for make in (alert_object, archive_object):
+        for make in (build_alert_object, build_archive_object):
             json.loads(encode_json(make(verdict, CONTEXT, "1.0")).decode("utf-8", "replace"))
 
 
 @settings(max_examples=400, deadline=None)
 @given(st.binary(max_size=300), st.binary(max_size=60), st.sampled_from("12389dfpu5x"))
-def test_any_bytes_give_a_verdict(message: bytes, location: bytes, queue: str) -> None:
+def test_the_analyzer_handles_arbitrary_bytes_without_crashing(
+    message: bytes, location: bytes, queue: str
+) -> None:
     analyze(Analyzer(starter_program(), host_name=b"m"), message, location, queue)
 
 
@@ -53,19 +55,19 @@ def test_analysis_of_huge_events_terminates(message: bytes) -> None:
     analyze(Analyzer(starter_program(), host_name=b"m"), message)
 
 
-def test_memory_of_events_is_bounded() -> None:
+def test_correlation_state_stays_within_its_memory_limit_under_an_event_flood() -> None:
     analyzer = Analyzer(starter_program(), host_name=b"m", memory_bytes=1 << 20)
     dice = random.Random(1)
     for number in range(6000):
         address = f"10.{dice.randrange(256)}.{dice.randrange(256)}.{dice.randrange(256)}"
         log = f"Dec 10 06:55:46 h sshd[{number}]: Failed password for root from {address} port 1 ssh2"
         analyze(analyzer, log.encode())
-    assert analyzer.state.table.size <= 1 << 20 and analyzer.forgotten > 0
+    assert analyzer.state.table.size <= 1 << 20 and analyzer.evicted_count > 0
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.text(alphabet='<>/="groupule idlv123\n-!\\$', max_size=200))
-def test_any_rule_file_compiles_or_reports_its_errors(text: str) -> None:
+def test_arbitrary_rule_file_text_either_compiles_or_raises_rule_error(text: str) -> None:
     source = Source(rules=(SourceFile(path="x.xml", text=text.encode()),))
     try:
         compile_program(source)
@@ -96,10 +98,10 @@ def test_all_errors_are_reported_at_once_with_file_line_and_rule() -> None:
     ]
 
 
-def test_long_names_of_programs_and_long_addresses_are_not_remembered() -> None:
-    decoding = Decoding(starter_program().decoders)
+def test_oversized_program_names_and_ip_addresses_are_not_cached() -> None:
+    decoding = EventDecoder(starter_program().decoders)
     for number in range(50):
-        decoding._matching_roots(b"p%d" % number + b"x" * 60_000)
+        decoding._root_decoders_for_program(b"p%d" % number + b"x" * 60_000)
         assert conditions._parse_address(b"%d" % number + b"1" * 60_000) is None
     assert not decoding._by_program
     assert conditions._parse_address(b"10.0.0.1") == (4, 0x0A000001)

@@ -15,7 +15,7 @@ def seen(lab: Lab, *texts: str) -> list[bool]:
     return [lab.id(text, program="seen") == 101 for text in texts]
 
 
-def test_first_seen_matches_each_combination_of_fields_once() -> None:
+def test_if_fts_matches_only_the_first_occurrence_of_each_field_combination() -> None:
     """Example of docs/protocol/rules.md 5.8: a new address alone is not a first sight, a new user is."""
     lab = Lab("", base=SEEN)
     logs = ("user bob from 1.1.1.1", "user bob from 1.1.1.1", "user n from 1.1.1.1", "user n from 2.2.2.2")
@@ -30,7 +30,7 @@ def test_first_seen_matches_each_combination_of_fields_once() -> None:
     assert seen(lab, "nobody") == [False]
 
 
-def test_first_seen_is_used_up_by_a_rule_that_fails_later() -> None:
+def test_if_fts_marks_an_event_as_seen_even_if_a_later_condition_of_the_rule_fails() -> None:
     rules = """<group name="g,">
       <rule id="101" level="7"> <if_sid>100</if_sid> <if_fts /> <list field="x">l</list> <description>a</description> </rule>
       <rule id="102" level="6"> <if_sid>100</if_sid> <if_fts /> <description>b</description> </rule>
@@ -50,7 +50,7 @@ def ids_decoder() -> str:
     </decoder>"""
 
 
-def test_similar_intrusion_alerts_count_as_already_seen() -> None:
+def test_if_fts_treats_an_intrusion_detection_event_as_seen_if_recent_events_share_its_prefix() -> None:
     """The line is `f  USER      `, with three bytes before the user. Source: docs/protocol/decoding.md 6."""
     base = SEEN.replace('noalert="1">', 'noalert="1"> <category>ids</category>')
     base = base.replace(
@@ -68,7 +68,7 @@ def test_similar_intrusion_alerts_count_as_already_seen() -> None:
     assert asked(*(f"{'a' * 12}{letter}" for letter in "bcdef")) == [True] * 4 + [False]
 
 
-def test_a_first_seen_line_has_no_newline_and_stays_distinct() -> None:
+def test_a_newline_in_an_fts_key_is_escaped_without_colliding_with_a_space() -> None:
     lab = Lab(
         "",
         base=SEEN,
@@ -82,7 +82,7 @@ def test_a_first_seen_line_has_no_newline_and_stays_distinct() -> None:
     assert all(b"\n" not in line for line in lab.analyzer.state.first_seen.take_changes())
 
 
-def test_check_diff_matches_only_a_changed_log() -> None:
+def test_a_check_diff_rule_fires_only_if_the_log_differs_from_the_previous_log() -> None:
     """Source: docs/protocol/rules.md 5.7."""
     lab = Lab(child(101, "<check_diff />", 'level="7" frequency="9"'))
     assert lab.ids("same", "same", "changed", "changed") == [100, 100, 101, 100]
@@ -92,7 +92,7 @@ def test_check_diff_matches_only_a_changed_log() -> None:
     assert (verdict.previous, verdict.previous_log) == ((b"Previous output:", b"changed"), b"changed")
 
 
-def test_check_diff_is_kept_for_each_host() -> None:
+def test_check_diff_compares_logs_separately_per_agent() -> None:
     lab = Lab(child(101, "<check_diff />"))
     assert [lab.id(text, agent=agent) for text, agent in (("a", "001"), ("b", "002"), ("b", "001"))] == [
         100,
@@ -101,6 +101,6 @@ def test_check_diff_is_kept_for_each_host() -> None:
     ]
 
 
-def test_check_diff_replaces_the_search_of_earlier_events() -> None:
+def test_check_diff_overrides_if_matched_sid_frequency_counting() -> None:
     lab = Lab(child(101, "<check_diff /><if_matched_sid>100</if_matched_sid>", 'level="7" frequency="9"'))
     assert lab.ids("a", "b", "b", "c") == [100, 101, 100, 101]

@@ -22,10 +22,10 @@ def loaded(queue: Path, memory_bytes: int = 1 << 20) -> State:
 
 def stored_logs(queue: Path) -> dict[tuple[bytes, int], bytes]:
     table = loaded(queue).table
-    return {(key[1], key[2]): table.get(key) for _, key in table.of_kind(DIFFERENCES)}
+    return {(key[1], key[2]): table.get(key) for _, key in table.iter_keys_of_kind(DIFFERENCES)}
 
 
-def test_first_seen_lines_are_restored_with_their_senders(tmp_path: Path) -> None:
+def test_fts_entries_are_restored_from_disk_with_their_agent_ids(tmp_path: Path) -> None:
     store = MemoryStore(tmp_path)
     assert loaded(tmp_path).first_seen.all_lines() == []
     lines = [(b"001", b"sshd  root"), (b"001", b"su \xff"), (b"a b\n", b"#sender:002 ana")]
@@ -36,32 +36,36 @@ def test_first_seen_lines_are_restored_with_their_senders(tmp_path: Path) -> Non
     assert (first_seen.all_lines(), first_seen.take_changes()) == (lines, [])
 
 
-def test_the_lines_of_a_stock_manager_are_read(tmp_path: Path) -> None:
+def test_an_fts_queue_file_written_by_a_wazuh_manager_is_loaded(tmp_path: Path) -> None:
     (tmp_path / "fts").mkdir()
     (tmp_path / "fts/fts-queue").write_bytes(b"sshd  root\n\nsshd  ana\n")
     assert loaded(tmp_path).first_seen.all_lines() == [(STORED, b"sshd  root"), (STORED, b"sshd  ana")]
 
 
-def test_a_flood_in_the_file_costs_only_its_sender_after_a_restart(tmp_path: Path) -> None:
+def test_loading_an_oversized_fts_file_evicts_only_entries_of_the_flooding_agent(tmp_path: Path) -> None:
     flood = [(b"002", b"sshd  %d" % number) for number in range(1_000)]
     MemoryStore(tmp_path).save([(b"001", b"sshd  root"), *flood], {})
     state = loaded(tmp_path, 20_000)
-    assert state.first_seen.knows(b"sshd  root")
-    assert {cut.sender for cut in state.table.cuts()} == {b"002"}
+    assert state.first_seen.has_line(b"sshd  root")
+    assert {cut.sender for cut in state.table.list_evictions()} == {b"002"}
 
 
-def test_an_oversized_file_is_rewritten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_fts_queue_file_is_detected_and_compacted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(memory_store, "REWRITE_AFTER_BYTES", 20)
     store = MemoryStore(tmp_path)
     store.save([(b"001", b"a 1")], {})
-    assert not store.is_overgrown
+    assert not store.needs_fts_file_rewrite
     store.save([(b"001", b"a 2")], {})
-    assert store.is_overgrown
-    store.rewrite([(b"001", b"a 2")])
-    assert (tmp_path / "fts/fts-queue").read_bytes() == b"#sender:001\na 2\n" and not store.is_overgrown
+    assert store.needs_fts_file_rewrite
+    store.rewrite_fts_file([(b"001", b"a 2")])
+    assert (
+        tmp_path / "fts/fts-queue"
+    ).read_bytes() == b"#sender:001\na 2\n" and not store.needs_fts_file_rewrite
 
 
-def test_an_evicted_log_leaves_no_folder_behind(tmp_path: Path) -> None:
+def test_evicting_a_check_diff_log_also_deletes_its_folder(tmp_path: Path) -> None:
     store = MemoryStore(tmp_path)
     store.save([], {(b"a/b", 1): b"x" * 3_000, (b"web01", 1): b"y" * 3_000})
     store.save([], loaded(tmp_path, 5_000).differences.take_changes())
@@ -83,7 +87,7 @@ HOSTS = [
 ]
 
 
-def test_stored_logs_are_restored_for_any_host_name(tmp_path: Path) -> None:
+def test_check_diff_logs_are_restored_from_disk_for_any_host_name(tmp_path: Path) -> None:
     queue = tmp_path / "queue"
     store = MemoryStore(queue)
     kept: dict[tuple[bytes, int], bytes | None] = {
@@ -99,7 +103,7 @@ def test_stored_logs_are_restored_for_any_host_name(tmp_path: Path) -> None:
     assert len(stored_logs(queue)) == len(HOSTS) - 2
 
 
-def test_unexpected_files_are_skipped(tmp_path: Path) -> None:
+def test_invalid_files_in_the_check_diff_folder_are_skipped_on_load(tmp_path: Path) -> None:
     diff = tmp_path / "diff"
     (diff / "web01/100").mkdir(parents=True)
     (diff / "web01/100/last-entry").write_bytes(b"x" * 70_000)
@@ -113,7 +117,7 @@ def test_unexpected_files_are_skipped(tmp_path: Path) -> None:
     assert stored_logs(tmp_path) == {}
 
 
-def test_a_failed_disk_write_is_reported(tmp_path: Path) -> None:
+def test_saving_fts_entries_raises_store_error_if_the_disk_write_fails(tmp_path: Path) -> None:
     (tmp_path / "fts").write_text("no folder")
     with pytest.raises(StoreError):
         MemoryStore(tmp_path).save([(b"001", b"x")], {})

@@ -25,7 +25,7 @@ def fill(
         table.put((topic, sender, number), number + 1, sender, 100, AT, expires_at)
 
 
-def test_a_flood_evicts_only_entries_of_its_sender_and_topic() -> None:
+def test_an_event_flood_evicts_only_state_entries_of_the_flooding_agent_and_flooded_rule() -> None:
     table = MemoryTable(100_000)
     fill(table, b"001", 50)
     fill(table, b"002", 20, OTHER_TOPIC)
@@ -34,16 +34,16 @@ def test_a_flood_evicts_only_entries_of_its_sender_and_topic() -> None:
     assert all(table.get((TOPIC, b"001", number)) for number in range(50))
     assert all(table.get((OTHER_TOPIC, b"002", number)) for number in range(20))
     assert table.get((TOPIC, b"002", 4_999)) and not table.get((TOPIC, b"002", 0))
-    (cut,) = table.cuts()
+    (cut,) = table.list_evictions()
     assert (cut.sender, cut.subject, cut.entries) == (b"002", b"rule 1", 5_070 - len(table))
     assert table.forgotten[WINDOWS] == cut.entries
 
 
-def test_a_new_sender_gets_its_share_of_a_full_table() -> None:
+def test_a_full_table_evicts_entries_of_the_largest_sender_to_admit_a_new_sender() -> None:
     table = MemoryTable(100_000)
     fill(table, b"002", 5_000)
     fill(table, b"001", 100)
-    assert {cut.sender for cut in table.cuts()} == {b"002"}
+    assert {cut.sender for cut in table.list_evictions()} == {b"002"}
 
 
 def test_expired_entries_are_removed_before_any_eviction() -> None:
@@ -52,19 +52,19 @@ def test_expired_entries_are_removed_before_any_eviction() -> None:
         fill(table, b"%03d" % sender, 1, expires_at=AT + 1)
     for number in range(2):
         table.put((TOPIC, number), 1, b"999", 45_000, AT + 60, NEVER)
-    assert all(table.get((TOPIC, number)) for number in range(2)) and not table.cuts()
+    assert all(table.get((TOPIC, number)) for number in range(2)) and not table.list_evictions()
 
 
-def test_forged_syslog_addresses_take_at_most_half() -> None:
+def test_a_flood_from_spoofed_syslog_addresses_does_not_evict_entries_of_an_agent() -> None:
     table = MemoryTable(200_000)
     fill(table, b"001", 200)
     for number in range(2_000):
         fill(table, b"10.0.%d.%d" % divmod(number, 256), 1)
-    assert b"001" not in {cut.sender for cut in table.cuts()}
+    assert b"001" not in {cut.sender for cut in table.list_evictions()}
 
 
 @pytest.mark.parametrize(("queue", "location"), [("1", b"[001] (gate) any->x"), ("2", b"192.0.2.1")])
-def test_a_flood_from_ever_new_addresses_erases_no_attack_of_another_sender(
+def test_a_brute_force_is_still_detected_during_a_flood_from_many_new_senders(
     queue: str, location: bytes
 ) -> None:
     """The table holds the entries of about 100 addresses, and each of these has fewer than the attacked host."""
@@ -82,11 +82,11 @@ def test_a_flood_from_ever_new_addresses_erases_no_attack_of_another_sender(
             verdict = analyzer.analyze(Arrival(queue, location, log, at + 10))
             assert verdict is not None
             levels.append(verdict.level)
-    assert levels[7:] == [10, 12] and analyzer.forgotten > 1_000
+    assert levels[7:] == [10, 12] and analyzer.evicted_count > 1_000
 
 
 @pytest.mark.parametrize("max_bytes", [10_000_000, 20_000_000], ids=["full", "half full"])
-def test_one_write_removes_only_a_part_of_an_expired_flood(max_bytes: int) -> None:
+def test_expired_entries_are_purged_in_bounded_batches_per_write(max_bytes: int) -> None:
     table = MemoryTable(max_bytes)
     fill(table, b"002", 25_000, expires_at=AT + 1)
     counts = [len(table)]
@@ -104,14 +104,14 @@ def test_a_syslog_sender_cannot_throttle_the_alerts_of_another_with_the_same_hos
     assert [verdict and verdict.is_alert for verdict in verdicts] == [True, False, True]
 
 
-def test_the_ignore_time_of_a_rule_ends_although_the_clock_went_back() -> None:
+def test_the_ignore_period_of_a_rule_ends_when_the_clock_jumps_backward() -> None:
     lab = Lab(child(101, "", 'level="9" ignore="60"'), is_log_test=False)
     assert lab.ids("a", "b") == [101, 100]
     lab.wait(-86_400)
     assert lab.ids("c", "d") == [101, 100]
 
 
-def test_an_entry_of_several_senders_belongs_to_the_smaller_share() -> None:
+def test_memory_of_an_entry_shared_by_two_senders_counts_toward_the_sender_that_uses_less() -> None:
     table = MemoryTable(100_000)
     fill(table, b"002", 100)
     for sender in (b"002", b"001", b"002"):
@@ -121,7 +121,7 @@ def test_an_entry_of_several_senders_belongs_to_the_smaller_share() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_size_stays_in_its_bound_and_returns_to_zero(seed: int) -> None:
+def test_the_table_size_never_exceeds_its_limit_and_is_zero_once_emptied(seed: int) -> None:
     dice, table = random.Random(seed), MemoryTable(50_000)
     keys = [(topic, number) for topic in (TOPIC, OTHER_TOPIC) for number in range(200)]
     for at in range(3_000):
@@ -155,7 +155,9 @@ SENDERS = {
 
 @pytest.mark.parametrize("senders", SENDERS)
 @pytest.mark.parametrize("kind", KINDS)
-def test_every_kind_of_memory_survives_the_flood_of_another_sender(kind: str, senders: str) -> None:
+def test_each_kind_of_rule_state_of_one_sender_survives_a_flood_from_another_sender(
+    kind: str, senders: str
+) -> None:
     (rules, expected, is_alert), (queue, location, name) = KINDS[kind], SENDERS[senders]
     if (kind, senders) == ("differences", "agent"):
         rules += "".join(child(200 + n, f"<check_diff /><id>^{n}$</id>", 'level="9"') for n in range(1, 400))
@@ -174,13 +176,13 @@ def test_every_kind_of_memory_survives_the_flood_of_another_sender(kind: str, se
     for number in range(600):
         send(2, f"host{number}", f"{number} bob")
     assert send(1, "victim", "attack  again") == (expected, is_alert)
-    assert lab.analyzer.state.forgotten()[kind] > 0
-    (problem,) = memory_eviction_problems(lab.analyzer.state.table.cuts(), AT + 60)
+    assert lab.analyzer.state.get_drop_counts()[kind] > 0
+    (problem,) = memory_eviction_problems(lab.analyzer.state.table.list_evictions(), AT + 60)
     assert f"and {name} lost " in problem
-    assert not list(memory_eviction_problems(lab.analyzer.state.table.cuts(), AT + 3_600))
+    assert not list(memory_eviction_problems(lab.analyzer.state.table.list_evictions(), AT + 3_600))
 
 
-def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() -> None:
+def test_a_login_after_a_brute_force_is_detected_despite_noise_from_the_same_host() -> None:
     analyzer, at = Analyzer(starter_program(), host_name=b"m"), AT
 
     def level(text: str) -> int:
@@ -200,7 +202,7 @@ def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() 
 
 
 @pytest.mark.parametrize("others", [1, 2, 3, 5, 8])
-def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -> None:
+def test_a_single_ip_brute_force_is_detected_amid_failed_logins_from_many_other_ips(others: int) -> None:
     """Both attacks count the same failed logins, one by user and one by address."""
     analyzer, rules = Analyzer(starter_program(), host_name=b"m"), []
     for guess in range(9):
@@ -214,7 +216,7 @@ def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -
     assert rules[7:] == [200110, 200112]
 
 
-def test_a_full_share_keeps_the_count_that_has_advanced() -> None:
+def test_eviction_keeps_an_ongoing_brute_force_counter_over_single_attempt_entries() -> None:
     """The share holds about 20 entries, and scanners that try once keep it full."""
     analyzer, levels = Analyzer(starter_program(), host_name=b"m", memory_bytes=26_000), {}
     attack = {200 + 16 * guess: "Failed" for guess in range(8)} | {672: "Accepted"}
@@ -226,4 +228,4 @@ def test_a_full_share_keeps_the_count_that_has_advanced() -> None:
         verdict = analyzer.analyze(Arrival("1", b"[001] (gate) any->x", log.encode(), AT + second))
         assert verdict is not None
         levels[second] = verdict.level
-    assert (levels[312], levels[672]) == (10, 12) and analyzer.forgotten > 100
+    assert (levels[312], levels[672]) == (10, 12) and analyzer.evicted_count > 100

@@ -9,7 +9,7 @@ import pytest
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.parsed_files import ParsedFiles
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.core.errors import Diagnostic, RuleError
@@ -31,17 +31,17 @@ def outcome(
     return verdict.rule.id if verdict.rule else None, verdict.event.static, list(program.warnings)
 
 
-def test_only_files_that_changed_are_read() -> None:
+def test_a_rule_file_is_parsed_again_only_if_its_content_changed() -> None:
     parsed, file = ParsedFiles(), SourceFile(path="a.xml", text=BASE.encode())
-    first, _ = parsed.rules(file)
-    same, _ = parsed.rules(SourceFile(path="a.xml", text=BASE.encode()))
+    first, _ = parsed.parse_rules(file)
+    same, _ = parsed.parse_rules(SourceFile(path="a.xml", text=BASE.encode()))
     assert first and all(one is other for one, other in zip(first, same, strict=True))
-    changed, _ = parsed.rules(SourceFile(path="a.xml", text=BASE.encode() + b"\n"))
+    changed, _ = parsed.parse_rules(SourceFile(path="a.xml", text=BASE.encode() + b"\n"))
     assert changed[0] is not first[0]
 
 
-def test_cached_files_give_the_same_program() -> None:
-    made, parsed = load_folder(FOLDER), ParsedFiles()
+def test_compiling_with_the_parse_cache_gives_the_same_results_as_without_it() -> None:
+    made, parsed = load_ruleset_from_folder(FOLDER), ParsedFiles()
     wanted = outcome(made, None)
     assert wanted[0] == 200104
     assert [outcome(made, parsed) for _ in range(3)] == [wanted] * 3
@@ -54,7 +54,7 @@ def test_cached_files_give_the_same_program() -> None:
     assert outcome(made, parsed) == wanted
 
 
-def test_diagnostics_of_cached_files_are_reported_each_time() -> None:
+def test_errors_in_a_cached_rule_file_are_reported_again_on_every_compile() -> None:
     parsed, broken = ParsedFiles(), source(rule(300, "<if_sid>7</if_sid>") + "<nonsense/>")
     found = []
     for _ in range(2):
@@ -64,9 +64,9 @@ def test_diagnostics_of_cached_files_are_reported_each_time() -> None:
     assert found[0] == found[1]
 
 
-def test_the_cache_is_bounded() -> None:
+def test_the_parse_cache_evicts_the_oldest_file_at_its_size_limit() -> None:
     parsed = ParsedFiles(max_bytes=2 * len(BASE))
     files = [SourceFile(path=f"{number}.xml", text=BASE.encode()) for number in range(3)]
-    first = [parsed.rules(file)[0] for file in files]
-    assert parsed.rules(files[2])[0] is first[2]
-    assert parsed.rules(files[0])[0] is not first[0]
+    first = [parsed.parse_rules(file)[0] for file in files]
+    assert parsed.parse_rules(files[2])[0] is first[2]
+    assert parsed.parse_rules(files[0])[0] is not first[0]

@@ -89,7 +89,9 @@ def shown(analyzer: Analyzer, lab: Lab, logs: list[str]) -> list[object]:
 
 @settings(max_examples=150, deadline=None)
 @given(st.lists(RULES, min_size=1, max_size=12), st.lists(LOGS, min_size=1, max_size=14))
-def test_short_cuts_and_reloads_change_no_verdict(rules: list[str], logs: list[str]) -> None:
+def test_matching_optimizations_and_reloads_do_not_change_results_of_random_rulesets(
+    rules: list[str], logs: list[str]
+) -> None:
     text = "".join(rules)
     plain, fast, again = (Lab(text, is_log_test=False) for _ in range(3))
     slow = Analyzer(plain.program, host_name=b"manager", tries_all=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from garrison.analysis import ruleset_reader
-from garrison.analysis.ruleset_reader import load_folder, load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset, load_ruleset_from_folder
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
 from garrison.core.errors import RuleError
 
@@ -24,7 +24,7 @@ def rules_of(root: Path, **config: object) -> list[str]:
     return [file.path for file in source.rules]
 
 
-def test_files_of_all_folders_are_sorted_by_bare_name(tmp_path: Path) -> None:
+def test_rule_files_are_sorted_by_file_name_across_all_folders(tmp_path: Path) -> None:
     lay(
         tmp_path,
         "ruleset/rules/0010-b.xml",
@@ -49,14 +49,14 @@ def test_files_of_all_folders_are_sorted_by_bare_name(tmp_path: Path) -> None:
     ]
 
 
-def test_without_folders_the_stock_ones_are_read(tmp_path: Path) -> None:
+def test_default_rule_and_decoder_folders_are_loaded_if_none_are_configured(tmp_path: Path) -> None:
     lay(tmp_path, "ruleset/rules/a.xml", "ruleset/decoders/b.xml", "etc/rules/c.xml")
     source = load_ruleset(RulesetConfig(), AlertsConfig(), tmp_path)
     assert [file.path for file in source.rules] == ["ruleset/rules/a.xml"]
     assert [file.path for file in source.decoders] == ["ruleset/decoders/b.xml"]
 
 
-def test_included_files_are_loaded_and_a_missing_one_warns(tmp_path: Path) -> None:
+def test_files_listed_in_rule_include_are_loaded_and_a_missing_file_gives_a_warning(tmp_path: Path) -> None:
     """A bare name means a stock file of its kind, with any configured folders. Each file is read once."""
     lay(tmp_path, "ruleset/rules/a.xml", "ruleset/decoders/d.xml", "etc/rules/a.xml", "etc/rules/b.xml")
     config = RulesetConfig(
@@ -92,7 +92,7 @@ def test_excluded_files_are_not_loaded(tmp_path: Path, excluded: str, left: list
     assert rules_of(tmp_path, rule_dirs=folders, rule_exclude=(excluded,)) == left
 
 
-def test_a_folder_pattern_selects_files_by_folder_and_name(tmp_path: Path) -> None:
+def test_the_rule_dir_pattern_loads_only_files_whose_path_matches_the_regex(tmp_path: Path) -> None:
     lay(tmp_path, "etc/rules/a.xml", "etc/rules/axml", "etc/rules/a.xml.bak", "etc/rules/site-b.conf")
     assert rules_of(tmp_path, rule_dirs=(FolderConfig(path="etc/rules"),)) == ["etc/rules/a.xml"]
     site = FolderConfig(path="etc/rules", pattern="^etc/rules/site-")
@@ -103,7 +103,7 @@ def test_a_folder_pattern_selects_files_by_folder_and_name(tmp_path: Path) -> No
     assert [fault.is_warning for fault in source.faults] == [False]
 
 
-def test_lists_are_loaded_and_a_missing_one_warns(tmp_path: Path) -> None:
+def test_configured_cdb_lists_are_loaded_and_a_missing_list_gives_a_warning(tmp_path: Path) -> None:
     lay(tmp_path, "etc/lists/a", "ruleset/rules/bare", "etc/lists/b")
     config = RulesetConfig(lists=("etc/lists/a.cdb", "bare", "etc/lists/b.cdb.old", "etc/lists/gone"))
     source = load_ruleset(config, AlertsConfig(), tmp_path)
@@ -138,7 +138,7 @@ def test_an_oversized_file_is_an_error_and_is_not_truncated(
     ]
 
 
-def test_the_settings_of_a_folder_select_its_rules_and_lists(tmp_path: Path) -> None:
+def test_ruleset_json_selects_the_rule_files_lists_and_alert_thresholds_of_a_folder(tmp_path: Path) -> None:
     lay(
         tmp_path,
         "decoders/d.xml",
@@ -149,13 +149,13 @@ def test_the_settings_of_a_folder_select_its_rules_and_lists(tmp_path: Path) -> 
         "lists/l.cdb",
         "lists/.x",
     )
-    assert [file.path for file in load_folder(tmp_path).rules] == [str(tmp_path / "rules/c.xml")]
-    assert list(load_folder(tmp_path).lists) == ["etc/lists/l"]
+    assert [file.path for file in load_ruleset_from_folder(tmp_path).rules] == [str(tmp_path / "rules/c.xml")]
+    assert list(load_ruleset_from_folder(tmp_path).lists) == ["etc/lists/l"]
     (tmp_path / "ruleset.json").write_text(
         '{"rule_dirs": ["mine", "rules"], "rule_exclude": ["a.xml"], "lists": {"etc/lists/z": "lists/l"}, '
         '"log_alert_level": 5, "email_alert_level": 9}'
     )
-    source = load_folder(tmp_path)
+    source = load_ruleset_from_folder(tmp_path)
     assert [Path(file.path).name for file in source.rules] == ["b.xml", "c.xml"]
     assert dict(source.lists) == {"etc/lists/z": b"lists/l"}
     assert (source.thresholds.log_alert_level, source.thresholds.email_alert_level) == (5, 9)
@@ -173,8 +173,8 @@ def test_the_settings_of_a_folder_select_its_rules_and_lists(tmp_path: Path) -> 
         ('{"email_alert_level": 99}', "email_alert_level is 99"),
     ],
 )
-def test_invalid_settings_are_refused(tmp_path: Path, text: str, found: str) -> None:
+def test_an_invalid_ruleset_json_file_is_rejected(tmp_path: Path, text: str, found: str) -> None:
     (tmp_path / "ruleset.json").write_text(text)
     with pytest.raises(RuleError) as error:
-        load_folder(tmp_path)
+        load_ruleset_from_folder(tmp_path)
     assert error.value.faults[0].found.startswith(found)

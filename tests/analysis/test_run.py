@@ -12,7 +12,7 @@ from tests.analysis.lab import AT, Lab, child, rule
 IGNORING = child(101, "<match>a</match>", 'level="8" ignore="4"')
 
 
-def test_the_parent_rule_matches_during_the_ignore_time() -> None:
+def test_the_parent_rule_matches_while_its_child_is_suppressed_by_ignore() -> None:
     """Measured: 101 (fired 1), 100 (2), 100 (3), after 5 s 101 (4), 100."""
     lab = Lab(IGNORING, is_log_test=False)
     found = []
@@ -30,7 +30,7 @@ def test_the_parent_rule_matches_during_the_ignore_time() -> None:
     ]
 
 
-def test_the_ignored_time_ends_with_its_last_second() -> None:
+def test_a_rule_suppressed_by_ignore_fires_again_only_after_the_full_ignore_period() -> None:
     lab = Lab(IGNORING, is_log_test=False)
     assert lab.id("a") == 101
     lab.wait(3.9)
@@ -39,7 +39,7 @@ def test_the_ignored_time_ends_with_its_last_second() -> None:
     assert lab.id("a") == 101
 
 
-def test_the_parent_counts_what_is_ignored_and_shows_no_earlier_logs() -> None:
+def test_events_suppressed_by_ignore_count_as_matches_of_the_parent_rule_for_frequency_rules() -> None:
     rules = IGNORING + rule(105, "<if_matched_sid>100</if_matched_sid>", 'level="10" frequency="3"')
     lab = Lab(rules, is_log_test=False)
     assert lab.ids("a", "a", "a", "b") == [101, 100, 100, 105]
@@ -50,20 +50,20 @@ def test_the_parent_counts_what_is_ignored_and_shows_no_earlier_logs() -> None:
     assert (len(verdicts[2].previous), verdicts[5].previous) == (2, ())
 
 
-def test_a_level_zero_parent_takes_an_ignored_event_without_an_alert() -> None:
+def test_an_event_suppressed_by_ignore_is_recorded_without_alert_if_the_parent_is_level_0() -> None:
     base = '<group name="g,"><rule id="1" level="0" noalert="1"><description>r</description></rule></group>'
     lab = Lab(rule(101, "<match>a</match>", 'level="8" ignore="60"'), base=base, is_log_test=False)
     verdicts = [lab.analyze("a"), lab.analyze("a")]
     assert [(v.level, v.is_alert, v.is_recorded) for v in verdicts] == [(8, True, True), (0, False, True)]
 
 
-def test_an_ignored_root_rule_gives_no_match() -> None:
+def test_no_rule_matches_while_the_root_rule_is_suppressed_by_ignore() -> None:
     base = '<group name="g,"><rule id="1" level="3" ignore="60"><description>r</description></rule></group>'
     lab = Lab("", base=base, is_log_test=False)
     assert lab.ids("a", "a") == [1, None]
 
 
-def test_the_log_test_keeps_an_ignored_rule_and_does_not_restart_an_expired_timer() -> None:
+def test_logtest_shows_the_matched_rule_but_no_alert_during_the_ignore_period_of_the_rule() -> None:
     """Measured: ignore 60 s, events at 0, 0, 30, 61, 61, 61 give alert T F F T T F."""
     lab = Lab(child(101, "", 'level="8" ignore="60"'))
     found = []
@@ -76,7 +76,7 @@ def test_the_log_test_keeps_an_ignored_rule_and_does_not_restart_an_expired_time
     assert all(alert == recorded for alert, recorded in found)
 
 
-def test_the_log_test_decides_an_alert_by_level_only() -> None:
+def test_logtest_decides_alerts_by_rule_level_alone_and_ignores_no_log_and_log_alert_options() -> None:
     rules = child(101, "<match>a</match><options>no_log</options>", 'level="7"')
     rules += child(102, "<match>b</match><options>log_alert</options>", 'level="2"')
     assert [Lab(rules).analyze(text).is_alert for text in "ab"] == [True, False]
@@ -89,7 +89,9 @@ def test_fired_times_counts_every_match_including_level_zero() -> None:
 
 
 @pytest.mark.parametrize("zone", ["UTC", "Asia/Kolkata"])
-def test_counters_reset_each_hour_of_the_local_clock(zone: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fired_times_counters_reset_at_each_full_hour_of_local_time(
+    zone: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("TZ", zone)
     time.tzset()
     try:
@@ -124,12 +126,14 @@ def test_counters_reset_each_hour_of_the_local_clock(zone: str, monkeypatch: pyt
         ("&lt;$(x)&gt;", '{"x":"y"}', "&lt;y&gt;"),
     ],
 )
-def test_descriptions_substitute_field_values(text: str, log: str, expected: str) -> None:
+def test_field_placeholders_in_a_rule_description_are_replaced_by_event_values(
+    text: str, log: str, expected: str
+) -> None:
     lab = Lab(f'<rule id="101" level="5"><if_sid>100</if_sid><description>{text}</description></rule>')
     assert lab.analyze(log).description == expected.encode()
 
 
-def test_the_host_of_an_agent_is_its_name() -> None:
+def test_hostname_and_location_conditions_match_against_the_agent_name() -> None:
     lab = Lab(child(101, "<hostname>^agent007$</hostname>") + child(102, "<location>^(agent</location>"))
     assert (lab.id("a", agent="007"), lab.id("a", agent="008"), lab.id("a")) == (101, 102, 100)
 
@@ -140,7 +144,7 @@ FORWARDS = """
 """
 
 
-def test_a_forwarded_alert_matches_the_rule_that_it_names() -> None:
+def test_a_forwarded_alert_fires_the_local_rule_with_the_same_id() -> None:
     alert = "Alert Level: 3; Rule: 101 - x; Location: gate->/a; srcip: 1.1.1.1; user: root; the log"
     lab = Lab(child(101, "<match>never</match>", 'level="8"'), decoders=FORWARDS, is_log_test=False)
     verdict = lab.analyze(alert, location="/var/log/in")
@@ -169,18 +173,20 @@ def test_a_nul_byte_is_replaced_and_does_not_truncate_the_log(queue: str) -> Non
     assert verdict.event.by_name == {b"replaced_characters": b"1"}
 
 
-def test_json_that_cannot_be_read_is_counted_and_named() -> None:
+def test_an_invalid_json_log_is_counted_and_reported_with_its_source_and_reason() -> None:
     lab = Lab("")
     lab.analyze('{"a": }', agent="001")
     lab.analyze("no json at all", agent="001")
     lab.analyze('{"a": 1}', agent="001")
     modules = lab.analyzer.state.modules
-    assert (modules.refused, lab.analyzer.state.forgotten()["undecoded"]) == (1, 1)
+    assert (modules.refused, lab.analyzer.state.get_drop_counts()["undecoded"]) == (1, 1)
     assert modules.refusal == "(agent001) any->x: invalid JSON: expected a value"
 
 
 @pytest.mark.parametrize(("members", "expected"), [(256, 100), (257, 101)])
-def test_an_event_with_too_many_fields_is_marked_and_counted(members: int, expected: int) -> None:
+def test_an_event_over_the_field_limit_gets_a_dropped_fields_flag_and_is_counted(
+    members: int, expected: int
+) -> None:
     lab = Lab(child(101, '<field name="dropped_fields">true</field>'))
     assert lab.id("{" + ",".join(f'"f{number}":1' for number in range(members)) + "}") == expected
-    assert lab.analyzer.state.forgotten()["fields"] == expected - 100
+    assert lab.analyzer.state.get_drop_counts()["fields"] == expected - 100

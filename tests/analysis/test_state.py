@@ -28,40 +28,40 @@ def test_a_frequency_count_survives_a_reload() -> None:
     assert same.ids("a", "a", "a") == [100, 101, 100]
 
 
-def test_a_frequency_count_survives_changes_of_other_rules() -> None:
+def test_the_event_count_of_a_frequency_rule_survives_a_reload_that_changes_other_rules() -> None:
     lab = Lab(child(90, "<match>z</match>") + BURST, is_log_test=False)
     lab.ids("a", "z", "a", "a")
     moved = reloaded(lab, BURST + child(111, "<match>q</match>"))
     assert moved.ids("a") == [101]
 
 
-def test_a_burst_counted_once_is_not_counted_again() -> None:
+def test_events_that_already_fired_a_frequency_rule_are_not_recounted_after_a_reload() -> None:
     lab = Lab(BURST, is_log_test=False)
     assert lab.ids("a", "a", "a", "a") == [100, 100, 100, 101]
     assert reloaded(lab, BURST).ids("a", "a", "a", "a") == [100, 100, 100, 101]
 
 
-def test_a_group_count_survives_a_reload() -> None:
+def test_an_if_matched_group_count_survives_a_ruleset_reload() -> None:
     rules = rule(101, "<if_matched_group>g</if_matched_group>", 'level="10" frequency="4"')
     lab = Lab(rules, is_log_test=False)
     lab.ids("a", "a", "a")
     assert reloaded(lab, rules).ids("a") == [101]
 
 
-def test_a_changed_frequency_counts_the_earlier_events() -> None:
+def test_earlier_events_still_count_after_a_reload_changes_the_rule_frequency() -> None:
     lab = Lab(BURST, is_log_test=False)
     lab.ids("a", "a")
     assert reloaded(lab, BURST.replace('"4"', '"3"')).ids("a") == [101]
 
 
-def test_events_of_a_changed_rule_are_not_counted() -> None:
+def test_a_frequency_count_resets_when_a_reload_changes_the_counted_rule() -> None:
     changed = '<rule id="100" level="5" overwrite="yes"><program_name>^tst</program_name><description>n</description></rule>'
     lab = Lab(BURST, is_log_test=False)
     lab.ids("a", "a", "a")
     assert reloaded(lab, BURST + changed).ids("a") == [100]
 
 
-def test_earlier_logs_are_still_searched_after_their_rule_is_removed() -> None:
+def test_if_matched_regex_still_finds_earlier_logs_after_a_reload_removes_their_rule() -> None:
     search = rule(
         101, "<if_sid>100</if_sid><if_matched_regex>^bad</if_matched_regex>", 'level="9" frequency="2"'
     )
@@ -78,7 +78,7 @@ def test_a_reload_keeps_counters_of_unchanged_rules_and_resets_the_others() -> N
     assert [(new.analyze(text).fired_times) for text in "ab"] == [1, 3]
 
 
-def test_an_ignored_rule_stays_ignored() -> None:
+def test_the_ignore_timer_of_a_rule_survives_a_ruleset_reload() -> None:
     rules = child(101, "", 'level="9" ignore="60"')
     lab = Lab(rules, is_log_test=False)
     assert lab.ids("a", "a") == [101, 100]
@@ -88,7 +88,7 @@ def test_an_ignored_rule_stays_ignored() -> None:
     assert same.ids("a") == [101]
 
 
-def test_first_seen_lines_and_stored_logs_survive_a_reload() -> None:
+def test_fts_and_check_diff_state_survive_a_ruleset_reload() -> None:
     lab = Lab("", base=SEEN, is_log_test=False)
     assert lab.ids("user bob from 1.1.1.1", program="seen") == [101]
     new = reloaded(lab, child(102, ""), base=SEEN.replace("new", "other words"))
@@ -98,10 +98,10 @@ def test_first_seen_lines_and_stored_logs_survive_a_reload() -> None:
     assert reloaded(lab, child(101, "<check_diff />", 'level="7"')).ids("same", "other") == [100, 101]
 
 
-def test_eviction_counts_survive_a_reload() -> None:
+def test_the_count_of_evicted_correlation_entries_survives_a_ruleset_reload() -> None:
     lab = Lab(BURST, is_log_test=False, memory_bytes=1)
     lab.ids("a", "a")
-    assert reloaded(lab, "").analyzer.state.forgotten()["events"] == 2
+    assert reloaded(lab, "").analyzer.state.get_drop_counts()["events"] == 2
 
 
 def test_two_identical_rules_keep_separate_state_over_a_reload() -> None:

@@ -8,10 +8,10 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.explain import explain_lines, explain_values
+from garrison.analysis.explain import explain_as_dict, explain_as_lines
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.analysis.trace import CounterState, Trace, TracingAnalyzer, debug_lines
+from garrison.analysis.trace import CounterState, Trace, TracingAnalyzer, format_debug_lines
 from tests.analysis.patterns.test_prefilter import told
 from tests.support.reference import full_program, reference_path
 
@@ -47,9 +47,9 @@ def log(text: bytes) -> bytes:
     return b"Dec 10 06:55:46 gate door[1]: " + text
 
 
-def test_trace_steps_have_the_stock_debug_format() -> None:
+def test_trace_steps_use_the_wazuh_debug_line_format() -> None:
     _, trace = watched(analyzer(), log(b"open by ana"))
-    assert debug_lines(trace) == [
+    assert format_debug_lines(trace) == [
         "Trying rule: 1 - Root.",
         "*Rule 1 matched",
         "*Trying child rules",
@@ -64,14 +64,14 @@ def test_trace_steps_have_the_stock_debug_format() -> None:
     ]
 
 
-def test_a_mismatch_names_the_expected_and_the_actual_value() -> None:
+def test_the_trace_of_a_non_matching_rule_shows_the_expected_and_actual_value() -> None:
     _, trace = watched(analyzer(), log(b"open by bob"))
     refusals = {each.rule.info.id: each.refusal for each in trace.rules if each.refusal}
     assert (refusals[101].option, refusals[101].text, refusals[101].line) == ("match", b"closed", 4)
     assert (refusals[102].option, refusals[102].text, refusals[102].value) == ("user", b"^ana$", b"bob")
 
 
-def test_a_correlation_rule_reports_its_current_count() -> None:
+def test_the_trace_of_a_frequency_rule_shows_the_seen_and_required_event_counts() -> None:
     watcher = analyzer()
     counts = []
     for second in range(3):
@@ -80,9 +80,9 @@ def test_a_correlation_rule_reports_its_current_count() -> None:
     assert counts == [CounterState(seen=seen, needed=3, timeframe_s=60) for seen in (1, 2, 3)]
 
 
-def test_the_explanation_starts_with_the_matching_rule() -> None:
+def test_the_first_line_of_a_trace_explanation_shows_the_rule_that_matched() -> None:
     verdict, trace = watched(analyzer(), log(b"open by ana"))
-    lines = explain_lines(verdict, trace)
+    lines = explain_as_lines(verdict, trace)
     assert lines[0] == "Rule 102 (level 4) matches: Opened by ana.   r.xml:5"
     assert "  path: 1 > 100 > 102" in lines
     assert "  door-open: <prematch> matches '^open '   d.xml:3" in lines
@@ -90,21 +90,21 @@ def test_the_explanation_starts_with_the_matching_rule() -> None:
     assert "  101 (level 5): <match> needs 'closed' in the log   r.xml:4" in lines
 
 
-def test_mismatch_reasons_are_also_given_as_codes_with_values() -> None:
+def test_the_json_explanation_has_a_reason_code_and_expected_value_for_each_unmatched_rule() -> None:
     verdict, trace = watched(analyzer(), log(b"open by bob"))
-    reasons = {each["id"]: each["reason"] for each in explain_values(verdict, trace)["refused"]}
+    reasons = {each["id"]: each["reason"] for each in explain_as_dict(verdict, trace)["refused"]}
     assert reasons[101] == {"code": "log", "wants": "closed", "has": None, "negated": False}
     assert reasons[102] == {"code": "value", "wants": "^ana$", "has": "bob", "negated": False}
 
 
-def test_an_event_without_a_rule_is_explained_too() -> None:
+def test_the_explanation_reports_when_no_rule_and_no_decoder_match() -> None:
     verdict, trace = watched(analyzer(), log(b"\x00").replace(b"door[1]", b"win\xff[1]"))
-    lines = explain_lines(verdict, trace)
+    lines = explain_as_lines(verdict, trace)
     assert lines[0] == "No rule matches; 3 were tried." and lines[2] == "No decoder matches; 0 were tried."
 
 
 @pytest.mark.long
-def test_verdicts_are_those_of_the_plain_analyzer_on_the_whole_corpus() -> None:
+def test_tracing_does_not_change_the_analysis_result_of_any_corpus_log() -> None:
     cases = map(json.loads, reference_path("ruleset/cases.jsonl").read_text("utf-8").splitlines())
     for case in cases:
         plain = Analyzer(full_program(), host_name=b"manager", is_log_test=True)
@@ -118,4 +118,4 @@ def test_verdicts_are_those_of_the_plain_analyzer_on_the_whole_corpus() -> None:
             if verdict is not None:
                 answered = [each.rule.info.id for each in trace.rules if each.refusal is None]
                 assert verdict.rule is None or verdict.rule.id in answered, case["id"]
-                assert explain_lines(verdict, trace)
+                assert explain_as_lines(verdict, trace)

@@ -72,12 +72,12 @@ EQUAL = [
 
 
 @pytest.mark.parametrize(("rules", "expected"), EQUAL, ids=range(len(EQUAL)))
-def test_repeated_events_match_at_the_configured_frequency(rules: str, expected: str) -> None:
+def test_a_frequency_rule_fires_when_the_event_count_reaches_its_threshold(rules: str, expected: str) -> None:
     wanted = spelled(expected)
     assert Lab(rules).ids(*["a"] * len(wanted)) == wanted
 
 
-def test_rules_loaded_later_are_not_counted() -> None:
+def test_group_frequency_rule_ignores_matches_of_rules_loaded_after_it() -> None:
     rules = group(101, "g,") + child(103, "<group>auth,</group>")
     assert Lab(rules).ids(*["a"] * 8) == [103] * 8
     late = group(101, "auth,", inside="<if_sid>100</if_sid>") + child(
@@ -95,14 +95,14 @@ TWO_PARENTS = """
 </group>"""
 
 
-def test_a_rule_in_two_places_counts_twice_for_a_group_and_once_by_id() -> None:
+def test_a_match_of_a_two_parent_rule_counts_twice_in_if_matched_group_once_in_if_matched_sid() -> None:
     by_group = Lab(group(101, "auth", 'level="10" frequency="4"'), base=TWO_PARENTS)
     assert by_group.ids(*["a"] * 8) == spelled("100 100 101 100 100 101 100 100")
     by_id = Lab(counted(101, 'level="10" frequency="4"'), base=TWO_PARENTS)
     assert by_id.ids(*["a"] * 8) == spelled("100*3 101 100*3 101")
 
 
-def test_a_group_counts_events_of_several_rules() -> None:
+def test_if_matched_group_counts_events_of_all_rules_in_the_group() -> None:
     rules = (
         child(103, "<match>three</match><group>au,</group>")
         + child(104, "<match>four</match><group>au,</group>")
@@ -112,7 +112,7 @@ def test_a_group_counts_events_of_several_rules() -> None:
     assert Lab(rules, root="z,").ids(*logs) == [103, 104, 100, 103, 101, 103]
 
 
-def test_parent_and_counted_rule_may_differ() -> None:
+def test_frequency_rule_fires_when_if_sid_and_if_matched_sid_are_different_rules() -> None:
     rules = child(102, "", parent="200", attributes='level="3"') + rule(
         101, "<if_sid>102</if_sid><if_matched_sid>100</if_matched_sid>", 'level="10" frequency="3"'
     )
@@ -121,14 +121,14 @@ def test_parent_and_counted_rule_may_differ() -> None:
     assert [lab.id("a", program=program) for program, _ in asked] == [expected for _, expected in asked]
 
 
-def test_a_counted_rule_that_is_missing_matches_nothing() -> None:
+def test_frequency_rule_never_fires_if_its_if_matched_sid_does_not_exist() -> None:
     lab = Lab(
         rule(101, "<if_sid>100</if_sid><if_matched_sid>777</if_matched_sid>", 'level="10" frequency="2"')
     )
     assert lab.ids("a", "a", "a") == [100, 100, 100]
 
 
-def test_events_are_counted_by_same_or_different_source_address() -> None:
+def test_same_srcip_counts_events_separately_for_each_source_address() -> None:
     rules = counted(101, 'level="10" frequency="3"', "<same_srcip />")
 
     def logs(letters: str) -> list[str]:
@@ -169,7 +169,7 @@ LIKE = [
 
 
 @pytest.mark.parametrize(("inside", "before", "now", "expected"), LIKE, ids=range(len(LIKE)))
-def test_same_and_different_options_compare_with_the_earlier_event(
+def test_same_and_different_field_options_compare_current_with_earlier_event(
     inside: str, before: str, now: str, expected: bool
 ) -> None:
     assert Lab(counted(101, 'level="10" frequency="2"', inside)).ids(before, now) == [
@@ -178,7 +178,7 @@ def test_same_and_different_options_compare_with_the_earlier_event(
     ]
 
 
-def test_different_options_compare_only_with_the_current_event() -> None:
+def test_different_srcip_compares_earlier_events_only_with_the_current_event() -> None:
     lab = Lab(counted(101, 'level="10" frequency="3"', "<different_srcip />"))
     assert lab.ids('{"srcip":"A"}', '{"srcip":"A"}', '{"srcip":"B"}') == [100, 100, 101]
 
@@ -187,7 +187,7 @@ def xy(text: str) -> list[str]:
     return [f'{{"x":"{pair[0]}","y":"{pair[1]}"}}' for pair in text.split()]
 
 
-def test_same_and_different_options_compare_all_listed_fields() -> None:
+def test_same_field_needs_all_listed_fields_equal_and_not_same_field_needs_one_to_differ() -> None:
     different = counted(
         101,
         'level="10" frequency="2"',
@@ -216,18 +216,18 @@ def test_a_rule_without_a_timeframe_uses_the_default() -> None:
     assert Lab(counted(101, 'level="10" timeframe="123456"')).program.rules[-1].info.timeframe_s == 12345
 
 
-def test_agents_are_counted_separately() -> None:
+def test_events_are_counted_per_agent_unless_global_frequency_is_set() -> None:
     for inside, expected in (("", "100*4 101 101"), ("<global_frequency />", "100 100 101 100 100 101")):
         lab = Lab(counted(101, 'level="10" frequency="3"', inside), is_log_test=False)
         assert [lab.id("a", agent=agent) for agent in ("001", "002") * 3] == spelled(expected)
 
 
-def test_level_zero_and_silent_rules_are_never_counted() -> None:
+def test_matches_of_level_zero_rules_are_not_counted_toward_frequency() -> None:
     base = BASE.replace('id="100" level="5"', 'id="100" level="0"')
     assert Lab(counted(101, 'level="10" frequency="3"'), base=base).ids(*["a"] * 5) == [100] * 5
 
 
-def test_a_rule_that_does_not_alert_is_counted() -> None:
+def test_matches_below_the_alert_level_are_counted_toward_frequency() -> None:
     lab = Lab(
         child(102, "", 'level="2"') + counted(101, 'level="7" frequency="3"', sid=102), is_log_test=False
     )
@@ -261,13 +261,13 @@ def test_if_matched_regex_counts_matching_earlier_logs(frequency: int, expected:
     assert Lab(rule(101, inside, 'level="10" frequency="2"')).ids("good", "bad 1", "bad 2") == [100, 100, 101]
 
 
-def test_if_matched_regex_sees_events_of_other_rules() -> None:
+def test_if_matched_regex_also_counts_events_matched_by_other_rules() -> None:
     inside = "<if_sid>100</if_sid><if_matched_regex>^bad</if_matched_regex>"
     lab = Lab(rule(101, inside, 'level="10" frequency="2"'))
     assert [lab.id("bad", program="oth"), lab.id("x"), lab.id("y")] == [200, 101, 101]
 
 
-def test_a_failed_correlation_leaves_no_previous_logs() -> None:
+def test_logs_collected_by_a_frequency_rule_that_did_not_fire_are_not_added_to_the_next_rule() -> None:
     """The logs that a failed composite rule collected are removed before the next rule."""
     rules = counted(101, 'level="10" frequency="9"') + child(102, "<match>last</match>", 'level="3"')
     lab = Lab(rules)
@@ -275,7 +275,7 @@ def test_a_failed_correlation_leaves_no_previous_logs() -> None:
     assert verdicts[-1].rule is not None and verdicts[-1].rule.id == 102 and verdicts[-1].previous == ()
 
 
-def test_events_that_no_rule_counts_take_no_memory() -> None:
+def test_events_that_no_frequency_rule_counts_are_not_stored_in_the_correlation_state() -> None:
     lab = Lab(counted(101, 'level="10" frequency="3"', "<same_srcip />"))
     lab.ids("a", "b", program="oth")
     lab.ids("without an address")
@@ -284,7 +284,7 @@ def test_events_that_no_rule_counts_take_no_memory() -> None:
 
 @pytest.mark.parametrize("inside", ["", "<different_srcip />", "<different_srcip /><different_user />"])
 @pytest.mark.parametrize("addresses", [1, 2, 1_000])
-def test_a_window_stays_small_in_a_long_series(inside: str, addresses: int) -> None:
+def test_correlation_state_stays_bounded_over_a_long_event_series(inside: str, addresses: int) -> None:
     # The rule hangs below the other program, so it never takes these events.
     lab = Lab(counted(101, 'level="10" frequency="5"', f"<if_sid>200</if_sid>{inside}"))
     for number in range(500):
@@ -292,12 +292,12 @@ def test_a_window_stays_small_in_a_long_series(inside: str, addresses: int) -> N
     assert 0 < lab.analyzer.state.table.size < 20_000
 
 
-def test_an_expired_window_is_freed_without_an_eviction() -> None:
+def test_expired_correlation_window_is_freed_and_not_counted_as_eviction() -> None:
     lab = Lab(counted(101, 'level="10" frequency="9" timeframe="60"', "<same_srcip />"))
     for number in range(2_000):
         lab.wait(1)
         lab.analyze(json.dumps({"srcip": str(number)}))
-    assert len(lab.analyzer.state.table) < 100 and lab.analyzer.forgotten == 0
+    assert len(lab.analyzer.state.table) < 100 and lab.analyzer.evicted_count == 0
 
 
 OPTIONS = {
@@ -309,7 +309,7 @@ OPTIONS = {
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_windows_give_the_same_verdicts_as_an_unbounded_history(seed: int) -> None:
+def test_bounded_correlation_windows_fire_the_same_rules_as_a_model_that_keeps_all_events(seed: int) -> None:
     dice = random.Random(seed)
     rules = [
         (

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from garrison.api.agents.items import agent_object, manager_row
-from garrison.api.route_table import all_routes
+from garrison.api.agents.items import build_agent_json, build_manager_row
+from garrison.api.route_table import build_all_routes
 from garrison.core.errors import NodeUnavailable, Refused
 from tests.api.lab import AT, furnish
 from tests.support.api.node import ApiNode, api_node
@@ -96,7 +96,7 @@ def test_agent_lists_are_filtered_sorted_and_paged(
         ({"search": "a;b"}, None),
     ],
 )
-def test_an_invalid_list_request_gives_status_400_with_its_code(
+def test_invalid_agent_list_parameters_return_400_with_the_matching_error_code(
     tmp_path: Path, query: dict[str, Any], code: int | None
 ) -> None:
     async def work(node: ApiNode) -> None:
@@ -105,9 +105,9 @@ def test_an_invalid_list_request_gives_status_400_with_its_code(
     on_lab(tmp_path, work)
 
 
-def test_the_manager_is_listed_with_its_host() -> None:
+def test_manager_is_listed_as_agent_000_with_its_os_details() -> None:
     uname = "Linux |m1 |6.1.0 |#1 SMP |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
-    found = agent_object(manager_row("m1", "node01", uname, AT))
+    found = build_agent_json(build_manager_row("m1", "node01", uname, AT))
     assert found["os"]["platform"] == "debian" and found["os"]["codename"] == "bookworm"
     assert (found["id"], found["dateAdd"][:4], found["os"]["arch"]) == ("000", "2026", "x86_64")
 
@@ -175,7 +175,7 @@ def test_summaries_count_agents_by_status_group_and_os(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_twenty_thousand_agents_are_listed_quickly(tmp_path: Path) -> None:
+def test_a_page_from_a_list_of_20000_agents_is_returned_within_five_seconds(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         for number in range(13, 20_000):
             node.agents.table[f"{number:03}"] = node.agents.table["012"].__class__(
@@ -189,7 +189,7 @@ def test_twenty_thousand_agents_are_listed_quickly(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_adding_an_agent_returns_its_key_and_forwards_force_options(tmp_path: Path) -> None:
+def test_adding_an_agent_returns_its_key_and_passes_the_force_options_to_the_cluster(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         node.cluster.answers["add_agent"] = {"id": "013", "key": "secret"}
         made = (await node.call("POST", "/agents", body={"name": "new-1", "ip": "192.0.2.7"}))["data"]
@@ -253,7 +253,9 @@ def test_deleting_agents_applies_filters_and_reports_failed_ids(tmp_path: Path) 
     on_lab(tmp_path, work)
 
 
-def test_group_assignment_changes_agents_and_reports_failed_ids(tmp_path: Path) -> None:
+def test_assigning_agents_to_a_group_reports_unknown_and_already_assigned_ids_as_failed(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         async def code(method: str, path: str, query: Any = "", status: int = 200) -> Any:
             found = await node.call(method, path, query, status=status)
@@ -296,7 +298,7 @@ def test_group_assignment_changes_agents_and_reports_failed_ids(tmp_path: Path) 
     on_lab(tmp_path, work)
 
 
-def test_agent_commands_reach_active_agents_and_report_the_others(tmp_path: Path) -> None:
+def test_restart_is_sent_to_active_agents_and_other_ids_are_reported_as_failed(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         some = await node.call("PUT", "/agents/restart", {"agents_list": "000,001,009,777"}, body={})
         assert some["data"]["affected_items"] == ["001"] and failed(some) == {
@@ -339,7 +341,9 @@ def test_agent_commands_reach_active_agents_and_report_the_others(tmp_path: Path
     on_lab(tmp_path, work)
 
 
-def test_restarting_many_agents_sends_one_command(tmp_path: Path) -> None:
+def test_restarting_all_agents_sends_a_single_cluster_command_with_all_active_agent_ids(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         done = await node.call("PUT", "/agents/restart")
         assert len(done["data"]["affected_items"]) == 8
@@ -350,17 +354,19 @@ def test_restarting_many_agents_sends_one_command(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_only_reading_calls_have_a_time_limit() -> None:
+def test_request_timeout_applies_only_to_get_requests() -> None:
     """A command that is cut off would restart only some of the agents."""
     limits: Any = SimpleNamespace(values={}), SimpleNamespace(values={"wait_for_complete": True})
-    for each in all_routes():
-        found = [each.timeout_s(call, 10) for call in limits]
+    for each in build_all_routes():
+        found = [each.get_timeout_s(call, 10) for call in limits]
         assert found == ([10, None] if each.method == "GET" and each.has_time_limit else [None, None]), (
             each.path
         )
 
 
-def test_an_active_response_reaches_active_agents_and_reports_the_others(tmp_path: Path) -> None:
+def test_active_response_is_sent_to_active_agents_and_other_ids_are_reported_as_failed(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         async def put(body: Any, status: int = 200, **query: str) -> Any:
             return await node.call("PUT", "/active-response", query, body=body, status=status)
@@ -409,7 +415,9 @@ def test_an_active_response_reaches_active_agents_and_reports_the_others(tmp_pat
     on_lab(tmp_path, work)
 
 
-def test_a_key_is_returned_except_for_unknown_agents_and_the_manager(tmp_path: Path) -> None:
+def test_the_agent_key_endpoint_returns_the_key_but_fails_for_unknown_ids_and_agent_000(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         item = (await node.call("GET", "/agents/002/key"))["data"]["affected_items"][0]
         assert base64.b64decode(item["key"]).split()[:3] == [b"002", b"host-2", b"198.51.100.2"]
@@ -495,7 +503,7 @@ def test_a_group_configuration_is_stored_only_if_valid(
     on_lab(tmp_path, work)
 
 
-def test_a_caller_sees_only_the_agents_that_its_rights_allow(tmp_path: Path) -> None:
+def test_a_caller_sees_only_the_agents_that_it_has_permission_to_read(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         def allow(action: str, *resources: str) -> dict[str, Any]:
             return {"actions": [action], "resources": list(resources), "effect": "allow"}

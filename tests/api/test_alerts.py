@@ -22,7 +22,7 @@ from garrison.history.search.messages import (
     Hit,
     RuleCount,
 )
-from garrison.history.search.scan import search
+from garrison.history.search.scan import search_history
 from garrison.query.syntax import AndCondition, Clause
 from tests.api.lab import furnish
 from tests.history.search.written import NOON, alert, file_of, lines_of
@@ -46,7 +46,7 @@ def of_items(answer: Any) -> list[tuple[str, str]]:
     return [(item["node"], item["id"]) for item in answer["data"]["affected_items"]]
 
 
-def test_the_nodes_answers_become_one_page(tmp_path: Path) -> None:
+def test_alert_search_merges_the_results_of_all_nodes_into_one_sorted_page(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             nodes = {"node01": found(hit(5), hit(1)), "node02": found(hit(4), hit(3), matched=7)}
@@ -62,7 +62,7 @@ def test_the_nodes_answers_become_one_page(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_lines_omitted_from_a_full_response_are_requested_again(tmp_path: Path) -> None:
+def test_alerts_omitted_from_a_size_limited_node_response_are_requested_again(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
 
@@ -83,7 +83,7 @@ def test_lines_omitted_from_a_full_response_are_requested_again(tmp_path: Path) 
     asyncio.run(work())
 
 
-def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) -> None:
+def test_alert_search_is_partial_if_one_node_fails_and_an_error_if_all_fail(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             since = (node.clock.now() - timedelta(hours=1)).timestamp()
@@ -107,7 +107,7 @@ def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) ->
     asyncio.run(work())
 
 
-def test_a_node_that_is_down_is_named_and_the_answer_is_not_complete(tmp_path: Path) -> None:
+def test_alert_search_is_marked_incomplete_and_lists_the_node_that_is_down(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.down.append(
@@ -142,7 +142,7 @@ def test_a_node_that_is_down_is_named_and_the_answer_is_not_complete(tmp_path: P
     asyncio.run(work())
 
 
-def test_parameters_become_the_filter(tmp_path: Path) -> None:
+def test_query_parameters_are_converted_to_the_alert_search_filter(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             now = node.clock.now().timestamp()
@@ -179,7 +179,7 @@ def test_parameters_become_the_filter(tmp_path: Path) -> None:
 READS_BLUE = {"actions": ["agent:read"], "resources": ["agent:group:blue", "agent:id:010"], "effect": "allow"}
 
 
-def test_only_alerts_of_readable_agents_are_asked_for(tmp_path: Path) -> None:
+def test_alert_search_is_restricted_to_agents_that_the_caller_may_read(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -195,7 +195,7 @@ def test_only_alerts_of_readable_agents_are_asked_for(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_the_histogram_is_the_sum_of_all_nodes(tmp_path: Path) -> None:
+def test_the_alert_histogram_sums_the_alert_counts_of_all_nodes(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             one = CountedAlerts(
@@ -221,7 +221,7 @@ def test_the_histogram_is_the_sum_of_all_nodes(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_frequent_rules_have_their_own_text_not_that_of_one_alert(tmp_path: Path) -> None:
+def test_top_rules_show_the_rule_description_with_its_placeholders_unexpanded(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             folder = tmp_path / "etc/rules"
@@ -300,7 +300,7 @@ def test_a_stream_delivers_only_alerts_that_match_its_filter(tmp_path: Path) -> 
     asyncio.run(work())
 
 
-def test_a_stream_ends_with_its_token_and_follows_changed_rights(tmp_path: Path) -> None:
+def test_alert_stream_applies_caller_permissions_and_ends_when_the_token_is_invalid(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -315,7 +315,7 @@ def test_a_stream_ends_with_its_token_and_follows_changed_rights(tmp_path: Path)
     asyncio.run(work())
 
 
-def test_the_node_of_an_alert_is_its_sender_not_a_field_of_the_alert(tmp_path: Path) -> None:
+def test_forged_node_field_in_an_alert_is_replaced_by_the_sending_node(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             forged = b'{"id":"5.0","node":"node01","rule":{"level":3}}'
@@ -329,12 +329,14 @@ def test_the_node_of_an_alert_is_its_sender_not_a_field_of_the_alert(tmp_path: P
     asyncio.run(work())
 
 
-def test_absent_fields_damaged_lines_and_cut_values_are_named(tmp_path: Path) -> None:
+def test_alert_search_warns_about_unknown_fields_and_corrupt_lines_and_truncates_long_values(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             path = file_of(tmp_path / "searched", "2026-11-25")
             path.write_bytes(lines_of([alert(NOON)]))
-            node.alerts.answer = lambda name, asked: search(tmp_path / "searched", asked)
+            node.alerts.answer = lambda name, asked: search_history(tmp_path / "searched", asked)
             period = {"since": "2026-11-25T11:00:00Z", "until": "2026-11-25T13:00:00Z", "node": "node01"}
 
             async def hints(end: str = "", **more: str) -> Any:

@@ -22,7 +22,7 @@ def may(action: str, resource: str = "*:*:*") -> dict[str, Any]:
     return {"actions": [action], "resources": [resource], "effect": "allow"}
 
 
-def test_a_check_of_a_file_needs_the_right_to_upload_it(tmp_path: Path) -> None:
+def test_file_validation_returns_errors_and_requires_upload_permission(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             path = "etc/rules/local_rules.xml"
@@ -70,7 +70,7 @@ def test_a_check_of_a_file_needs_the_right_to_upload_it(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_the_log_test_explains_its_result(tmp_path: Path) -> None:
+def test_logtest_endpoint_returns_an_explanation_of_the_rule_match(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             said: list[Any] = []
@@ -102,7 +102,7 @@ def test_the_log_test_explains_its_result(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_a_trial_of_a_draft_needs_the_right_to_upload_it(tmp_path: Path) -> None:
+def test_testing_draft_rules_against_sample_logs_requires_upload_permission(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             draft = {"kind": "rules", "file": "a.xml", "text": "<group/>", "logs": ["one", "two"]}
@@ -135,7 +135,7 @@ def test_a_trial_of_a_draft_needs_the_right_to_upload_it(tmp_path: Path) -> None
     asyncio.run(work())
 
 
-def test_a_password_is_shown_only_on_request_and_is_audited(tmp_path: Path) -> None:
+def test_enrollment_password_is_revealed_only_on_request_and_the_reveal_is_audited(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["enrollment"] = lambda given: {
@@ -164,7 +164,7 @@ def test_a_password_is_shown_only_on_request_and_is_audited(tmp_path: Path) -> N
     asyncio.run(work())
 
 
-def test_an_agent_may_get_every_node_to_fall_back_on(tmp_path: Path) -> None:
+def test_enrollment_command_lists_other_nodes_as_fallback_addresses_on_request(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["enrollment"] = WITHOUT_PASSWORD
@@ -188,7 +188,9 @@ def test_an_agent_may_get_every_node_to_fall_back_on(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_agents_get_trusted_certificates_only_if_all_nodes_provide_them(tmp_path: Path) -> None:
+def test_the_enrollment_command_pins_manager_certificates_only_if_every_node_has_a_valid_one(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["enrollment"] = WITHOUT_PASSWORD
@@ -227,7 +229,9 @@ def test_agents_get_trusted_certificates_only_if_all_nodes_provide_them(tmp_path
 
 
 @pytest.mark.parametrize("reveals", [False, True])
-def test_a_key_needs_the_right_to_see_the_agent(tmp_path: Path, reveals: bool) -> None:
+def test_enrollment_command_with_an_agent_key_requires_permission_on_that_agent(
+    tmp_path: Path, reveals: bool
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -243,7 +247,7 @@ def test_a_key_needs_the_right_to_see_the_agent(tmp_path: Path, reveals: bool) -
     asyncio.run(work())
 
 
-def test_latest_agents_are_listed_with_state_and_filtered_by_rights(tmp_path: Path) -> None:
+def test_recently_enrolled_agents_are_listed_with_state_and_filtered_by_permissions(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)

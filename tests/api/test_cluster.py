@@ -29,7 +29,7 @@ CHANGES = [
 ]
 
 
-def test_reports_on_all_nodes_need_the_right_on_all(tmp_path: Path) -> None:
+def test_cluster_wide_reports_require_read_permission_on_every_node(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers |= {
@@ -46,7 +46,7 @@ def test_reports_on_all_nodes_need_the_right_on_all(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_draining_a_node_needs_the_right_to_restart_it(tmp_path: Path) -> None:
+def test_draining_a_node_requires_restart_permission_on_that_node(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["drain"] = lambda given: {"node": given["node"], "was_drained": False}
@@ -64,7 +64,9 @@ def test_draining_a_node_needs_the_right_to_restart_it(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_drift_shows_expected_differences_on_request_only(tmp_path: Path) -> None:
+def test_config_drift_report_lists_allowed_differences_only_if_the_all_parameter_is_set(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["drift"] = DRIFT
@@ -85,7 +87,7 @@ def test_drift_shows_expected_differences_on_request_only(tmp_path: Path) -> Non
         ("etc/lists/scanners", "lists:read", "list:file:scanners"),
     ],
 )
-def test_a_difference_needs_the_right_to_read_the_file(
+def test_drift_diff_of_a_file_requires_permission_to_read_that_file(
     tmp_path: Path, file: str, right: str, resource: str
 ) -> None:
     async def work() -> None:
@@ -118,7 +120,9 @@ def test_the_audit_log_is_paged_and_filtered_by_kind_and_text(tmp_path: Path) ->
     asyncio.run(work())
 
 
-def test_pushed_configuration_versions_are_listed_with_diffs(tmp_path: Path) -> None:
+def test_config_version_endpoints_return_the_version_history_and_the_diff_of_a_version(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             row = {"number": 2, "who": "root@m1", "at": 5.0, "message": "", "back_to": None, "nodes": []}
@@ -132,7 +136,7 @@ def test_pushed_configuration_versions_are_listed_with_diffs(tmp_path: Path) -> 
     asyncio.run(work())
 
 
-def test_readiness_fails_with_a_reason_and_remote_probes_need_a_token(tmp_path: Path) -> None:
+def test_readiness_probe_returns_503_with_reason_and_remote_probes_require_a_token(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["readiness"] = {"reasons": []}

@@ -13,14 +13,14 @@ from hypothesis import strategies as st
 
 from garrison.api.http import formats
 from garrison.api.http.openapi import build_openapi_document
-from garrison.api.http.parameters import LOWERED, parse_body, parse_query_parameters
+from garrison.api.http.parameters import CASE_INSENSITIVE_PARAMETERS, parse_body, parse_query_parameters
 from garrison.api.http.routes import JSON
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.core.errors import Refused
-from garrison.query.list_filter import parse
+from garrison.query.list_filter import parse_q_parameter
 from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST
 
-ROUTES = all_routes()
+ROUTES = build_all_routes()
 PATHS = build_openapi_document(ROUTES, "4.14.7")["paths"]
 _ESCAPED = re.compile(r"\\(?:[\\^$.*+?()\[\]{}|/\-tnrfv]|x[0-9a-f]{2}|p\{(?:L|N)\})")
 
@@ -62,16 +62,22 @@ def parameters() -> list[Any]:
         described = {
             each["name"]: each["schema"] for each in PATHS[route.path][route.method.lower()]["parameters"]
         }
-        for each in (*route.path_values, *route.declared()):
+        for each in (*route.path_values, *route.list_query_parameters()):
             schema = described[each.name]
-            if (key := replace(each, name=each.name if each.name in LOWERED else "", about="")) not in seen:
+            if (
+                key := replace(
+                    each, name=each.name if each.name in CASE_INSENSITIVE_PARAMETERS else "", about=""
+                )
+            ) not in seen:
                 seen.add(key)
                 found.append(pytest.param(each, schema, id=f"{route.method} {route.path} {each.name}"))
     return found
 
 
 @pytest.mark.parametrize(("declared", "schema"), parameters())
-def test_every_described_parameter_value_is_accepted(declared: Any, schema: dict[str, Any]) -> None:
+def test_every_parameter_value_allowed_by_the_openapi_schema_is_accepted(
+    declared: Any, schema: dict[str, Any]
+) -> None:
     @settings(max_examples=15, deadline=None)
     @given(values_of(schema))
     def check(value: Any) -> None:
@@ -93,7 +99,7 @@ def test_every_described_parameter_value_is_accepted(declared: Any, schema: dict
         if each.body is not None and each.body.content_type == JSON and each.body.members
     ],
 )
-def test_every_described_body_is_accepted(route: Any) -> None:
+def test_every_request_body_allowed_by_the_openapi_schema_is_accepted(route: Any) -> None:
     schema = PATHS[route.path][route.method.lower()]["requestBody"]["content"][JSON]["schema"]
 
     @settings(max_examples=15, deadline=None)
@@ -105,15 +111,17 @@ def test_every_described_body_is_accepted(route: Any) -> None:
 
 
 @settings(max_examples=40, deadline=None)
-@given(values_of(formats.QUERY_TOLD.schema()), st.booleans())
-def test_a_query_of_the_described_form_fails_only_with_a_known_code(text: str, is_database: bool) -> None:
+@given(values_of(formats.DOCUMENTED_QUERY.to_openapi_schema()), st.booleans())
+def test_query_matching_the_openapi_pattern_parses_or_fails_with_1407_or_1409(
+    text: str, is_database: bool
+) -> None:
     try:
-        parse(text, DATABASE_LIST if is_database else ARRAY_LIST)
+        parse_q_parameter(text, DATABASE_LIST if is_database else ARRAY_LIST)
     except Refused as error:
         assert error.code in (1407, 1409)
 
 
-def test_described_patterns_use_only_standard_regex_syntax() -> None:
+def test_openapi_patterns_use_only_ecma_262_regex_syntax() -> None:
     """ECMA-262 with the flag `u` refuses unknown escapes and all Python extensions."""
     patterns = re.findall(r'"pattern": ("(?:[^"\\]|\\.)*")', json.dumps(PATHS))
     assert patterns
@@ -134,5 +142,5 @@ def test_described_patterns_use_only_standard_regex_syntax() -> None:
         ("/metrics", ["text/plain"]),
     ],
 )
-def test_responses_declare_their_content_types(path: str, types: list[str]) -> None:
+def test_openapi_responses_declare_their_content_types(path: str, types: list[str]) -> None:
     assert list(PATHS[path]["get"]["responses"]["200"]["content"]) == types

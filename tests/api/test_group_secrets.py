@@ -15,7 +15,7 @@ TEXT = (
 
 
 @played
-async def test_the_raw_file_is_masked_for_a_user_who_may_only_read(tmp_path: Path) -> None:
+async def test_secrets_in_raw_agent_conf_are_masked_for_a_read_only_user(tmp_path: Path) -> None:
     async with api_node(tmp_path) as node:
         node.groups.folders["default"]["agent.conf"] = TEXT
         policy = {"actions": ["group:read"], "resources": ["group:id:*"], "effect": "allow"}
@@ -26,7 +26,7 @@ async def test_the_raw_file_is_masked_for_a_user_who_may_only_read(tmp_path: Pat
 
 
 @played
-async def test_the_running_configuration_of_an_agent_is_masked_for_a_reader(tmp_path: Path) -> None:
+async def test_secrets_in_running_agent_configuration_are_masked_for_a_read_only_user(tmp_path: Path) -> None:
     source = {"command": "curl https://a.example/PLANTED", "labels": [{"key": "env", "value": "test"}]}
     text = json.dumps({"localfile": [source], "wmodules": [{"aws-s3": {"secret_key": "PLANTED", "port": 1}}]})
     async with api_node(tmp_path) as node:

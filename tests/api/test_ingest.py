@@ -16,7 +16,7 @@ from garrison.api.backend import ingest as ingest_answers_serve
 from garrison.api.http.errors import ApiError
 from garrison.api.rpc import IngestEvents
 from garrison.core.errors import Refused
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from tests.pipeline.test_wal_replay import NodeRun, alerted, line
 from tests.support.clock import FakeClock
 
@@ -27,7 +27,7 @@ def request(*bodies: dict[str, Any], host: str = "web") -> bytes:
     return service.ExportLogsServiceRequest(resource_logs=[group]).SerializeToString()
 
 
-def test_a_text_is_the_event_and_no_name_can_pose_as_an_agent() -> None:
+def test_otlp_string_body_becomes_the_event_and_host_name_cannot_spoof_an_agent() -> None:
     body = request({"string_value": "one\n"}, {"string_value": "x" * 70_000}, host="[001] (a) any->\n")
     assert decode_logs(gzip.compress(body), as_json=False) == ([("otlp/_001___a__any-__/-", "one")], 1)
     assert (
@@ -36,7 +36,7 @@ def test_a_text_is_the_event_and_no_name_can_pose_as_an_agent() -> None:
     )
 
 
-def test_non_text_bodies_become_json_events() -> None:
+def test_otlp_log_records_with_a_structured_body_are_converted_to_json_events() -> None:
     values = [{"int_value": 0}, {"bytes_value": b"a\xff"}, {"double_value": float("nan")}, {}]
     body = request({"kvlist_value": {"values": [{"key": "k", "value": {"array_value": {"values": values}}}]}})
     ((_, text),), _ = decode_logs(body, as_json=False)
@@ -45,7 +45,7 @@ def test_non_text_bodies_become_json_events() -> None:
     }
 
 
-def test_wrong_and_large_requests_are_refused() -> None:
+def test_malformed_otlp_request_returns_400_and_oversized_request_returns_413() -> None:
     for body, status in (
         (b'{"resourceLogs":[]}', 400),
         (gzip.compress(request({}))[:-9], 400),
@@ -59,19 +59,19 @@ def test_wrong_and_large_requests_are_refused() -> None:
         assert (caught.value.status, caught.value.code) == (status, 1012)
 
 
-def test_retries_do_not_pile_up_while_nothing_is_written(
+def test_a_retried_ingest_request_is_rejected_until_the_earlier_events_are_written_to_disk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def play() -> None:
         run = NodeRun(tmp_path)
-        ingest = ingest_answers_serve.IngestAnswers(run, FakeClock())._ingest
-        monkeypatch.setattr(ingest_answers_serve, "WRITTEN_WITHIN_S", 0)
+        ingest = ingest_answers_serve.IngestHandlers(run, FakeClock())._ingest_events
+        monkeypatch.setattr(ingest_answers_serve, "WRITE_TIMEOUT_S", 0)
         for reason in ("not written yet", "takes no events now"):
             with pytest.raises(Refused, match=reason):
                 await ingest(IngestEvents([line(0).decode()]))
         monkeypatch.undo()
         await run.sink.flush()
-        answer = start(ingest(IngestEvents([line(1).decode()])), name="upload")
+        answer = start_task(ingest(IngestEvents([line(1).decode()])), name="upload")
         while not answer.done():
             await run.sink.flush()
         await answer

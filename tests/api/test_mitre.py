@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.attack import attack_table
+from garrison.alerts.attack import load_attack_table
 from garrison.api.mitre.views import CATALOG, FIELDS, load_attack_catalog
 from tests.api.test_nodes import on_node
 from tests.support.api.node import ApiNode
 
 
-def test_a_technique_leads_to_its_tactic_parent_and_software(tmp_path: Path) -> None:
+def test_technique_links_to_its_tactic_parent_technique_and_software(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def get(name: str, **query: str) -> Any:
             return (await node.call("GET", f"/mitre/{name}", query))["data"]["affected_items"]
@@ -28,11 +28,11 @@ def test_a_technique_leads_to_its_tactic_parent_and_software(tmp_path: Path) -> 
     on_node(tmp_path, work)
 
 
-def test_the_catalog_has_declared_fields_its_terms_and_only_techniques_that_alerts_know() -> None:
+def test_bundled_mitre_catalog_has_a_license_file_and_no_unknown_fields_or_technique_ids() -> None:
     for name, items in load_attack_catalog().items():
         assert {field for item in items for field in item} <= set(FIELDS[name].split())
     assert {item["external_id"] for item in load_attack_catalog()["techniques"] if item["tactics"]} <= set(
-        attack_table().techniques
+        load_attack_table().techniques
     )
     assert "with the permission of The MITRE Corporation" in CATALOG.with_name("LICENSE.txt").read_text(
         "utf-8"

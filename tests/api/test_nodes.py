@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from garrison.api.nodes import log_lines
-from garrison.api.nodes.node_list_views import health_item
-from garrison.api.nodes.statistics import NodeHours
+from garrison.api.nodes.node_list_views import build_healthcheck_json
+from garrison.api.nodes.statistics import HourlyStatistics
 from garrison.cluster.rpc.nodes import NodeHealth
 from garrison.config import xml_json
 from garrison.config.xml import decode_xml
@@ -36,7 +36,7 @@ def failed(answer: Any) -> dict[int, list[str]]:
     return {each["error"]["code"]: each["id"] for each in answer["data"]["failed_items"]}
 
 
-def test_the_root_returns_title_version_and_hostname(tmp_path: Path) -> None:
+def test_the_api_root_endpoint_returns_title_version_and_hostname(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         for path in ("/", "//"):
             data = (await node.call("GET", path))["data"]
@@ -50,7 +50,7 @@ def test_the_root_returns_title_version_and_hostname(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_a_request_reaches_the_named_node_or_reports_it_as_unknown(tmp_path: Path) -> None:
+def test_request_is_forwarded_to_the_given_node_or_fails_if_the_node_is_unknown(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         node.cluster.answers["status"] = {"items": [{"wazuh-db": "running"}], "total": 1}
         assert (await node.call("GET", "/manager/status"))["data"]["affected_items"] == [
@@ -78,7 +78,7 @@ def test_a_request_reaches_the_named_node_or_reports_it_as_unknown(tmp_path: Pat
         assert "hints" not in logs["data"]
         node.cluster.answers["logs"] = {"items": [], "total": 0, "is_cut": True}
         cut = (await node.call("GET", "/manager/logs"))["data"]
-        assert (cut["is_complete"], cut["hints"]) == (False, [log_lines.CUT_HINT])
+        assert (cut["is_complete"], cut["hints"]) == (False, [log_lines.TRUNCATION_HINT])
         await node.call("GET", "/manager/logs", {"limit": "501"}, status=400)
         await node.call("GET", "/manager/logs", {"offset": str(10**30)})
         assert node.cluster.asked[-1][2]["offset"] == 10**30
@@ -90,7 +90,7 @@ def test_a_request_reaches_the_named_node_or_reports_it_as_unknown(tmp_path: Pat
     on_node(tmp_path, work)
 
 
-def test_cluster_lists_contain_known_nodes_and_report_unknown_ones(tmp_path: Path) -> None:
+def test_cluster_nodes_endpoint_lists_known_nodes_and_reports_unknown_names_as_failed(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         rows = await node.call("GET", "/cluster/nodes", {"nodes_list": "node02,node99"})
         assert rows["error"] == 2 and failed(rows) == {1730: ["node99"]}
@@ -132,7 +132,7 @@ def test_cluster_lists_contain_known_nodes_and_report_unknown_ones(tmp_path: Pat
     on_node(tmp_path, work)
 
 
-def test_a_restart_needs_the_right_to_see_the_node_too(tmp_path: Path) -> None:
+def test_node_restart_requires_both_restart_and_read_permission_on_the_node(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         def allow(action: str, name: str) -> dict[str, Any]:
             return {"actions": [action], "resources": [f"node:id:{name}"], "effect": "allow"}
@@ -166,7 +166,9 @@ def test_cluster_operations_fail_with_3013_when_the_cluster_is_disabled(tmp_path
     on_node(tmp_path, work)
 
 
-def test_a_configuration_upload_reaches_its_node_or_reports_the_failure(tmp_path: Path) -> None:
+def test_an_ossec_conf_upload_is_sent_to_the_target_node_and_failures_return_an_error_code(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         async def put(
             body: bytes, path: str = "/manager/configuration", kind: str = "application/octet-stream"
@@ -191,7 +193,9 @@ def test_a_configuration_upload_reaches_its_node_or_reports_the_failure(tmp_path
     on_node(tmp_path, work)
 
 
-def test_uploaded_commands_are_refused_unless_the_api_configuration_allows_them(tmp_path: Path) -> None:
+def test_a_config_upload_with_a_localfile_command_is_rejected_unless_the_command_is_allowed(
+    tmp_path: Path,
+) -> None:
     """For a node, for a group, by an upload and by an older version alike."""
     localfile = b"<localfile><log_format>%b</log_format><command>%b</command></localfile>"
     command, allowed = localfile % (b"COMMAND", b"id"), localfile % (b"command", b"df -P 2>&1")
@@ -226,7 +230,7 @@ def test_uploaded_commands_are_refused_unless_the_api_configuration_allows_them(
     asyncio.run(work())
 
 
-def test_a_node_without_host_states_checks_the_right_and_lists_nothing(tmp_path: Path) -> None:
+def test_sca_endpoint_checks_permission_and_returns_empty_list_without_host_database(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         assert (await node.call("GET", "/sca/000"))["data"]["affected_items"] == []
         token = await node.user_with(
@@ -250,11 +254,11 @@ def test_worker_health_shows_active_agents_and_sync_times() -> None:
         "integrity_check": {"start": "a", "end": "b", "duration_s": 1.0},
         "integrity_sync": None,
     }
-    item = health_item(filled(report, NodeHealth))
+    item = build_healthcheck_json(filled(report, NodeHealth))
     assert item["info"]["n_active_agents"] == 4 and item["status"]["last_keep_alive"] == "n/a"
     assert item["status"]["last_check_integrity"] == {"date_start_master": "a", "date_end_master": "b"}
     assert item["status"]["last_sync_integrity"]["date_end_master"] == "n/a"
-    assert set(health_item(filled({**report, "type": "master"}, NodeHealth))) == {"info"}
+    assert set(build_healthcheck_json(filled({**report, "type": "master"}, NodeHealth))) == {"info"}
 
 
 CONF = """<ossec_config><cluster><key>0123456789abcdef</key><node_name>n</node_name></cluster>
@@ -264,7 +268,7 @@ CONF = """<ossec_config><cluster><key>0123456789abcdef</key><node_name>n</node_n
 
 
 def test_the_configuration_is_returned_as_objects_with_masked_secrets() -> None:
-    roots = decode_xml(CONF, "x").named("ossec_config")
+    roots = decode_xml(CONF, "x").find_children("ossec_config")
     found = xml_json.sections_to_json(roots)
     assert found["cluster"] == {"key": "*****", "node_name": "n", "port": "1516"}
     assert found["integration"][0]["api_key"] == "*****" and len(found["localfile"]) == 2
@@ -280,12 +284,14 @@ def test_the_configuration_is_returned_as_objects_with_masked_secrets() -> None:
     )
 
 
-def test_log_lines_are_parsed_joined_and_filtered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ossec_log_is_parsed_into_multiline_entries_that_can_be_filtered_by_level(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     text = (
         "of a cut line\n2026/03/01 08:15:30 wazuh-remoted: INFO: one\n  more of it\n"
         "2026/03/01 08:15:31 wazuh-authd: ERROR: two\n2026/99/01 08:15:31 x: INFO: no date\n"
     )
-    found = log_lines.read_lines(text)
+    found = log_lines.parse_log_entries(text)
     assert [each["tag"] for each in found] == ["wazuh-remoted", "wazuh-authd"]
     assert found[0]["description"] == "one\n  more of it" and found[0]["timestamp"].endswith("Z")
     assert [each["description"][:3] for each in log_lines.filter_log_entries(found, None, "error")] == ["two"]
@@ -294,12 +300,12 @@ def test_log_lines_are_parsed_joined_and_filtered(monkeypatch: pytest.MonkeyPatc
     }
 
 
-def test_hourly_statistics_give_daily_and_weekly_totals_and_averages() -> None:
-    hours = NodeHours()
+def test_hourly_event_counts_are_aggregated_into_daily_totals_and_weekly_averages() -> None:
+    hours = HourlyStatistics()
     sunday = datetime(2026, 3, 1, 8, 30, tzinfo=UTC)
-    hours.note(10, 2, sunday)
-    hours.note(0, 0, sunday)
-    assert hours.of_day(date(2026, 3, 1))[0] | {"alerts": []} == {
+    hours.add_counts(10, 2, sunday)
+    hours.add_counts(0, 0, sunday)
+    assert hours.list_hourly_counts_for_day(date(2026, 3, 1))[0] | {"alerts": []} == {
         "hour": 8,
         "totalAlerts": 2,
         "events": 10,
@@ -307,5 +313,8 @@ def test_hourly_statistics_give_daily_and_weekly_totals_and_averages() -> None:
         "firewall": 0,
         "alerts": [],
     }
-    assert hours.weekly()[0]["Sun"]["hours"][8] == 10 and hours.weekly()[1]["Mon"]["interactions"] == 0
-    assert hours.hourly()["averages"][8] == 10
+    assert (
+        hours.compute_weekly_averages()[0]["Sun"]["hours"][8] == 10
+        and hours.compute_weekly_averages()[1]["Mon"]["interactions"] == 0
+    )
+    assert hours.compute_hourly_averages()["averages"][8] == 10

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from garrison.access import rights_table
-from garrison.access.model import first_security
+from garrison.access.model import build_initial_security
 from garrison.access.rights import Rights
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import JSON, Route
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.config.model import FolderConfig, RulesetConfig
 from tests.api.lab import answer_plainly, furnish
@@ -28,7 +28,7 @@ from tests.support.api.node import ApiNode, api_node
 
 LOG_IN = "/security/user/authenticate"
 ROUTES = sorted(
-    (each for each in all_routes() if not each.is_experimental and not each.path.startswith(LOG_IN)),
+    (each for each in build_all_routes() if not each.is_experimental and not each.path.startswith(LOG_IN)),
     key=lambda route: (route.method == "DELETE", -route.path.count("/")),
 )
 """Operations that delete come last, so that the others find their items."""
@@ -249,13 +249,13 @@ def in_lab(folder: Path, work: Callable[[ApiNode], Awaitable[None]]) -> None:
     asyncio.run(run())
 
 
-def test_every_operation_declares_its_right() -> None:
+def test_every_route_declares_a_required_permission_unless_explicitly_exempt() -> None:
     assert {line_of(each) for each in ROUTES if not actions_of(each)} == WITHOUT_RIGHT
 
 
 @pytest.mark.parametrize("role", range(1, len(rights_table.ROLES) + 1))
-def test_each_built_in_role_has_exactly_the_rights_of_its_policies(tmp_path: Path, role: int) -> None:
-    rights = first_security(dict.fromkeys(rights_table.USERS, "hash")).rights([role])
+def test_each_built_in_role_has_exactly_the_permissions_of_its_policies(tmp_path: Path, role: int) -> None:
+    rights = build_initial_security(dict.fromkeys(rights_table.USERS, "hash")).rights_for_roles([role])
 
     async def work(node: ApiNode) -> None:
         await node.call(
@@ -292,14 +292,16 @@ def _may(rights: Rights, route: Route) -> bool:
 
 
 @pytest.mark.parametrize("kind", sorted({*VALUES, *(kind for kind, _ in FILES.values())}))
-def test_a_right_on_another_resource_of_the_same_kind_does_not_count(tmp_path: Path, kind: str) -> None:
+def test_permission_on_a_different_resource_of_the_same_type_grants_no_access(
+    tmp_path: Path, kind: str
+) -> None:
     """The caller may do everything with all resources, except that one kind is limited to another resource."""
     kinds = {each for _, found in rights_table.ACTIONS.values() for each in found}
     resources = [f"{each}:*" for each in kinds - {kind, "agent:group"}] + [f"{kind}:777"]
     policy = {"actions": list(rights_table.ACTIONS), "resources": resources, "effect": "allow"}
 
     async def work(node: ApiNode) -> None:
-        before = node.store.security()
+        before = node.store.current_security()
         token = await node.user_with("caller", policy)
         routes = [each for each in ROUTES if kind in named_things(each).values() and each.handler is not None]
         assert routes
@@ -309,7 +311,7 @@ def test_a_right_on_another_resource_of_the_same_kind_does_not_count(tmp_path: P
             assert is_denied(status, answer), (line_of(route), status, answer)
             assert not [each for each in node.cluster.done if each[2] == "api:caller"], line_of(route)
         assert node.cluster.files == files
-        after = node.store.security()
+        after = node.store.current_security()
         assert all(after.users[each] == before.users[each] for each in before.users)
         assert all(after.roles[each] == before.roles[each] for each in before.roles)
 

@@ -18,7 +18,7 @@ from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.config.model import FolderConfig, RulesetConfig
 from garrison.core.errors import NodeUnavailable, Refused
-from garrison.filesync.precondition import CHANGED
+from garrison.filesync.precondition import PRECONDITION_FAILED
 from tests.support.api.node import ApiNode, api_node
 
 RULES = b"""<group name="mail,queue,">
@@ -118,7 +118,7 @@ def test_a_rule_is_returned_with_its_fields_and_file(tmp_path: Path) -> None:
         ({"sort": "-level", "limit": "1"}, [100010]),
     ],
 )
-def test_rule_lists_are_filtered_by_the_query(
+def test_get_rules_returns_only_the_rules_matching_the_query_parameters(
     tmp_path: Path, query: dict[str, str], wanted: list[int]
 ) -> None:
     async def work(node: ApiNode) -> None:
@@ -128,7 +128,9 @@ def test_rule_lists_are_filtered_by_the_query(
     on_files(tmp_path, work)
 
 
-def test_rule_groups_and_list_files_are_listed_and_unknown_rule_ids_fail(tmp_path: Path) -> None:
+def test_ruleset_endpoints_list_rule_groups_and_cdb_files_and_return_1208_for_unknown_ids(
+    tmp_path: Path,
+) -> None:
     async def work(node: ApiNode) -> None:
         async def items(path: str, query: Any = "") -> Any:
             return (await node.call("GET", path, query))["data"]["affected_items"]
@@ -180,7 +182,7 @@ def test_rule_groups_and_list_files_are_listed_and_unknown_rule_ids_fail(tmp_pat
         "/decoders/files/C:%5Cx.xml",
     ],
 )
-def test_no_name_reaches_beyond_its_folder(tmp_path: Path, path: str) -> None:
+def test_path_traversal_in_ruleset_file_name_or_directory_is_rejected(tmp_path: Path, path: str) -> None:
     async def work(node: ApiNode) -> None:
         headers = {"authorization": f"Bearer {node.token}", "content-type": "application/octet-stream"}
         for method in ("GET", "PUT", "DELETE"):
@@ -224,20 +226,20 @@ def test_an_upload_stores_a_new_file_and_replaces_one_only_with_overwrite(tmp_pa
         async def refuse(path: str, content: bytes | None, who: str, wanted: Sequence[str]) -> None:
             raise Refused("rule 5: unknown element", 1113)
 
-        node.cluster.change_file = refuse  # type: ignore[method-assign]
+        node.cluster.change_shared_file = refuse  # type: ignore[method-assign]
         bad = await put("/rules/files/new.xml")
         assert failed(bad) == {1113: [where]} and "unknown element" in json.dumps(bad)
 
         async def away(path: str, content: bytes | None, who: str, wanted: Sequence[str]) -> None:
             raise NodeUnavailable("no master")
 
-        node.cluster.change_file = away  # type: ignore[method-assign]
+        node.cluster.change_shared_file = away  # type: ignore[method-assign]
         assert (await put("/rules/files/new.xml", status=500))["error"] == 3018
 
     on_files(tmp_path, work)
 
 
-def test_an_upload_names_the_content_that_it_replaces(tmp_path: Path) -> None:
+def test_upload_with_if_match_returns_412_when_the_file_has_changed(tmp_path: Path) -> None:
     path, octets = "/rules/files/local_rules.xml", "application/octet-stream"
 
     async def work(node: ApiNode) -> None:
@@ -253,16 +255,16 @@ def test_an_upload_names_the_content_that_it_replaces(tmp_path: Path) -> None:
         assert (await put(tag, "if-none-match"))[0] == 400
 
         async def changed(path: str, content: bytes | None, who: str, wanted: Sequence[str]) -> None:
-            raise Refused("it has changed", CHANGED)
+            raise Refused("it has changed", PRECONDITION_FAILED)
 
-        node.cluster.change_file = changed  # type: ignore[method-assign]
+        node.cluster.change_shared_file = changed  # type: ignore[method-assign]
         status, problem = await put(tag)
         assert (status, problem["title"], problem["error"]) == (412, "Precondition Failed", 412)
 
     on_files(tmp_path, work)
 
 
-def test_custom_files_are_deleted_and_shipped_or_missing_ones_are_refused(tmp_path: Path) -> None:
+def test_deleting_a_custom_rule_file_succeeds_but_fails_for_a_bundled_or_missing_file(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         gone = await node.call("DELETE", "/rules/files/local_rules.xml")
         assert gone["data"]["affected_items"] == ["etc/rules/local_rules.xml"]
@@ -279,7 +281,7 @@ def test_custom_files_are_deleted_and_shipped_or_missing_ones_are_refused(tmp_pa
     on_files(tmp_path, work)
 
 
-def test_overwriting_needs_the_right_to_delete(tmp_path: Path) -> None:
+def test_overwriting_a_rule_file_is_denied_without_the_delete_permission(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         token = await node.user_with(
             "writer", {"actions": ["rules:update"], "resources": ["*:*:*"], "effect": "allow"}
@@ -296,7 +298,9 @@ def test_overwriting_needs_the_right_to_delete(tmp_path: Path) -> None:
     on_files(tmp_path, work)
 
 
-def test_denied_files_are_hidden_or_reported_as_failures(tmp_path: Path) -> None:
+def test_rule_files_without_read_permission_are_omitted_from_lists_and_fail_if_requested(
+    tmp_path: Path,
+) -> None:
     """General lists leave denied items out. Named items are failures, and an error when all are denied."""
 
     async def work(node: ApiNode) -> None:
@@ -316,7 +320,7 @@ def test_denied_files_are_hidden_or_reported_as_failures(tmp_path: Path) -> None
     on_files(tmp_path, work)
 
 
-def test_log_test_requests_are_forwarded_and_sessions_can_be_closed(tmp_path: Path) -> None:
+def test_logtest_endpoints_forward_logs_and_session_deletions_to_the_node(tmp_path: Path) -> None:
     body = {"event": "x", "log_format": "syslog", "location": "a->b"}
 
     async def work(node: ApiNode) -> None:
@@ -346,21 +350,21 @@ def test_log_test_requests_are_forwarded_and_sessions_can_be_closed(tmp_path: Pa
 
 
 @given(st.binary(max_size=300))
-def test_any_file_gives_items_or_none(content: bytes) -> None:
+def test_ruleset_file_parsers_never_raise_on_arbitrary_content(content: bytes) -> None:
     file = RulesetFile("x.xml", "etc/rules", True, content)
     for read in (ruleset_items.parse_rule_items, ruleset_items.parse_decoder_items):
         assert isinstance(read(file), list)
-    assert isinstance(ruleset_items.parse_to_json_object(file), dict) and isinstance(
-        ruleset_items.build_list_item(file), dict
+    assert isinstance(ruleset_items.convert_xml_file_to_json(file), dict) and isinstance(
+        ruleset_items.build_cdb_list_item(file), dict
     )
 
 
-def test_only_symlinks_that_nodes_share_are_listed(tmp_path: Path) -> None:
+def test_symlinked_rule_file_is_listed_only_if_its_target_is_inside_the_rules_folder(tmp_path: Path) -> None:
     folder = tmp_path / "etc/rules"
     (folder / "..data").mkdir(parents=True)
     (folder / "..data/site.xml").write_bytes(RULES)
     (folder / "site.xml").symlink_to("..data/site.xml")
     (tmp_path / "etc/client.keys").write_text("001 secret any key\n")
     (folder / "keys.xml").symlink_to("../client.keys")
-    files = asyncio.run(RulesetFiles(tmp_path, lambda: CONFIG).files("rules"))
+    files = asyncio.run(RulesetFiles(tmp_path, lambda: CONFIG).list_files("rules"))
     assert [(file.name, file.content) for file in files] == [("site.xml", RULES)]

@@ -14,16 +14,16 @@ import pytest
 
 from garrison.access import rights_table
 from garrison.api.http.codes import CODES, REMEDIATIONS
-from garrison.api.http.openapi import build_openapi_document, list_statuses, operation_id
+from garrison.api.http.openapi import build_openapi_document, build_operation_id, list_http_statuses
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import JSON, Route
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from tests.api.lab import answer_plainly, furnish
 from tests.api.test_rights_matrix import is_denied
 from tests.support.api.node import ApiNode, api_node
 from tests.support.reference import reference_path
 
-ROUTES = all_routes()
+ROUTES = build_all_routes()
 LOG_IN = "/security/user/authenticate"
 PATH_VALUES = {
     "decision": "0" * 16,
@@ -57,7 +57,7 @@ def path_of(route: Route) -> str:
     return re.sub(r"\{(\w+)\}", lambda found: values[found.group(1)], route.path)
 
 
-def test_the_table_is_that_of_the_specification() -> None:
+def test_routes_and_permissions_match_the_wazuh_api_specification() -> None:
     text = reference_path("spec/api.md").read_text().split("# Appendix A")[1].split("# Appendix B")[0]
     rows = re.findall(r"^\| (GET|PUT|POST|DELETE) \| (\S+) \| (.*?) \| (.*?) \| \d \|$", text, re.MULTILINE)
     wanted = {
@@ -78,24 +78,24 @@ def test_the_table_is_that_of_the_specification() -> None:
         assert asked == rights or asked == rights[:1], key
 
 
-def test_the_description_matches_the_route_table() -> None:
+def test_openapi_document_matches_the_route_table() -> None:
     document = json.loads(json.dumps(build_openapi_document(ROUTES, "4.14.7")))
     described = {(method.upper(), path) for path, found in document["paths"].items() for method in found}
     assert described == {(route.method, route.path) for route in ROUTES}
-    names = [operation_id(route) for route in ROUTES]
+    names = [build_operation_id(route) for route in ROUTES]
     assert len(names) == len(set(names))
     for route in ROUTES:
         found = document["paths"][route.path][route.method.lower()]
         declared = {each["name"]: each for each in found["parameters"] if each["in"] != "header"}
-        assert set(declared) == {each.name for each in (*route.path_values, *route.declared())}
-        for each in route.declared():
+        assert set(declared) == {each.name for each in (*route.path_values, *route.list_query_parameters())}
+        for each in route.list_query_parameters():
             assert declared[each.name]["required"] is each.required
         assert ("requestBody" in found) is (route.body is not None)
-        assert found["summary"] and set(map(str, list_statuses(route))) == set(found["responses"])
+        assert found["summary"] and set(map(str, list_http_statuses(route))) == set(found["responses"])
         assert all(action in rights_table.ACTIONS for action in found.get("x-rights", []))
 
 
-def test_every_right_is_required_by_some_route() -> None:
+def test_every_rbac_action_is_required_by_at_least_one_route() -> None:
     asked = {action for route in ROUTES for action in route.actions} | {
         "rules:delete",
         "decoders:delete",
@@ -169,7 +169,7 @@ def _needed_body(route: Route) -> bytes:
     ).encode()
 
 
-def test_every_operation_requires_a_token_and_its_right(tmp_path: Path) -> None:
+def test_every_route_rejects_requests_without_a_token_or_the_required_permission(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -189,7 +189,7 @@ def test_every_operation_requires_a_token_and_its_right(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_one_right_allows_nothing_else(tmp_path: Path) -> None:
+def test_single_permission_grants_no_access_to_routes_that_require_another(tmp_path: Path) -> None:
     """With each right alone, all operations that need another one are refused."""
 
     async def work() -> None:
@@ -271,7 +271,7 @@ def _guess(parameter: Parameter, chance: random.Random) -> str:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_input_causes_an_internal_error(tmp_path: Path, seed: int) -> None:
+def test_fuzzed_parameters_and_bodies_never_return_status_500(tmp_path: Path, seed: int) -> None:
     """Random parameters and bodies for every operation: never status 500, never another format, never executed input."""
     chance = random.Random(seed)
 
@@ -298,7 +298,7 @@ def test_no_input_causes_an_internal_error(tmp_path: Path, seed: int) -> None:
 
 async def _attack(node: ApiNode, route: Route, chance: random.Random) -> None:
     for _ in range(6):
-        names = [each for each in route.declared() if chance.random() < 0.3]
+        names = [each for each in route.list_query_parameters() if chance.random() < 0.3]
         query = "&".join(f"{each.name}={quote(_guess(each, chance), safe='')}" for each in names)
         path = re.sub(
             r"\{\w+\}", lambda found: quote(chance.choice([*_HOSTILE, "001", "default"]), safe=""), route.path
@@ -326,7 +326,7 @@ async def _attack(node: ApiNode, route: Route, chance: random.Random) -> None:
             assert set(values) <= {"data", "message", "error"}, (route.path, values)
 
 
-def test_remedies_belong_to_codes_and_name_operations_that_exist() -> None:
+def test_remediation_texts_refer_only_to_existing_error_codes_and_routes() -> None:
     assert set(REMEDIATIONS) <= set(CODES) | {412}
     named = {
         line

@@ -19,7 +19,7 @@ def digest(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
-def test_versions_are_listed_read_and_restored(tmp_path: Path) -> None:
+def test_shared_file_versions_can_be_listed_read_and_restored(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.held = {CONF: [b"now", GOOD, BAD], RULES: [b"b", b"a"]}
@@ -37,7 +37,7 @@ def test_versions_are_listed_read_and_restored(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_versions_exist_for_shared_files_and_need_the_right_to_read_them(tmp_path: Path) -> None:
+def test_version_endpoints_reject_non_shared_files_and_callers_without_permission(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.held = {CONF: [b"now"], RULES: [b"b"]}

@@ -8,18 +8,18 @@ from pathlib import Path
 from garrison.bench.alert_follower import AlertFollower
 
 
-def test_old_data_is_ignored_and_a_new_file_is_read_completely(tmp_path: Path) -> None:
+def test_follower_skips_existing_alerts_and_reads_a_new_file_from_the_start(tmp_path: Path) -> None:
     path, missing = tmp_path / "alerts.json", tmp_path / "later.json"
     path.write_bytes(b"old\n")
     follower = AlertFollower("run", [path, missing])
     with path.open("ab") as file:
         file.write(b"one\ntwo\n")
-    follower.poll()
+    follower.read_new_alerts()
     assert follower.reader.records == 2
     with path.open("ab") as file:
         file.write(b"three\n")
     path.rename(tmp_path / "rotated.json")
     path.write_bytes(b"four\n")
     missing.write_bytes(b"five\n")
-    asyncio.run(follower.end())
+    asyncio.run(follower.stop())
     assert follower.reader.records == 5

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from garrison.bench.result import Result, read_result
+from garrison.bench.result import Result, parse_result
 from tests.support.cluster import cluster
 from tests.support.forked import run_garrison
 from tests.support.wait import until
@@ -49,14 +49,14 @@ def bench(*words: str | Path, within_s: float = 280.0) -> subprocess.CompletedPr
     ],
     ids=lambda value: " ".join(value[:3])[:40] if isinstance(value, list) else None,
 )  # fmt: skip
-def test_impossible_options_are_refused_with_a_solution(words: list[str], text: str) -> None:
+def test_invalid_bench_options_exit_with_status_2_and_a_hint(words: list[str], text: str) -> None:
     done = run_garrison(["bench", *words])
     assert done.returncode == 2, done.stdout + done.stderr
     assert text in done.stderr
     assert "Traceback" not in done.stderr
 
 
-def test_every_scenario_has_help() -> None:
+def test_every_benchmark_scenario_is_listed_in_help_and_has_its_own_help_text() -> None:
     done = run_garrison(["bench", "--help"])
     for name in ("connect", "steady", "throughput", "enroll", "keys", "failover", "list", "pages"):
         assert name in done.stdout
@@ -88,7 +88,7 @@ def measured(tmp_path: Path, *words: str | Path) -> Result:
         if done.returncode == 0:
             break
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
-    result = read_result(path.read_text(), str(path))
+    result = parse_result(path.read_text(), str(path))
     for name, figure in result.figures.items():
         assert name in done.stdout
         assert figure.value >= 0 or figure.unit == "kB"  # a node may free more memory than a few agents take
@@ -125,7 +125,9 @@ def test_the_connect_scenario_connects_all_agents(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_steady_scenario_measures_events_from_two_processes(tmp_path: Path) -> None:
+def test_the_steady_load_benchmark_reports_event_rate_and_latency_with_two_load_processes(
+    tmp_path: Path,
+) -> None:
     words = "steady --start --agents 80 --seconds 5 --keepalive 2 --rate 200 --processes 2".split()
     result = measured(tmp_path, *words)
     assert value(result, "steady: connections dropped") == 0
@@ -137,7 +139,7 @@ def test_the_steady_scenario_measures_events_from_two_processes(tmp_path: Path) 
 
 
 @pytest.mark.long
-def test_the_throughput_scenario_measures_each_rate_without_loss(tmp_path: Path) -> None:
+def test_the_throughput_benchmark_runs_each_requested_event_rate_and_loses_no_events(tmp_path: Path) -> None:
     words = "throughput --start --agents 20 --seconds 2 --rates 100,300 --marks 20".split()
     result = measured(tmp_path, *words)
     assert [step["wished/s"] for step in result.steps] == [100.0, 300.0]
@@ -155,7 +157,7 @@ def test_the_enrollment_burst_enrolls_all_agents(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_keys_work_at_every_node(tmp_path: Path) -> None:
+def test_keys_scenario_measures_time_until_a_new_agent_key_works_on_every_node(tmp_path: Path) -> None:
     result = measured(tmp_path, "keys", "--start", "--agents", "12", "--clients", "2")
     assert value(result, "keys: enrolled") == 12
     for where in ("where it was made", "at node 2", "at node 3"):
@@ -163,7 +165,7 @@ def test_keys_work_at_every_node(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_agents_move_when_their_node_dies(tmp_path: Path) -> None:
+def test_failover_scenario_reports_that_agents_of_a_killed_node_reconnect_elsewhere(tmp_path: Path) -> None:
     result = measured(tmp_path, "failover", "--start", "--agents", "30", "--keepalive", "1")
     assert value(result, "failover: agents that lost their node") == 10
     assert value(result, "failover: 100% of them active elsewhere after") > 0
@@ -171,7 +173,7 @@ def test_agents_move_when_their_node_dies(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
+def test_terminated_benchmark_leaves_no_node_processes_running(tmp_path: Path) -> None:
     words = [*GARRISON, "bench", "steady", "--start", "--agents", "2", "--folder", str(tmp_path / "homes")]
     running = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     engine = tmp_path / "homes/bench-1/queue/engine/engine.pid"
@@ -183,7 +185,7 @@ def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_inventory_scenario_measures_disk_use_without_resends(tmp_path: Path) -> None:
+def test_the_inventory_benchmark_reports_disk_use_per_host_and_no_resent_messages(tmp_path: Path) -> None:
     result = measured(tmp_path, "inventory", "--start", "--agents", "2", "--seconds", "0.1")
     assert value(result, "managers: messages sent again after a new connection") == 0
     assert (
@@ -194,7 +196,9 @@ def test_the_inventory_scenario_measures_disk_use_without_resends(tmp_path: Path
 
 
 @pytest.mark.long
-def test_the_lists_scenario_lists_all_agents(tmp_path: Path) -> None:
+def test_the_list_benchmark_reports_that_cluster_control_and_agent_control_list_every_agent(
+    tmp_path: Path,
+) -> None:
     result = measured(tmp_path, "list", "--start", "--agents", "30", "--runs", "1")
     assert value(result, "cluster_control -a: lines") >= 30
     assert value(result, "agent_control -l: lines") >= 30
@@ -202,11 +206,11 @@ def test_the_lists_scenario_lists_all_agents(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_console_scenario_measures_every_page(tmp_path: Path) -> None:
+def test_the_pages_benchmark_loads_every_console_page_and_reports_a_result_for_each(tmp_path: Path) -> None:
     words = "pages --start --agents 30 --connected 5 --past-alerts 100 --runs 1".split()
     path = tmp_path / "result.json"
     done = bench(*words, "--json", path)
-    result = read_result(path.read_text(), str(path))
+    result = parse_result(path.read_text(), str(path))
     assert value(result, "agents connected") == 5
     assert value(result, "pages") == len(result.steps) > 30
     assert all(step["kB"] for step in result.steps)
@@ -214,7 +218,7 @@ def test_the_console_scenario_measures_every_page(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_running_manager_is_measured_by_its_address_and_home(tmp_path: Path) -> None:
+def test_benchmark_measures_an_already_running_manager_given_its_address_and_home(tmp_path: Path) -> None:
     lines = tmp_path / "lines.log"
     lines.write_text("Nov 25 22:00:00 h sshd[1]: Failed password for root from 203.0.113.9 port 22 ssh2\n")
     with cluster(tmp_path) as nodes:

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.bench.console_pages import PAGES, PageAnswer, find_page_error, find_topic_entry, list_page_paths
+from garrison.bench.console_pages import (
+    PAGES,
+    PageAnswer,
+    find_first_linked_id,
+    find_page_error,
+    list_page_paths,
+)
 
 LINKS = '<a href="/nodes/">x</a> <a href="/nodes/a%20b">a b</a> <a href="/agents/selected"> <a href="/agents/007">'
 
 
-def test_topics_come_from_links() -> None:
-    assert find_topic_entry("node", LINKS) == "a%20b"
-    assert find_topic_entry("agent", LINKS) == "007"
-    assert find_topic_entry("group", LINKS) is None
+def test_node_and_agent_ids_are_extracted_from_page_links() -> None:
+    assert find_first_linked_id("node", LINKS) == "a%20b"
+    assert find_first_linked_id("agent", LINKS) == "007"
+    assert find_first_linked_id("group", LINKS) is None
 
 
-def test_pages_without_a_topic_are_omitted() -> None:
+def test_detail_pages_are_omitted_when_no_node_group_agent_or_rule_id_is_known() -> None:
     whole = list_page_paths({"node": "n1", "group": "default", "agent": "001", "rule": "5710"}, 100_000)
     assert len(whole) == len(PAGES)
     assert not any("{" in path for path in whole)
@@ -35,5 +41,7 @@ def test_pages_without_a_topic_are_omitted() -> None:
         (429, "Too many calls", "status 429"),
     ],
 )
-def test_a_bad_page_response_is_reported_as_a_problem(status: int, text: str, fault: str | None) -> None:
+def test_find_page_error_returns_a_message_for_a_failed_console_page_response(
+    status: int, text: str, fault: str | None
+) -> None:
     assert find_page_error(PageAnswer(status, text, 0.1, len(text))) == fault

@@ -14,7 +14,9 @@ durations = st.lists(st.floats(min_value=1e-5, max_value=1e4), min_size=1, max_s
 
 
 @given(durations, st.floats(min_value=0.01, max_value=1.0))
-def test_a_percentile_is_right_within_two_per_cent(values: list[float], share: float) -> None:
+def test_histogram_percentiles_are_within_two_percent_of_the_exact_value(
+    values: list[float], share: float
+) -> None:
     times = Histogram()
     for value in values:
         times.add(value)
@@ -26,7 +28,9 @@ def test_a_percentile_is_right_within_two_per_cent(values: list[float], share: f
 
 
 @given(durations, durations)
-def test_merged_histograms_equal_a_common_one(one: list[float], other: list[float]) -> None:
+def test_merged_histograms_equal_a_single_histogram_of_all_values(
+    one: list[float], other: list[float]
+) -> None:
     parts = [Histogram(), Histogram()]
     whole = Histogram()
     for part, values in zip(parts, (one, other), strict=True):

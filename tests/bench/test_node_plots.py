@@ -15,8 +15,8 @@ from garrison.bench.result import Result
 
 def steady(agents: int, cores: float) -> Result:
     result = Result(scenario="steady", wish={"agents": agents})
-    result.note("steady: cores used", cores)
-    result.note("memory: of all processes", agents / 100, "MB")
+    result.record_measurement("steady: cores used", cores)
+    result.record_measurement("memory: of all processes", agents / 100, "MB")
     return result
 
 
@@ -30,24 +30,24 @@ def throughput() -> Result:
 
 
 @given(st.floats(min_value=1e-4, max_value=1e7))
-def test_ticks_are_few_and_reach_the_maximum(maximum: float) -> None:
+def test_axis_has_2_to_12_ticks_covering_zero_to_the_maximum(maximum: float) -> None:
     values = ticks(maximum)
     assert values[0] == 0 and values[-1] >= maximum
     assert 2 <= len(values) <= 12
 
 
-def test_an_empty_plot_has_an_axis() -> None:
+def test_a_chart_without_data_renders_valid_svg_with_an_axis_from_0_to_1() -> None:
     assert ticks(0.0) == [0.0, 1.0]
     ElementTree.fromstring(svg(Chart(title="t", x="x", y="y", series=())))
 
 
-def test_a_picture_is_well_formed_and_shows_every_point() -> None:
+def test_svg_chart_is_well_formed_xml_and_shows_every_point() -> None:
     chart = Chart(title="<a> & b", x="x", y="y", series=(Series("one", ((1.0, 2.0), (3.0, 4.0))),))
     tree = ElementTree.fromstring(svg(chart))
     assert len(tree.findall("{http://www.w3.org/2000/svg}circle")) == 2
 
 
-def test_runs_are_plotted_as_points_and_steps_as_lines_sorted_by_size() -> None:
+def test_charts_plot_one_point_per_run_or_rate_step_sorted_by_x_value() -> None:
     found = charts([("b", steady(5000, 0.5)), ("a", steady(1000, 0.1)), ("now", throughput())])
     assert found["agents-cpu.svg"].series[0].points == ((1000.0, 0.1), (5000.0, 0.5))
     assert found["agents-memory.svg"].series[0].points == ((1000.0, 10.0), (5000.0, 50.0))

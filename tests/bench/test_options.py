@@ -12,7 +12,7 @@ from garrison.bench.options import (
     BenchmarkOptions,
     is_internal_option,
     parse_endpoint,
-    parse_rates,
+    parse_event_rates,
     validate_options,
 )
 from garrison.core.errors import Refused
@@ -32,12 +32,14 @@ GOOD = BenchmarkOptions(scenario="steady", agents=10, seconds=1.0)
         ({"keys": Path("/nowhere.keys")}, "--keys /nowhere.keys: no such file"),
     ],
 )
-def test_refusals_name_the_option(changes: dict[str, Any], words: str) -> None:
+def test_validation_error_message_contains_the_invalid_option_name(
+    changes: dict[str, Any], words: str
+) -> None:
     with pytest.raises(Refused, match=words):
         validate_options(dataclasses.replace(GOOD, **changes))
 
 
-def test_usual_options_are_accepted() -> None:
+def test_typical_benchmark_options_pass_validation() -> None:
     validate_options(GOOD)
 
 
@@ -57,7 +59,7 @@ def test_an_address_is_parsed_into_host_and_port(text: str, place: tuple[str, in
 
 
 @pytest.mark.parametrize("text", ["", ":99", "1.2.3.4:", "1.2.3.4:x", "1.2.3.4:70000", "[::1", "[::1]99"])
-def test_invalid_addresses_are_refused(text: str) -> None:
+def test_parsing_a_malformed_host_and_port_raises_value_error(text: str) -> None:
     if text == "1.2.3.4:":
         assert parse_endpoint(text, 1514) == ("1.2.3.4", 1514)
         return
@@ -66,13 +68,13 @@ def test_invalid_addresses_are_refused(text: str) -> None:
 
 
 def test_rates_are_parsed_from_a_comma_separated_list() -> None:
-    assert parse_rates("10,20.5") == (10.0, 20.5)
+    assert parse_event_rates("10,20.5") == (10.0, 20.5)
     for text in ("", "a", "10,,20", "10,-1", "nan"):
         with pytest.raises(ValueError, match=r".*"):
-            parse_rates(text)
+            parse_event_rates(text)
 
 
-def test_a_setting_must_be_one_name_value_line() -> None:
+def test_internal_option_is_accepted_only_as_a_single_name_equals_value_line() -> None:
     assert is_internal_option("garrison.admission_rate=500")
     assert not is_internal_option("garrison.admission_rate=500\nother.x=1")
     assert not is_internal_option("x")

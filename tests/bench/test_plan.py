@@ -11,7 +11,7 @@ from garrison.bench.plan import (
     RESERVED_FILES,
     LoadLimits,
     count_due_events,
-    distribute_agents,
+    distribute_agents_over_processes,
     is_loopback,
 )
 from garrison.core.errors import Refused
@@ -21,9 +21,11 @@ HERE = ["127.0.0.1"]
 
 
 @given(st.integers(1, 200_000), st.integers(0, 30))
-def test_every_agent_is_in_one_slice_and_no_limit_is_exceeded(agents: int, processes: int) -> None:
+def test_simulated_agents_are_split_across_processes_within_open_file_and_port_limits(
+    agents: int, processes: int
+) -> None:
     try:
-        slices = distribute_agents(agents, LIMITS, HERE, processes=processes)
+        slices = distribute_agents_over_processes(agents, LIMITS, HERE, process_count=processes)
     except Refused:
         assert 0 < processes < -(-agents // (LIMITS.files - RESERVED_FILES))
         return
@@ -36,19 +38,19 @@ def test_every_agent_is_in_one_slice_and_no_limit_is_exceeded(agents: int, proce
     assert all(map(is_loopback, sources))
 
 
-def test_the_process_count_follows_the_number_of_agents_and_the_rate() -> None:
-    assert len(distribute_agents(1000, LIMITS, HERE)) == 1
-    assert len(distribute_agents(15_000, LIMITS, HERE)) == 1
-    assert len(distribute_agents(100_000, LIMITS, HERE)) == 7
-    assert len(distribute_agents(1000, LIMITS, HERE, events_per_s=30_000)) == 2
-    assert len(distribute_agents(1, LIMITS, HERE, events_per_s=100_000)) == 1
+def test_load_process_count_scales_with_agent_count_and_event_rate() -> None:
+    assert len(distribute_agents_over_processes(1000, LIMITS, HERE)) == 1
+    assert len(distribute_agents_over_processes(15_000, LIMITS, HERE)) == 1
+    assert len(distribute_agents_over_processes(100_000, LIMITS, HERE)) == 7
+    assert len(distribute_agents_over_processes(1000, LIMITS, HERE, events_per_s=30_000)) == 2
+    assert len(distribute_agents_over_processes(1, LIMITS, HERE, events_per_s=100_000)) == 1
 
 
-def test_connections_to_another_host_are_limited_by_ports() -> None:
-    (one,) = distribute_agents(10_000, LIMITS, ["192.0.2.1"])
+def test_agent_count_for_a_remote_manager_is_limited_by_the_local_port_range() -> None:
+    (one,) = distribute_agents_over_processes(10_000, LIMITS, ["192.0.2.1"])
     assert one.sources == ()
     with pytest.raises(Refused, match="ip_local_port_range"):
-        distribute_agents(30_000, LIMITS, ["192.0.2.1"])
+        distribute_agents_over_processes(30_000, LIMITS, ["192.0.2.1"])
 
 
 @pytest.mark.parametrize(
@@ -60,14 +62,14 @@ def test_connections_to_another_host_are_limited_by_ports() -> None:
         (10, LoadLimits(files=1024, ports=100, cores=2), 0, "only 100 ports"),
     ],
 )
-def test_exceeded_limits_are_refused_by_name(
+def test_plan_exceeding_a_system_limit_is_rejected_with_the_name_of_the_limit(
     agents: int, limits: LoadLimits, processes: int, words: str
 ) -> None:
     with pytest.raises(Refused, match=words):
-        distribute_agents(agents, limits, HERE, processes=processes)
+        distribute_agents_over_processes(agents, limits, HERE, process_count=processes)
 
 
-def test_a_name_is_not_loopback() -> None:
+def test_is_loopback_returns_false_for_a_dns_name() -> None:
     assert not is_loopback("manager.example.com")
 
 
@@ -75,5 +77,7 @@ def test_a_name_is_not_loopback() -> None:
     ("target", "done", "behind", "due"),
     [(10.9, 4, 100, 6), (10.0, 10, 100, 0), (5.0, 10, 100, 0), (1000.0, 0, 50, 50)],
 )
-def test_pacing_returns_the_number_of_due_events(target: float, done: int, behind: int, due: int) -> None:
+def test_count_due_events_returns_how_many_events_to_send_to_reach_the_target_count(
+    target: float, done: int, behind: int, due: int
+) -> None:
     assert count_due_events(target, done, behind) == due

@@ -8,8 +8,8 @@ import pytest
 
 from garrison.bench.compare import format_comparison
 from garrison.bench.histogram import Histogram
-from garrison.bench.result import Result, ResultFigure, read_result
-from garrison.bench.table import format_figure, format_number, format_result, format_table
+from garrison.bench.result import Result, ResultFigure, parse_result
+from garrison.bench.table import format_measurement, format_number, format_result, format_table
 from garrison.core.errors import Refused
 
 
@@ -17,17 +17,17 @@ def sample() -> Result:
     times = Histogram()
     times.add(0.25)
     result = Result(scenario="steady", wish={"agents": 10, "seconds": 5.0})
-    result.note("connects", 120.0, "1/s", "more")
-    result.note("idle", 0.0, "s", "less")
-    result.record_durations("hello", times)
-    result.record_durations("never", Histogram())
+    result.record_measurement("connects", 120.0, "1/s", "more")
+    result.record_measurement("idle", 0.0, "s", "less")
+    result.record_duration_percentiles("hello", times)
+    result.record_duration_percentiles("never", Histogram())
     result.steps = [{"wished/s": 1000.0, "lost": 0.0, "CPU us/event": 100.0}]
     result.processes = [{"name": "node", "pid": 7, "cpu_s": 1.5, "cores": 0.3, "pss_bytes": 50_000_000}]
     return result
 
 
-def test_a_result_round_trips_through_its_file() -> None:
-    found = read_result(sample().to_json(), "x.json")
+def test_a_benchmark_result_serialized_to_json_parses_back_unchanged() -> None:
+    found = parse_result(sample().to_json(), "x.json")
     assert found == sample()
     assert list(found.figures) == ["connects", "idle", "hello, median", "hello, 99 %", "hello, most"]
 
@@ -39,9 +39,9 @@ def test_a_result_round_trips_through_its_file() -> None:
      json.dumps({"garrison_bench": 1, "scenario": "x", "figures": {"a": {"value": "1"}}}),
      json.dumps({"garrison_bench": 1, "scenario": "x", "figures": {}, "other": 1})],
 )  # fmt: skip
-def test_other_files_are_refused_by_name(text: str) -> None:
+def test_invalid_result_file_is_rejected_with_its_file_name_in_the_error(text: str) -> None:
     with pytest.raises(Refused, match=r"x\.json is not a result"):
-        read_result(text, "x.json")
+        parse_result(text, "x.json")
 
 
 @pytest.mark.parametrize(
@@ -49,17 +49,17 @@ def test_other_files_are_refused_by_name(text: str) -> None:
     [(0.0, "0"), (12345.6, "12,346"), (99.94, "99.9"), (1.234, "1.23"), (0.5, "0.500"), (0.0123, "0.0123"),
      (7.0, "7"), (-0.25, "-0.250")],
 )  # fmt: skip
-def test_numbers_have_three_digits(value: float, text: str) -> None:
+def test_numbers_are_formatted_with_three_significant_digits(value: float, text: str) -> None:
     assert format_number(value) == text
 
 
-def test_short_times_are_milliseconds() -> None:
-    assert format_figure(ResultFigure(0.0123, "s")) == "12.3 ms"
-    assert format_figure(ResultFigure(2.5, "s")) == "2.50 s"
-    assert format_figure(ResultFigure(3.0)) == "3"
+def test_durations_below_one_second_are_formatted_in_milliseconds() -> None:
+    assert format_measurement(ResultFigure(0.0123, "s")) == "12.3 ms"
+    assert format_measurement(ResultFigure(2.5, "s")) == "2.50 s"
+    assert format_measurement(ResultFigure(3.0)) == "3"
 
 
-def test_rows_are_compared_by_their_subject() -> None:
+def test_comparison_of_two_results_matches_rows_by_page_path() -> None:
     before, after = Result(scenario="pages"), Result(scenario="pages")
     before.steps = [{"page": "/", "ms": 10.0}, {"page": "/gone", "ms": 1.0}]
     after.steps = [{"page": "/", "ms": 5.0}, {"page": "/new", "ms": 1.0}]
@@ -86,12 +86,12 @@ def test_a_result_is_formatted_as_a_text_table() -> None:
     assert format_table([]) == []
 
 
-def test_a_comparison_shows_ratios_and_improvements() -> None:
+def test_comparing_two_benchmark_results_shows_each_ratio_as_better_or_worse() -> None:
     before, after = sample(), sample()
-    after.note("connects", 240.0, "1/s", "more")
-    after.note("hello, median", 0.5, "s", "less")
-    after.note("hello, most", 0.251, "s", "less")
-    after.note("new", 1.0)
+    after.record_measurement("connects", 240.0, "1/s", "more")
+    after.record_measurement("hello, median", 0.5, "s", "less")
+    after.record_measurement("hello, most", 0.251, "s", "less")
+    after.record_measurement("new", 1.0)
     after.steps[0]["CPU us/event"] = 50.0
     after.wish["agents"] = 20
     lines = format_comparison(before, after).splitlines()
@@ -103,7 +103,7 @@ def test_a_comparison_shows_ratios_and_improvements() -> None:
     assert lines[-1] == "The runs differ: agents was 10, is 20"
 
 
-def test_a_comparison_with_another_scenario_is_marked() -> None:
+def test_comparing_results_of_different_scenarios_prints_a_notice() -> None:
     other = sample()
     other.scenario = "connect"
     assert format_comparison(other, sample()).startswith("(the earlier run was of another scenario: connect)")

@@ -24,12 +24,12 @@ import json, sys
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_folder
-from garrison.analysis.run import Analyzer, build_form
+from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.ruleset import FOLDER
 
 analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
 verdicts = [analyzer.analyze(Arrival("1", b"/var/log/auth.log", line.encode(), 1e9)) for line in json.load(sys.stdin)]
-print(json.dumps([build_form(), [(v.rule.id, v.description.decode(), v.fired_times) for v in verdicts if v and v.rule]]))
+print(json.dumps([get_build_variant(), [(v.rule.id, v.description.decode(), v.fired_times) for v in verdicts if v and v.rule]]))
 """
 
 
@@ -41,7 +41,7 @@ print(json.dumps([build_form(), [(v.rule.id, v.description.decode(), v.fired_tim
 @pytest.mark.skipif(
     not (HAS_COMPILER and HAS_HEADERS), reason="there is no C compiler, or no headers of Python"
 )
-def test_the_compiled_wheel_gives_the_same_verdicts_as_the_sources(tmp_path: Path) -> None:
+def test_the_compiled_wheel_produces_the_same_analysis_results_as_pure_python(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(tmp_path)]
     subprocess.run(command, cwd=ROOT, env=os.environ | {"GARRISON_COMPILE": "quick"}, check=True, timeout=800)
     (wheel,) = tmp_path.glob("*.whl")

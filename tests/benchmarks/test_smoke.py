@@ -9,7 +9,7 @@ import pytest
 from benchmarks import smoke
 
 
-def test_an_event_costs_no_more_than_recorded() -> None:
+def test_analysis_time_per_event_does_not_exceed_the_recorded_baseline() -> None:
     """After a change that is meant to cost more: `python -m benchmarks.smoke --record`."""
     before = smoke.recorded()
     if before is None:
@@ -22,11 +22,11 @@ def test_an_event_costs_no_more_than_recorded() -> None:
     assert ratio <= limit, f"{smoke.kind()}: {ratio:.2f}, recorded {before}"
 
 
-def test_the_baseline_covers_the_plain_and_the_compiled_build() -> None:
+def test_a_performance_baseline_is_recorded_for_both_the_pure_python_and_compiled_builds() -> None:
     assert {name.split()[1] for name in json.loads(smoke.RECORD.read_text())} == {"plain", "compiled"}
 
 
-def test_the_fixed_workload_grows_with_its_size() -> None:
+def test_calibration_workload_grows_with_its_size_parameter() -> None:
     """The fixed work is what it is measured against: half of it doubles the ratio."""
     assert smoke.fixed_work(10) > smoke.fixed_work(5) > 0
     assert len(smoke.stream()) > 300

@@ -16,7 +16,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import send_raw_command
 from garrison.core.errors import GarrisonError
 from tests.network.hosts import Disk, Loopback, Namespaces, end, must
 from tests.network.site import Host, Site
@@ -188,7 +188,7 @@ class Stage:
 
     def ask(self, node: str, command: str, timeout_s: float = 60.0, **given: Any) -> Any:
         """The data of the node's answer."""
-        return exchange(self.nodes[node].home, command, given, timeout_s=timeout_s)
+        return send_raw_command(self.nodes[node].home, command, given, timeout_s=timeout_s)
 
     def try_ask(self, node: str, command: str, timeout_s: float = 3.0, **given: Any) -> Any:
         """Return the data of the node's answer; None for a refusal or no answer."""

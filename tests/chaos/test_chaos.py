@@ -16,7 +16,7 @@ from tests.network.hosts import Namespaces, why_no_namespaces
 @pytest.mark.long
 @pytest.mark.engine
 @pytest.mark.timeout(900)
-def test_no_acknowledged_change_is_lost_and_every_lost_line_has_a_cause(tmp_path: Path) -> None:
+def test_chaos_run_loses_no_acknowledged_change_and_has_no_unexplained_log_loss(tmp_path: Path) -> None:
     told: list[str] = []
     verdict = play(SHORT, folder=tmp_path, say=told.append)
     print("\n".join(told), verdict.text(), sep="\n")
@@ -27,7 +27,7 @@ def test_no_acknowledged_change_is_lost_and_every_lost_line_has_a_cause(tmp_path
         assert course.skipped or course.well > course.ended > course.began
 
 
-def test_hosts_are_cleaned_up_and_two_runs_are_isolated() -> None:
+def test_network_namespaces_of_chaos_runs_are_isolated_and_removed_afterwards() -> None:
     if (why := why_no_namespaces()) is not None:
         pytest.skip(why)
     hosts = Namespaces()

@@ -17,7 +17,7 @@ AT = 1795571484.0
 """2026-11-25T01:51:24Z"""
 
 
-def test_every_line_is_accounted_for() -> None:
+def test_report_classifies_each_sent_log_line_as_seen_duplicated_or_lost() -> None:
     written = {"a1": [AT, AT + 1, AT + 2, AT + 9], "a2": [AT + 2]}
     course = FaultRecord("kill", killed=[(AT + 3, {"a1"})])
     sightings = report.sightings([seen("a1", 0, 24), seen("a1", 0, 25), {"full_log": "another"}])
@@ -28,12 +28,12 @@ def test_every_line_is_accounted_for() -> None:
     assert lines.lag_s == {("a1", 0): 0.5}
 
 
-def test_the_longest_gap_counts_from_the_beginning_to_the_end() -> None:
+def test_the_longest_gap_between_timestamps_includes_the_gaps_to_both_range_boundaries() -> None:
     assert report.longest_gap([12.0, 11.0, 99.0], 10.0, 16.0) == 4.0
     assert report.longest_gap([], 10.0, 16.0) == 6.0
 
 
-def test_two_masters_are_detected_but_a_handover_is_not_reported() -> None:
+def test_split_brain_is_reported_for_two_simultaneous_masters_but_not_for_a_handover() -> None:
     change = [(0.0, 0.1, "m1"), (0.5, 0.6, "m1"), (6.0, 6.1, "m2"), (12.0, 12.1, "m1")]
     assert report.two_masters(change) == []
     both = [(0.0, 0.1, "m1"), (0.3, 0.4, "m2"), (0.5, 0.6, "m1")]
@@ -60,7 +60,7 @@ def test_an_acknowledged_change_missing_on_a_node_is_reported() -> None:
     assert "was given to" in report.lost_acknowledgements(enrolled, [], [], {}, {}, {})[0]
 
 
-def test_the_table_has_a_row_for_each_injected_fault() -> None:
+def test_the_chaos_report_table_has_a_row_for_each_injected_fault() -> None:
     courses = [FaultRecord("kill", began=10.0, ended=20.0, well=22.0), FaultRecord("skew", skipped="no way")]
     table = report.rows(
         courses, [(9.0, 9.5, "m1"), (15.0, 15.5, "m2")], [12.0], [], {"a": [11.0]}, report.Lines(),

@@ -23,7 +23,7 @@ async def run(home: Path, *words: str) -> tuple[int, list[str]]:
     return process.returncode or 0, [match[1] if (match := form.fullmatch(line)) else line for line in lines]
 
 
-def test_success_and_refusal_print_the_stock_log_lines(tmp_path: Path) -> None:
+def test_agent_auth_prints_wazuh_log_lines_on_successful_and_rejected_enrollment(tmp_path: Path) -> None:
     async def play() -> None:
         config = auth(use_password=True)
         (tmp_path / "m/etc").mkdir(parents=True)
@@ -54,7 +54,7 @@ def test_success_and_refusal_print_the_stock_log_lines(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_wrong_options_are_reported(tmp_path: Path) -> None:
+def test_agent_auth_exits_with_1_and_an_error_message_for_invalid_options(tmp_path: Path) -> None:
     async def play() -> None:
         status, lines = await run(tmp_path)
         assert status == 1 and "ERROR: Manager IP not set." in lines[-1]

@@ -39,7 +39,7 @@ class Answers:
     def __init__(self, monkeypatch: pytest.MonkeyPatch, **answers: list[Any]) -> None:
         self._left: dict[str, Iterator[Any]] = {name: iter(found) for name, found in answers.items()}
         self._last: dict[str, Any] = {}
-        monkeypatch.setattr(control_client, "exchange", self.ask)
+        monkeypatch.setattr(control_client, "send_raw_command", self.ask)
         for module in (cluster_drain, cluster_rebalance):
             monkeypatch.setattr(module, "POLL_INTERVAL_S", 0.0)
 
@@ -58,7 +58,7 @@ def rebalance(*words: str) -> int:
     return main(["cluster", "rebalance", *words, "--home", "/h"])
 
 
-def test_drain_names_missing_agents_and_the_next_step(
+def test_drain_prints_the_agents_that_did_not_reconnect_and_a_hint_to_step_down_the_master(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     away = Refused("Node 'w1' does not answer", 1730)
@@ -74,7 +74,7 @@ def test_drain_names_missing_agents_and_the_next_step(
     )
 
 
-def test_drain_goes_on_after_the_time_limit_and_after_an_interrupt(
+def test_drain_command_reports_that_draining_continues_after_timeout_or_ctrl_c(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Answers(monkeypatch, drain=[{"node": "w1", "was_drained": True}], drain_progress=[BUSY])
@@ -88,7 +88,7 @@ def test_drain_goes_on_after_the_time_limit_and_after_an_interrupt(
     assert drain("w1") == 1 and "The drain of w1 goes on" in capsys.readouterr().err
 
 
-def test_rebalance_prints_its_outcome(
+def test_rebalance_prints_the_moved_agent_count_and_sets_the_exit_status_by_outcome(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     running = {"running": True, "outcome": "", "moved": 0, "under_way": 4, "pinned": 2, "master": "a"}
@@ -124,7 +124,7 @@ def test_rebalance_prints_its_outcome(
         ({"nodes": [{**row, "gives": 0} for row in NODES]}, "no agent can be moved"),
     ],
 )
-def test_a_dry_run_prints_the_plan(
+def test_rebalance_with_dry_run_prints_the_planned_agent_moves(
     change: dict[str, Any], words: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Answers(monkeypatch, rebalance=[{**PLAN, **change}])

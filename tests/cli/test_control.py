@@ -14,7 +14,13 @@ import pytest
 
 from garrison.agent.requests import AgentState, format_state_file
 from garrison.cli import control
-from garrison.cli.control import ALONE_AFTER_S, NODE_PARTS, Service, missing_members_text, reload_service
+from garrison.cli.control import (
+    CLUSTER_WAIT_NOTICE_S,
+    NODE_DAEMON_NAMES,
+    Service,
+    format_missing_members_message,
+    reload_service,
+)
 from garrison.cluster.rpc.nodes import ReloadOutcome
 
 FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>; did you mean <match>?"
@@ -32,7 +38,7 @@ FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>
         ),
     ],
 )
-def test_reload_prints_its_result_and_returns_its_status(
+def test_the_reload_command_prints_whether_the_reload_succeeded_and_sets_the_exit_status(
     outcome: dict[str, Any],
     status: int,
     said: str,
@@ -40,11 +46,11 @@ def test_reload_prints_its_result_and_returns_its_status(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setattr(control, "running_pid", lambda service: os.getpid())
+    monkeypatch.setattr(control, "find_running_pid", lambda service: os.getpid())
     monkeypatch.setattr(
         control, "call_control_socket", lambda home, question, timeout_s: ReloadOutcome(**outcome)
     )
-    service = Service(home=tmp_path, kind="node", parts=NODE_PARTS)
+    service = Service(home=tmp_path, kind="node", parts=NODE_DAEMON_NAMES)
     assert reload_service(service, as_json=False) == status
     assert capsys.readouterr().out == said
 
@@ -65,7 +71,7 @@ def running(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
         process.kill()
 
 
-def test_a_node_whose_configuration_is_broken_is_found_and_stopped(
+def test_status_and_stop_succeed_but_restart_fails_when_ossec_conf_is_invalid(
     tmp_path: Path, running: subprocess.Popen[bytes], capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = ["--home", str(tmp_path)]
@@ -78,7 +84,7 @@ def test_a_node_whose_configuration_is_broken_is_found_and_stopped(
     assert control.main([*home, "status"]) == 1
 
 
-def test_stop_and_status_work_on_a_read_only_disk(
+def test_stop_and_status_succeed_but_start_fails_if_the_lock_file_is_unwritable(
     tmp_path: Path, running: subprocess.Popen[bytes], capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = ["--home", str(tmp_path)]
@@ -89,12 +95,12 @@ def test_stop_and_status_work_on_a_read_only_disk(
     assert "start-script-lock: Is a directory" in capsys.readouterr().err
 
 
-def test_an_agent_without_logs_is_reported(
+def test_status_warns_when_the_agent_monitors_no_log_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(control, "running_pid", lambda service: os.getpid())
+    monkeypatch.setattr(control, "find_running_pid", lambda service: os.getpid())
     (tmp_path / "var/run").mkdir(parents=True)
-    service = Service(home=tmp_path, kind="agent", parts=control.AGENT_PARTS)
+    service = Service(home=tmp_path, kind="agent", parts=control.AGENT_DAEMON_NAMES)
     for count, is_told in ((0, True), (2, False)):
         state = AgentState(
             status="connected",
@@ -106,23 +112,23 @@ def test_an_agent_without_logs_is_reported(
             buffer_enabled=True,
             log_sources=count,
         )
-        (tmp_path / control.AGENT_STATE).write_bytes(format_state_file(state))
-        assert control.status(service, as_json=False) == 0
+        (tmp_path / control.AGENT_STATE_FILE).write_bytes(format_state_file(state))
+        assert control.print_service_status(service, as_json=False) == 0
         assert ("reads no log file" in capsys.readouterr().out) is is_told
 
 
-def test_a_wrong_home_folder_is_reported(tmp_path: Path) -> None:
+def test_stop_exits_with_1_for_an_invalid_home_folder(tmp_path: Path) -> None:
     assert control.main(["--home", str(tmp_path), "stop"]) == 1
 
 
-def test_starting_the_first_node_does_not_wait_for_the_others() -> None:
+def test_start_prints_a_hint_to_start_the_other_cluster_members_after_a_long_wait() -> None:
     members = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
-    assert "192.0.2.1, 192.0.2.2, 192.0.2.3. Start the others." in missing_members_text(
-        members, ALONE_AFTER_S + 1
+    assert "192.0.2.1, 192.0.2.2, 192.0.2.3. Start the others." in format_missing_members_message(
+        members, CLUSTER_WAIT_NOTICE_S + 1
     )
     assert (
-        missing_members_text(members, ALONE_AFTER_S)
-        == missing_members_text(members[:1], 60)
-        == missing_members_text([], 60)
+        format_missing_members_message(members, CLUSTER_WAIT_NOTICE_S)
+        == format_missing_members_message(members[:1], 60)
+        == format_missing_members_message([], 60)
         == ""
     )

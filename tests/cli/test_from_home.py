@@ -9,7 +9,7 @@ import pytest
 from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.registry.takeover_store import load_takeover
 from tests.cli.setup.test_init import KEY, init_manager
 
@@ -46,14 +46,14 @@ def former(tmp_path: Path) -> Path:
     return home
 
 
-def test_a_successor_has_the_ports_and_rule_files_of_the_former_manager(
+def test_init_from_home_copies_ports_and_rule_files_of_the_old_manager(
     tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = Home(tmp_path / "new")
     assert init_manager(home.root, "--from-home", str(former)) == 1
     told = capsys.readouterr()
     assert told.err.startswith("not imported: /opt/rules:") and "MISSING EVENTS" not in told.out
-    config = load_manager(home).config
+    config = load_manager_config(home).config
     assert [(each.port, set(each.protocols)) for each in config.remotes] == [
         (2514, {"tcp", "udp"}),
         (514, {"tcp", "udp"}),
@@ -66,7 +66,7 @@ def test_a_successor_has_the_ports_and_rule_files_of_the_former_manager(
     assert takeover is not None and takeover.keys.startswith("001 web")
 
 
-def test_an_import_names_closed_ports_and_an_unreadable_configuration(
+def test_import_home_reports_old_ports_that_the_new_node_does_not_open_and_invalid_ossec_conf(
     tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["init", "manager", "--home", str(tmp_path / "new"), "--key", KEY]) == 0
@@ -80,7 +80,7 @@ def test_an_import_names_closed_ports_and_an_unreadable_configuration(
     assert "not imported: all settings" in capsys.readouterr().err
 
 
-def test_every_file_and_option_that_is_not_imported_is_named(
+def test_import_lists_every_file_and_option_that_it_skips(
     tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for path in ("etc/rootCA.pem", "etc/local_internal_options.conf", "queue/db/001.db", "scripts/a/b.sh"):

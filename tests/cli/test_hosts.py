@@ -21,7 +21,7 @@ PAGE = Path(__file__).parents[2] / "docs/hosts.md"
 
 
 @played
-async def test_the_documented_commands_print_the_documented_output(
+async def test_the_hosts_command_examples_in_the_docs_print_the_output_shown_there(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def run(words: str, status: int = 0) -> str:

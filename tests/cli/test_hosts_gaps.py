@@ -18,10 +18,12 @@ from garrison.cli.main import main
         (["synchronizing"], "No differences.\nweb-1 has not sent all rows yet for: os, packages.\n"),
     ],
 )
-def test_a_host_without_data_is_named(
+def test_hosts_diff_reports_hosts_with_missing_or_incomplete_inventory_data(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], reasons: list[str], printed: str
 ) -> None:
     gaps = [{"agent_name": "web-1", "reason": reason, "kinds": ["os", "packages"]} for reason in reasons]
     answer = {"affected_items": [], "total_affected_items": 0, "gaps": gaps}
-    monkeypatch.setattr(command, "find_target", lambda options: SimpleNamespace(call=lambda *_: answer))
+    monkeypatch.setattr(
+        command, "create_target_node_client", lambda options: SimpleNamespace(call_api=lambda *_: answer)
+    )
     assert (main(["hosts", "diff", "001"]), capsys.readouterr().err) == (0, printed)

@@ -28,12 +28,12 @@ def run(*options: str, lines: str = "", cwd: Path | None = None) -> subprocess.C
 def test_control_characters_of_a_log_are_escaped() -> None:
     text = format_phases(
         {"full_log": "a\x1b[2J\u202e", "data": {"m": "two\r\n\tlines\udcff"}, "decoder": {"name": "x"}},
-        alert=False,
+        is_alert=False,
     )
     assert "full event: 'a\\x1b[2J\\u202e'" in text and "m: 'two\n\tlines\ufffd'" in text
 
 
-def test_the_three_phases_are_printed_to_standard_error() -> None:
+def test_predecoding_decoding_and_rule_phases_are_printed_to_stderr() -> None:
     done = run("--ruleset", str(FOLDER), lines=f"{LOG}\n\nnothing\n")
     assert done.returncode == 0 and done.stdout == "\n\n\n"
     assert done.stderr.startswith(
@@ -48,7 +48,7 @@ def test_the_three_phases_are_printed_to_standard_error() -> None:
     assert done.stderr.endswith("\n**Phase 2: Completed decoding.\n\tNo decoder matched.\n")
 
 
-def test_debug_output_explains_rules_that_did_not_match() -> None:
+def test_verbose_and_explain_options_print_the_tried_rules_and_why_one_matched() -> None:
     done = run("--ruleset", str(FOLDER), "-v", "--explain", lines=f"{LOG}\n")
     assert "\n**Rule debugging:\n\tTrying rule: 1 - " in done.stderr
     assert "\n\t\t*Rule 200104 matched\n" in done.stderr
@@ -64,21 +64,23 @@ def test_debug_output_explains_rules_that_did_not_match() -> None:
         ("200104:5", 1, "Unit test configuration wrong syntax: 200104:5"),
     ],
 )  # fmt: skip
-def test_the_unit_test_option_sets_the_exit_status(wanted: str, status: int, text: str) -> None:
+def test_logtest_option_u_sets_the_exit_status_by_whether_the_expected_rule_matched(
+    wanted: str, status: int, text: str
+) -> None:
     done = run("--ruleset", str(FOLDER), "-U", wanted, lines=f"{LOG}\n")
     assert done.returncode == status and text in done.stderr
 
 
-def test_empty_fields_of_a_unit_test_are_counted() -> None:
+def test_logtest_option_u_with_empty_expected_values_exits_with_3_if_no_rule_matches() -> None:
     assert run("--ruleset", str(FOLDER), "-U", "::", "-q", lines="nothing\n").returncode == 3
 
 
-def test_quiet_prints_nothing() -> None:
+def test_logtest_with_the_quiet_option_prints_no_output_and_exits_with_0() -> None:
     done = run("--ruleset", str(FOLDER), "-q", lines=f"{LOG}\n")
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
-def test_json_line_requests_get_json_line_responses() -> None:
+def test_jsonl_mode_prints_one_response_with_decoder_rule_and_level_per_request_line() -> None:
     questions = [
         {"id": 1, "log": [LOG, LOG], "location": "stdin"},
         {"id": "x", "log": "nothing"},
@@ -104,7 +106,7 @@ def test_json_line_responses_can_include_explanations() -> None:
     assert json.loads(done.stdout)["answers"][0]["explain"][0].startswith("Rule 200104 (level 5) matches")
 
 
-def test_every_error_of_a_ruleset_is_printed(tmp_path: Path) -> None:
+def test_logtest_prints_every_error_of_an_invalid_ruleset(tmp_path: Path) -> None:
     (tmp_path / "rules").mkdir()
     (tmp_path / "rules/r.xml").write_text(
         '<group name="g,"><rule id="x" level="1"/><rule id="5" level="99"/></group>'
@@ -121,14 +123,14 @@ def test_a_folder_without_a_ruleset_is_refused(tmp_path: Path, options: tuple[st
         assert word in done.stderr and "Traceback" not in done.stderr
 
 
-def test_without_a_node_the_tool_loads_the_ruleset(tmp_path: Path) -> None:
+def test_logtest_loads_the_ruleset_itself_when_no_node_is_running(tmp_path: Path) -> None:
     done = run(lines=f"{LOG}\n", cwd=tmp_path)
     assert done.returncode == 0
     assert done.stderr.startswith("(no node runs here: this tool loads the ruleset itself)\n")
     assert "id: '200104'" in done.stderr
 
 
-def test_technique_names_appear_only_in_the_text_output() -> None:
+def test_mitre_technique_names_appear_in_text_output_but_not_in_jsonl() -> None:
     done = run("--ruleset", str(FOLDER), lines=f"{LOG}\n")
     assert "\tmitre.id: '['T1110.001', 'T1021.004']'\n" in done.stderr
     assert "\tmitre.tactic: '['Credential Access', 'Lateral Movement']'\n" in done.stderr

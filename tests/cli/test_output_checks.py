@@ -8,7 +8,7 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.errors import ConfigError
 from tests.cli.setup.test_init import init_manager
 
@@ -26,18 +26,18 @@ def home_with(root: Path, options: str, section: str = "output") -> Home:
     return home
 
 
-def test_a_query_that_only_the_former_release_accepts_loads_but_fails_the_check(
+def test_output_filter_in_legacy_query_syntax_loads_but_fails_check_config(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = home_with(tmp_path, "<query>full_log~uid=0 gid=0</query>")
-    assert load_manager(home).config.outputs[0].filter.query == "full_log~uid=0 gid=0"
+    assert load_manager_config(home).config.outputs[0].filter.query == "full_log~uid=0 gid=0"
     assert main(["check-config", "--home", str(home.root)]) == 1
     assert "error: invalid value for element 'query'" in capsys.readouterr().err
 
 
-def test_a_query_that_no_release_accepts_does_not_load(tmp_path: Path) -> None:
+def test_output_filter_with_invalid_query_syntax_raises_config_error_on_load(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="at character"):
-        load_manager(home_with(tmp_path, "<query>rule.level 10</query>"))
+        load_manager_config(home_with(tmp_path, "<query>rule.level 10</query>"))
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_a_query_that_no_release_accepts_does_not_load(tmp_path: Path) -> None:
         ("syslog_output", "<group>ssh_d|sshd</group>", ""),
     ],
 )
-def test_an_output_that_names_no_loaded_rule_fails_the_check(
+def test_check_rules_fails_if_an_alert_output_filter_refers_to_a_nonexistent_rule(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], section: str, options: str, fault: str
 ) -> None:
     assert main(["check-rules", str(home_with(tmp_path, options, section).root)]) == bool(fault)

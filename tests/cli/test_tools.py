@@ -62,7 +62,9 @@ def run(tool: Any, home: Path, answers: dict[str, Any], *words: str) -> tuple[in
         return tool.main([*words, "--home", str(home)]), asked
 
 
-def test_cluster_control_lists_and_filters(tmp_path: Path, capsys: Printed) -> None:
+def test_cluster_control_lists_nodes_and_agents_filtered_by_name_or_status(
+    tmp_path: Path, capsys: Printed
+) -> None:
     nodes = [{"name": "m", "type": "master", "version": "4.14.7", "address": "10.0.0.1"}]
     status, asked = run(cluster_control, tmp_path, {"role": MASTER, "nodes": nodes}, "-l", "-fn", "m", "w")
     assert status == 0 and asked[-1] == ("nodes", {"names": ["m", "w"]})
@@ -92,14 +94,14 @@ def test_cluster_control_lists_and_filters(tmp_path: Path, capsys: Printed) -> N
         ({"role": MASTER}, ["-a", "-fs", "alive"], "ERROR: Error 1729 - 'alive' is not a status."),
     ],
 )
-def test_errors_of_cluster_control_return_a_status(
+def test_cluster_control_prints_errors_to_stderr_and_exits_with_1(
     answers: dict[str, Any], words: list[str], told: str, tmp_path: Path, capsys: Printed
 ) -> None:
     status, _ = run(cluster_control, tmp_path, answers, *words)
     assert status == 1 and capsys.readouterr().err.startswith(told)
 
 
-def test_without_a_node_nothing_hangs(tmp_path: Path, capsys: Printed) -> None:
+def test_wazuh_cli_tools_exit_with_1_when_no_node_is_running(tmp_path: Path, capsys: Printed) -> None:
     assert cluster_control.main(["-l", "--home", str(tmp_path)]) == 1
     assert capsys.readouterr().err == "ERROR: Cluster is not running.\n"
     assert agent_control.main(["-l", "--home", str(tmp_path)]) == 1
@@ -116,7 +118,7 @@ REFUSAL = (
 
 
 @pytest.mark.parametrize("words", [["-l"], ["-h"], [], ["-R", "-u", "001"], ["--nonsense"]])
-def test_agent_control_is_refused_on_a_worker_before_anything_else(
+def test_agent_control_exits_with_1_on_a_worker_without_sending_the_command(
     words: list[str], tmp_path: Path, capsys: Printed
 ) -> None:
     status, asked = run(agent_control, tmp_path, {"role": WORKER}, *words)
@@ -132,7 +134,7 @@ def test_agent_control_is_refused_on_a_worker_before_anything_else(
         (agent_groups, ["-a", "-g", "web", "-q"], "add_group", {"group": "web"}),
     ],
 )
-def test_with_several_candidates_every_node_carries_out_changes(
+def test_on_a_standby_master_cli_tools_apply_the_change_and_print_the_active_master_address(
     tool: Any, words: list[str], command: str, answer: Any, tmp_path: Path, capsys: Printed
 ) -> None:
     status, asked = run(tool, tmp_path, {"role": CANDIDATE, command: answer}, *words)
@@ -144,7 +146,7 @@ def test_with_several_candidates_every_node_carries_out_changes(
     assert capsys.readouterr().err == ""
 
 
-def test_agent_control_lists_in_three_forms(tmp_path: Path, capsys: Printed) -> None:
+def test_agent_control_lists_agents_as_text_csv_and_json(tmp_path: Path, capsys: Printed) -> None:
     answers = {"role": MASTER, "agents": AGENTS}
     run(agent_control, tmp_path, answers, "-l")
     assert capsys.readouterr().out == (
@@ -176,7 +178,9 @@ def test_agent_control_lists_in_three_forms(tmp_path: Path, capsys: Printed) -> 
     }
 
 
-def test_agent_control_shows_one_agent(tmp_path: Path, capsys: Printed) -> None:
+def test_agent_control_prints_the_details_of_the_agent_with_the_given_id(
+    tmp_path: Path, capsys: Printed
+) -> None:
     status, asked = run(agent_control, tmp_path, {"role": MASTER, "agent": DETAILS}, "-i", "1")
     assert status == 0 and asked[-1] == ("agent", {"id": "001"})
     assert capsys.readouterr().out == (
@@ -209,7 +213,7 @@ def test_agent_control_shows_one_agent(tmp_path: Path, capsys: Printed) -> None:
          "\nWazuh agent_control: Running active response 'x600' on: 001\n"),
     ],
 )  # fmt: skip
-def test_agent_commands_print_their_result_and_return_a_status(
+def test_agent_control_commands_print_their_result_and_set_the_exit_status(
     words: list[str], outcome: Any, status: int, told: str, tmp_path: Path, capsys: Printed
 ) -> None:
     answers = {"role": MASTER, **dict.fromkeys(("restart_agent", "scan_agent", "respond"), outcome)}
@@ -217,14 +221,16 @@ def test_agent_commands_print_their_result_and_return_a_status(
     assert capsys.readouterr().out.startswith(told)
 
 
-def test_responses_are_listed(tmp_path: Path, capsys: Printed) -> None:
+def test_agent_control_lists_the_available_active_responses(tmp_path: Path, capsys: Printed) -> None:
     run(agent_control, tmp_path, {"role": MASTER, "responses": [{"name": "x600", "command": "x"}]}, "-L")
     assert capsys.readouterr().out.endswith("   Response name: x600, command: x\n")
     run(agent_control, tmp_path, {"role": MASTER, "responses": []}, "-L")
     assert capsys.readouterr().out.endswith("   No active response available.\n")
 
 
-def test_manage_agents_adds_an_agent_with_the_stock_output(tmp_path: Path, capsys: Printed) -> None:
+def test_manage_agents_adds_an_agent_and_prints_wazuh_compatible_output(
+    tmp_path: Path, capsys: Printed
+) -> None:
     answers: dict[str, Any] = {
         "role": MASTER, "agents": AGENTS[:2], "add_agent": {"id": "004", "key": "k"}, "remove_agent": {"id": "001"},
         "agent_line": {"line": "001 agent-a any 1111"},
@@ -258,7 +264,9 @@ def test_manage_agents_adds_an_agent_with_the_stock_output(tmp_path: Path, capsy
     assert "** Syntax error at file" in capsys.readouterr().out
 
 
-def test_manage_agents_refuses_worker_nodes_and_duplicate_agents(tmp_path: Path, capsys: Printed) -> None:
+def test_manage_agents_exits_with_1_on_a_worker_node_or_for_a_duplicate_agent_name(
+    tmp_path: Path, capsys: Printed
+) -> None:
     assert run(manage_agents, tmp_path, {"role": WORKER}, "-l")[0] == 1
     assert "manage_agents is not available in worker nodes" in capsys.readouterr().err
     duplicate = {"role": MASTER, "add_agent": Refused("Duplicate agent name: x", 9008), "agents": AGENTS}
@@ -311,14 +319,14 @@ GROUP_ANSWERS: dict[str, Any] = {
         (["-s"], 1, "Invalid options: Missing agent ID.\nTry '--help' for more information.\n\n"),
     ],
 )  # fmt: skip
-def test_agent_groups_prints_the_stock_output_and_status(
+def test_agent_groups_output_and_exit_status_match_wazuh(
     words: list[str], status: int, told: str, tmp_path: Path, capsys: Printed
 ) -> None:
     assert run(agent_groups, tmp_path, GROUP_ANSWERS, *words)[0] == status
     assert capsys.readouterr().out == told
 
 
-def test_agent_groups_asks_for_confirmation_and_errors_return_a_status(
+def test_agent_groups_asks_for_confirmation_and_exits_with_1_on_error(
     tmp_path: Path, capsys: Printed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     questions: list[str] = []

@@ -42,7 +42,7 @@ MIN_TESTED = 10
 
 @pytest.mark.long
 @pytest.mark.timeout(600)  # the environment is made once, from the package index
-def test_the_api_is_as_described(tmp_path: Path) -> None:
+def test_schemathesis_finds_no_mismatch_between_the_api_and_its_openapi_schema(tmp_path: Path) -> None:
     program = Path(client_python("schemathesis==4.32.5")).with_name("schemathesis")
     config, report = tmp_path / "schemathesis.toml", tmp_path / "report.json"
     config.write_text(CONFIG.format(hooks=Path(__file__).with_name("description_checks.py")))

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from garrison.cluster.status.agent_watch import TAKEOVER_S, AgentWatch
+from garrison.cluster.status.agent_watch import TAKEOVER_GRACE_S, AgentWatch
 from garrison.cluster.status.lost_agents import find_stranded_agents
 from garrison.config.model import GlobalConfig
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import NO_KEEPALIVE, AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
-from garrison.registry.statuses.sync import LOST_AFTER_S
+from garrison.registry.statuses.sync import RECONNECT_GRACE_S
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub
@@ -43,7 +43,7 @@ class Node:
             lambda: self.is_master,
             lambda agent, location, text, at: down_addresses.append(text.decode()),
         )
-        self.tasks = [start(part.run(self.stop), name=name) for part in (self.status_table, self.watch)]
+        self.tasks = [start_task(part.run(self.stop), name=name) for part in (self.status_table, self.watch)]
 
     def status(self) -> AgentStatus:
         found = self.status_table.get("001")
@@ -72,7 +72,7 @@ async def passes(clock: FakeClock, seconds: float) -> None:
 
 
 @played
-async def test_a_dead_agent_raises_its_alert_even_if_its_node_restarts() -> None:
+async def test_disconnect_alert_is_raised_for_a_dead_agent_even_if_its_node_restarts() -> None:
     clock, down_addresses = FakeClock(), list[str]()
     hub = Hub(clock)
     a, b = (Node(hub, name, clock, down_addresses) for name in "ab")
@@ -104,7 +104,7 @@ async def test_a_dead_agent_raises_its_alert_even_if_its_node_restarts() -> None
 
 
 @played
-async def test_a_lost_connection_is_known_at_once_and_an_agent_that_comes_back_is_not_lost() -> None:
+async def test_all_nodes_see_an_agents_connection_loss_immediately_and_clear_it_on_reconnect() -> None:
     clock, down_addresses = FakeClock(), list[str]()
     hub = Hub(clock)
     a, b = (Node(hub, name, clock, down_addresses) for name in "ab")
@@ -114,7 +114,7 @@ async def test_a_lost_connection_is_known_at_once_and_an_agent_that_comes_back_i
         await passes(clock, 1)
         a.status_table.record_lost("001", "s1")
         lost_at = clock.now().timestamp()
-        await passes(clock, LOST_AFTER_S + 2)
+        await passes(clock, RECONNECT_GRACE_S + 2)
         assert [node.status().lost_at for node in (a, b)] == [lost_at, lost_at]
         assert b.status().state == "active"
         b.status_table.record_startup("001", "s2", "v4.14.7")
@@ -123,13 +123,13 @@ async def test_a_lost_connection_is_known_at_once_and_an_agent_that_comes_back_i
         b.status_table.record_lost("001", "s2")
         a.status_table.record_startup("001", "s3", "v4.14.7")
         changes = len(hub.tables["status"].log)
-        await passes(clock, LOST_AFTER_S + 2)
+        await passes(clock, RECONNECT_GRACE_S + 2)
         assert [node.status().lost_at for node in (a, b)] == [0, 0]
         assert len(hub.tables["status"].log) == changes + 1, "the move is one write"
 
 
 @played
-async def test_the_next_master_raises_the_alerts_that_are_due_later() -> None:
+async def test_new_master_raises_pending_disconnect_alerts_after_failover() -> None:
     clock, down_addresses = FakeClock(), list[str]()
     hub = Hub(clock)
     a, b = (Node(hub, name, clock, down_addresses, alert_after_s=600) for name in "ab")
@@ -142,12 +142,12 @@ async def test_the_next_master_raises_the_alerts_that_are_due_later() -> None:
         await passes(clock, 620)
         assert down_addresses == ["ossec: Agent disconnected: 'web-any'."]
         a.is_master, b.is_master = True, False
-        await passes(clock, TAKEOVER_S * 2)
+        await passes(clock, TAKEOVER_GRACE_S * 2)
         assert len(down_addresses) == 1
 
 
 @played
-async def test_an_agent_that_was_sent_away_raises_one_alert_unless_it_reaches_a_node() -> None:
+async def test_agent_dropped_by_its_node_raises_one_disconnect_alert_unless_it_reconnects() -> None:
     clock, alerts = FakeClock(), list[str]()
     hub = Hub(clock)
     a, b = (Node(hub, name, clock, alerts) for name in "ab")
@@ -161,7 +161,7 @@ async def test_an_agent_that_was_sent_away_raises_one_alert_unless_it_reaches_a_
         b.status_table.record_shutdown("002", "s2")
         await passes(clock, SILENT_S - 10)
         assert b.status().state == "disconnected" and alerts == []
-        stranded = find_stranded_agents(["a", "b"], b.status_table.all(), lambda identity: WEB)
+        stranded = find_stranded_agents(["a", "b"], b.status_table.list_statuses(), lambda identity: WEB)
         assert {node: agents.named for node, agents in stranded.items()} == {"a": ("001 (web)",), "b": ()}
         await passes(clock, 20)
         assert alerts == ["ossec: Agent disconnected: 'web-any'."]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.cluster.admission.plan import Reason
-from garrison.cluster.answers import balanced_node
+from garrison.cluster.answers import build_balancer_backend
 from garrison.coordination.identity.node_info import NodeInfo
 
 
@@ -20,10 +20,10 @@ from garrison.coordination.identity.node_info import NodeInfo
         (("m1",), None, True, "it does not run now", True),
     ],
 )
-def test_only_a_drained_node_is_switched_off_for_a_balancer(
+def test_only_drained_nodes_are_marked_as_disabled_for_the_load_balancer(
     drained: tuple[str, ...], closed: str | None, is_switched_off: bool, note: str, is_down: bool
 ) -> None:
     node = NodeInfo(name="m1", address="10.0.0.1", agent_port=1600)
-    row = balanced_node(node, drained, closed)
+    row = build_balancer_backend(node, drained, closed)
     assert (row.address, row.agent_port, row.note, row.is_down) == ("10.0.0.1", 1600, note, is_down)
     assert row.closed == (Reason.DRAINING.value if is_switched_off else "")

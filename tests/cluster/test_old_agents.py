@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from garrison.cluster.status.old_agents import OldAgents
+from garrison.cluster.status.old_agents import OldAgentRemover
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from tests.support.clock import FakeClock
@@ -27,15 +27,15 @@ class Site:
             for number, identity in enumerate(self.agents)
         ]
         self.down_addresses: list[bytes] = []
-        self.old = OldAgents(
+        self.old = OldAgentRemover(
             1800.0,
             self.clock,
-            statuses=lambda: self.statuses,
-            agent_of=self.agents.get,
-            count=lambda: len(self.agents),
-            remove=self.remove,
+            list_statuses=lambda: self.statuses,
+            find_agent=self.agents.get,
+            count_agents=lambda: len(self.agents),
+            remove_agent=self.remove,
             is_master=lambda: is_master,
-            emit=lambda agent, location, text, at: self.down_addresses.append(text),
+            emit_event=lambda agent, location, text, at: self.down_addresses.append(text),
         )
 
     async def remove(self, identity: str) -> None:
@@ -44,18 +44,18 @@ class Site:
 
 def test_a_long_disconnected_agent_is_removed_with_an_event() -> None:
     site = Site(gone=2)
-    asyncio.run(site.old.check())
+    asyncio.run(site.old.remove_overdue_agents())
     assert len(site.agents) == 98 and "001" not in site.agents
     assert site.down_addresses == [b"ossec: Agent removed: 'a1-any'.", b"ossec: Agent removed: 'a2-any'."]
 
 
-def test_too_many_old_agents_at_once_are_reported_and_not_removed() -> None:
+def test_long_disconnected_agents_are_reported_instead_of_deleted_if_too_many_expire_at_once() -> None:
     site = Site(gone=11)
-    asyncio.run(site.old.check())
-    assert len(site.agents) == 100 and "11 agents are due" in site.old.fault
+    asyncio.run(site.old.remove_overdue_agents())
+    assert len(site.agents) == 100 and "11 agents are due" in site.old.removal_problem
 
 
-def test_only_the_master_removes() -> None:
+def test_non_master_node_does_not_remove_old_agents() -> None:
     site = Site(gone=2, is_master=False)
-    asyncio.run(site.old.check())
+    asyncio.run(site.old.remove_overdue_agents())
     assert len(site.agents) == 100

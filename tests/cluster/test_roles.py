@@ -11,7 +11,7 @@ from garrison.cluster.roles import choose_successor
     ("drained", "chosen"),
     [((), None), (("m2",), "m3"), (("m3",), "m2"), (("m2", "m3"), None), (("m1", "w1"), None)],
 )
-def test_a_drained_node_becomes_master_only_if_no_other_can(
+def test_a_drained_node_is_chosen_as_the_next_master_only_if_all_candidates_are_drained(
     drained: tuple[str, ...], chosen: str | None
 ) -> None:
     """None means that any candidate may be the next master."""

@@ -12,8 +12,8 @@ from garrison.config.agent_conf import (
     AgentIdentity,
     InvalidAgentConf,
     apply_agent_conf,
-    check,
     matches_pattern,
+    validate_agent_conf,
 )
 from garrison.config.model import AgentConfig
 
@@ -22,11 +22,11 @@ WEB = AgentIdentity(name="web01", os="Linux |web01 |6.1", profile=None)
 
 def refused(text: str) -> InvalidAgentConf:
     with pytest.raises(InvalidAgentConf) as error:
-        check(text, "agent.conf")
+        validate_agent_conf(text, "agent.conf")
     return error.value
 
 
-def test_all_errors_are_reported_and_the_first_section_in_agent_order_is_named() -> None:
+def test_invalid_agent_conf_reports_all_errors_and_the_first_section_that_fails_to_load() -> None:
     error = refused(
         """<agent_config>
 <labels><x/></labels>
@@ -51,11 +51,13 @@ def test_all_errors_are_reported_and_the_first_section_in_agent_order_is_named()
         ("<agent_config>", "syscheck"),
     ],
 )
-def test_an_error_names_only_a_known_section(text: str, section: str) -> None:
+def test_an_agent_conf_error_names_the_invalid_section_and_defaults_to_syscheck_if_unknown(
+    text: str, section: str
+) -> None:
     assert refused(text).section == section
 
 
-def test_a_block_for_others_is_checked_but_not_applied() -> None:
+def test_an_agent_config_block_targeting_another_agent_name_is_validated_but_not_applied() -> None:
     text = '<agent_config name="db"><localfile><log_format>x</log_format></localfile></agent_config>'
     assert apply_agent_conf(AgentConfig(), text, WEB, "agent.conf") == (AgentConfig(), ())
     assert refused(text).section == "localfile"
@@ -77,7 +79,7 @@ words"""
     }
 
 
-def test_an_agent_without_a_profile_has_the_profile_dash() -> None:
+def test_agent_without_a_profile_matches_a_block_whose_profile_is_a_dash() -> None:
     text = '<agent_config profile="{}"><labels><label key="a">1</label></labels></agent_config>'
     assert apply_agent_conf(AgentConfig(), text.format("-"), WEB, "x")[0].labels
     assert not apply_agent_conf(AgentConfig(), text.format("web"), WEB, "x")[0].labels
@@ -87,7 +89,9 @@ SIGNS = st.text(alphabet="aAbÄä|^$!.", max_size=8)
 
 
 @given(SIGNS, SIGNS)
-def test_pattern_matching_equals_a_simple_reference_implementation(pattern: str, text: str) -> None:
+def test_agent_config_selector_patterns_match_like_a_regex_based_reference_implementation(
+    pattern: str, text: str
+) -> None:
     negated, words = pattern.startswith("!"), pattern.removeprefix("!").split("|")
 
     def meant(word: str) -> str:

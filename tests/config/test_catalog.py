@@ -12,8 +12,8 @@ from garrison.api.http.settings import KEYS, SECURITY_KEYS, Key
 from garrison.config import catalog
 from garrison.config.catalog import Block
 from garrison.config.model import InternalOptions
-from garrison.config.options import Option, options_of
-from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.options import Option, list_options
+from garrison.config.parse import parse_agent_config, parse_manager_config
 from garrison.config.sections.reading import Section
 from garrison.config.xml import XmlElement
 from garrison.core.errors import ConfigError
@@ -64,8 +64,10 @@ def document(blocks: tuple[Block, ...]) -> str:
 def accepted_paths(parse: Callable[[str], object], text: str, monkeypatch: pytest.MonkeyPatch) -> set[str]:
     """The sections, elements and attributes that the readers asked for."""
     finished: list[Section] = []
-    finish = Section.finish
-    monkeypatch.setattr(Section, "finish", lambda section: (finished.append(section), finish(section)))
+    finish = Section.report_unknown_options
+    monkeypatch.setattr(
+        Section, "report_unknown_options", lambda section: (finished.append(section), finish(section))
+    )
     with pytest.raises(ConfigError) as refusal:
         parse(text)
     (roots,) = (fault.expected for fault in refusal.value.faults if "'unknown'" in fault.found)
@@ -80,17 +82,17 @@ def accepted_paths(parse: Callable[[str], object], text: str, monkeypatch: pytes
 
     for section in finished:
         path = path_of(section.element)
-        accepted |= {f"{path}/{name}" for name in section._known - section._unused}
+        accepted |= {f"{path}/{name}" for name in section._known_names - section._unused}
         accepted |= {f"{path}/{name}@{word}" for name, words in section._attributes.items() for word in words}
     return with_parents({path.removesuffix("@") for path in accepted})
 
 
 @pytest.mark.parametrize(
     ("parse", "blocks"),
-    [(parse_manager, catalog.MANAGER), (parse_agent, catalog.AGENT)],
+    [(parse_manager_config, catalog.MANAGER), (parse_agent_config, catalog.AGENT)],
     ids=["manager", "agent"],
 )
-def test_the_readers_accept_exactly_the_options_of_the_catalog(
+def test_config_parsers_accept_exactly_the_options_listed_in_the_catalog(
     parse: Callable[[str], object], blocks: tuple[Block, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     accepted = accepted_paths(parse, document(blocks), monkeypatch)
@@ -108,10 +110,10 @@ def yaml_keys(keys: dict[str, Any]) -> Iterator[Key]:
 def test_every_option_has_a_description() -> None:
     blocks = (*catalog.MANAGER, *catalog.AGENT, catalog.EVERY_OUTPUT, catalog.TLS, catalog.AGENT_CONFIG)
     options: list[Option | Key] = [declared for block in blocks for declared in block.options]
-    options += [*options_of(InternalOptions), *yaml_keys(KEYS), *yaml_keys(SECURITY_KEYS)]
+    options += [*list_options(InternalOptions), *yaml_keys(KEYS), *yaml_keys(SECURITY_KEYS)]
     assert len(options) > 400
     assert [declared for declared in options if len(declared.about.split()) < 3] == []
 
 
-def test_the_page_of_the_configuration_is_up_to_date() -> None:
+def test_generated_configuration_reference_is_up_to_date() -> None:
     assert configuration.PAGE.read_text("utf-8") == configuration.render(), "run `make reference`"

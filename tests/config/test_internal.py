@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.config.internal import TABLE, UNUSED, override_options
+from garrison.config.internal import OPTION_FIELDS, UNUSED_OPTION_RANGES, override_options
 from garrison.config.model import InternalOptions
-from garrison.config.parse import parse_manager
+from garrison.config.parse import parse_manager_config
 from garrison.config.sections.reading import Diagnostics
 
 DEFAULTS = InternalOptions()
 
 
-@pytest.mark.parametrize("name", TABLE)
+@pytest.mark.parametrize("name", OPTION_FIELDS)
 def test_an_option_accepts_its_bounds_and_refuses_values_outside(name: str) -> None:
-    field, minimum, maximum = TABLE[name]
+    field, minimum, maximum = OPTION_FIELDS[name]
     stock = getattr(DEFAULTS, field)
     assert stock is None or minimum <= stock <= maximum, "None: the node decides"
     apart = "agent.normal_level=0\n" if name == "agent.warn_level" else "agent.warn_level=100\n"
@@ -31,9 +31,9 @@ def test_an_option_accepts_its_bounds_and_refuses_values_outside(name: str) -> N
         assert fault.line == 2 and fault.expected == f"expected a whole number from {minimum} to {maximum}"
 
 
-@pytest.mark.parametrize("name", UNUSED)
-def test_an_option_without_use_is_still_checked(name: str) -> None:
-    minimum, maximum = UNUSED[name]
+@pytest.mark.parametrize("name", UNUSED_OPTION_RANGES)
+def test_unused_internal_option_is_still_range_checked(name: str) -> None:
+    minimum, maximum = UNUSED_OPTION_RANGES[name]
     faults = Diagnostics("f")
     assert (
         override_options(DEFAULTS, f"{name}={minimum}\n{name}={maximum}\n{name}={maximum + 1}", faults)
@@ -42,17 +42,19 @@ def test_an_option_without_use_is_still_checked(name: str) -> None:
     assert [(fault.line, fault.is_warning) for fault in faults.all] == [(3, False)]
 
 
-def test_only_the_operators_own_file_warns_about_unused_options() -> None:
+def test_unused_options_give_warnings_only_in_local_internal_options_conf() -> None:
     text = "# stock\n\nanalysisd.debug=0\nremoted.verify_msgid=1\n"
     own, stock = "h/etc/local_internal_options.conf", "h/etc/internal_options.conf"
-    warnings = parse_manager("<ossec_config/>", internal={stock: text, own: text}).warnings
+    warnings = parse_manager_config(
+        "<ossec_config/>", internal_options_by_path={stock: text, own: text}
+    ).warnings
     assert [(fault.path, fault.line, fault.found) for fault in warnings] == [
         (own, 3, "analysisd.debug has no effect"),
         (own, 4, "remoted.verify_msgid has no effect"),
     ]
 
 
-def test_too_close_buffer_levels_and_malformed_lines_are_errors() -> None:
+def test_malformed_option_lines_and_equal_agent_normal_level_and_warn_level_are_errors() -> None:
     faults = Diagnostics("f")
     override_options(DEFAULTS, "agent.normal_level=90\nnonsense\n=1\na.b.c=1", faults)
     assert [fault.found for fault in faults.all] == [
@@ -69,7 +71,9 @@ def test_too_close_buffer_levels_and_malformed_lines_are_errors() -> None:
         ("garrison.engine_away_close", "garrison.quorum_loss_timeout"),
     ],
 )
-def test_a_former_name_sets_the_same_option_without_a_warning(former: str, present: str) -> None:
+def test_the_old_name_of_a_renamed_internal_option_sets_the_same_value_without_a_warning(
+    former: str, present: str
+) -> None:
     faults = Diagnostics("f")
     by_former, by_present = (
         override_options(DEFAULTS, f"{name}=7", faults, warns_unused=True) for name in (former, present)

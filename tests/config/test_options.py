@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from garrison.config.model import AgentConfig, FolderConfig, LabelConfig, ManagerConfig
-from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.parse import parse_agent_config, parse_manager_config
 from garrison.core.errors import ConfigError
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -243,19 +243,19 @@ def check(
 def test_each_node_option_has_its_default_and_validates_its_value(
     path: str, field: str, default: Any, good: str, value: Any, bad: tuple[str, str] | None
 ) -> None:
-    check(parse_manager, path, field, default, good, value, bad)
+    check(parse_manager_config, path, field, default, good, value, bad)
 
 
 @pytest.mark.parametrize(("path", "field", "default", "good", "value", "bad"), cases(AGENT_OPTIONS))
 def test_each_agent_option_has_its_default_and_validates_its_value(
     path: str, field: str, default: Any, good: str, value: Any, bad: tuple[str, str] | None
 ) -> None:
-    check(parse_agent, path, field, default, good, value, bad)
+    check(parse_agent_config, path, field, default, good, value, bad)
 
 
 @pytest.mark.parametrize("options", [NODE_OPTIONS, AGENT_OPTIONS], ids=["node", "agent"])
 def test_an_empty_option_gets_its_default(options: list[tuple[str, str, Any, str, Any, Any]]) -> None:
-    parse: Any = parse_manager if options is NODE_OPTIONS else parse_agent
+    parse: Any = parse_manager_config if options is NODE_OPTIONS else parse_agent_config
     for path, field, default, good, _, _ in options:
         element = good.removeprefix("<").split(">")[0].split(" ")[0].rstrip("/")
         if path != "labels":
@@ -265,26 +265,28 @@ def test_an_empty_option_gets_its_default(options: list[tuple[str, str, Any, str
 @pytest.mark.parametrize(
     ("parse", "path", "text", "told"),
     [
-        (parse_manager, "global", "<logall>no</logall><logall>yes</logall>", "<logall> was already set in line 2; only the last one is used"),
-        (parse_manager, "global", '<logall x="1">no</logall>', "attribute 'x' of <logall> has no effect; Garrison does not use it"),
-        (parse_manager, "global", "no", "<global> has text outside of its options; remove the text, or put it into a comment"),
-        (parse_manager, "global", "<white_list>127.0.0.1</white_list><stats>4</stats>", "options of <global> without effect: stats; Garrison does not use them"),
-        (parse_manager, "ruleset", "<include>x.xml</include>", "<include> is deprecated; write <rule_include> instead"),
-        (parse_manager, "remote", "<rids_closing_time>1h</rids_closing_time>", "options of <remote> without effect: rids_closing_time; Garrison does not use them"),
-        (parse_manager, "auth", "<limit_maxagents>yes</limit_maxagents>", "options of <auth> without effect: limit_maxagents; Garrison does not use them"),
-        (parse_manager, "auth", "<key_request><enabled>yes</enabled></key_request>", "<key_request> has no effect; Garrison looks up unknown agents in the cluster"),
-        (parse_manager, "cluster", "<haproxy_helper><haproxy_disabled>no</haproxy_disabled></haproxy_helper>", "<haproxy_helper> has no effect; 'garrison balancer-config haproxy' prints a configuration for HAProxy"),
-        (parse_manager, "cluster", "<socket_timeout>1</socket_timeout>", "options of <cluster> without effect: socket_timeout; Garrison does not use them"),
-        (parse_manager, "labels", '<label key="_x">v</label>', "label '_x' is ignored; a key must not begin with '_'"),
-        (parse_agent, "client_buffer", "<disable>yes</disable>", "<disable> is deprecated; write <disabled> instead"),
-        (parse_agent, "client_buffer", "<length>9</length>", "<length> is deprecated; write <queue_size> instead"),
-        (parse_agent, "client", "<server-hostname>b</server-hostname>", "<server-hostname> is deprecated; write <server><address>ADDRESS</address></server> instead"),
-        (parse_agent, "client", "<time-reconnect>10</time-reconnect>", "<time-reconnect> is not longer than <notify_time>, so 60 s are used; set more than 20 s"),
-        (parse_agent, "localfile", "<reconnect_time>9</reconnect_time>", "options of <localfile> without effect: reconnect_time; Garrison does not use them"),
-        (parse_agent, "localfile", '<ignore type="osregex">x</ignore>', "attribute 'type' of <ignore> has no effect; Garrison does not use it"),
+        (parse_manager_config, "global", "<logall>no</logall><logall>yes</logall>", "<logall> was already set in line 2; only the last one is used"),
+        (parse_manager_config, "global", '<logall x="1">no</logall>', "attribute 'x' of <logall> has no effect; Garrison does not use it"),
+        (parse_manager_config, "global", "no", "<global> has text outside of its options; remove the text, or put it into a comment"),
+        (parse_manager_config, "global", "<white_list>127.0.0.1</white_list><stats>4</stats>", "options of <global> without effect: stats; Garrison does not use them"),
+        (parse_manager_config, "ruleset", "<include>x.xml</include>", "<include> is deprecated; write <rule_include> instead"),
+        (parse_manager_config, "remote", "<rids_closing_time>1h</rids_closing_time>", "options of <remote> without effect: rids_closing_time; Garrison does not use them"),
+        (parse_manager_config, "auth", "<limit_maxagents>yes</limit_maxagents>", "options of <auth> without effect: limit_maxagents; Garrison does not use them"),
+        (parse_manager_config, "auth", "<key_request><enabled>yes</enabled></key_request>", "<key_request> has no effect; Garrison looks up unknown agents in the cluster"),
+        (parse_manager_config, "cluster", "<haproxy_helper><haproxy_disabled>no</haproxy_disabled></haproxy_helper>", "<haproxy_helper> has no effect; 'garrison balancer-config haproxy' prints a configuration for HAProxy"),
+        (parse_manager_config, "cluster", "<socket_timeout>1</socket_timeout>", "options of <cluster> without effect: socket_timeout; Garrison does not use them"),
+        (parse_manager_config, "labels", '<label key="_x">v</label>', "label '_x' is ignored; a key must not begin with '_'"),
+        (parse_agent_config, "client_buffer", "<disable>yes</disable>", "<disable> is deprecated; write <disabled> instead"),
+        (parse_agent_config, "client_buffer", "<length>9</length>", "<length> is deprecated; write <queue_size> instead"),
+        (parse_agent_config, "client", "<server-hostname>b</server-hostname>", "<server-hostname> is deprecated; write <server><address>ADDRESS</address></server> instead"),
+        (parse_agent_config, "client", "<time-reconnect>10</time-reconnect>", "<time-reconnect> is not longer than <notify_time>, so 60 s are used; set more than 20 s"),
+        (parse_agent_config, "localfile", "<reconnect_time>9</reconnect_time>", "options of <localfile> without effect: reconnect_time; Garrison does not use them"),
+        (parse_agent_config, "localfile", '<ignore type="osregex">x</ignore>', "attribute 'type' of <ignore> has no effect; Garrison does not use it"),
     ],
 )  # fmt: skip
-def test_a_warning_names_its_line_once(parse: Any, path: str, text: str, told: str) -> None:
+def test_option_warning_is_reported_once_with_its_file_and_line(
+    parse: Any, path: str, text: str, told: str
+) -> None:
     (warning,) = parse(nested(path, text)).warnings
     assert str(warning) in (f"etc/ossec.conf:{line}: warning: {told}" for line in (1, 2))
 
@@ -300,8 +302,8 @@ def test_a_warning_names_its_line_once(parse: Any, path: str, text: str, told: s
         ("words", "<ossec_config> has text outside of its sections; remove the text, or put it into a comment"),
     ],
 )  # fmt: skip
-def test_a_section_warning_names_its_file_and_line(text: str, told: str) -> None:
-    (warning,) = parse_manager(f"<ossec_config>{text}</ossec_config>").warnings
+def test_a_warning_about_a_config_section_includes_the_file_and_line(text: str, told: str) -> None:
+    (warning,) = parse_manager_config(f"<ossec_config>{text}</ossec_config>").warnings
     assert str(warning) == f"etc/ossec.conf:1: warning: {told}"
 
 
@@ -317,16 +319,18 @@ def test_a_section_warning_names_its_file_and_line(text: str, told: str) -> None
         ("<remote><local_ip>a\u009b\nb</local_ip></remote>", "invalid value for element 'local_ip': 'a\\x9b\\x0ab'; expected " + ADDRESS),
     ],
 )  # fmt: skip
-def test_conflicting_options_and_misleading_input_are_errors(text: str, told: str) -> None:
+def test_conflicting_or_ambiguous_manager_options_raise_config_error_with_file_and_line(
+    text: str, told: str
+) -> None:
     with pytest.raises(ConfigError) as error:
-        parse_manager(f"<ossec_config>{text}</ossec_config>")
+        parse_manager_config(f"<ossec_config>{text}</ossec_config>")
     (fault,) = [each for each in error.value.faults if not each.is_warning]
     assert str(fault) == f"etc/ossec.conf:1: error: {told}"
 
 
-def test_one_port_number_is_allowed_on_two_addresses() -> None:
+def test_auth_and_remote_may_use_the_same_port_on_different_local_ips() -> None:
     text = "<auth><local_ip>127.0.0.2</local_ip></auth><remote><port>1515</port><local_ip>127.0.0.3</local_ip></remote>"
-    assert parse_manager(f"<ossec_config>{text}</ossec_config>").warnings == ()
+    assert parse_manager_config(f"<ossec_config>{text}</ossec_config>").warnings == ()
 
 
 def test_the_cluster_key_appears_in_no_error_and_no_repr() -> None:
@@ -334,20 +338,20 @@ def test_the_cluster_key_appears_in_no_error_and_no_repr() -> None:
     for key in (secret, f" {KEY}", KEY + "\n", "é" * 32, "é" * 16):
         text = f"<ossec_config><cluster><key>{key}</key><key>{key}</key><nodes><node>a</node></nodes></cluster></ossec_config>"
         with pytest.raises(ConfigError) as error:
-            parse_manager(text)
+            parse_manager_config(text)
         assert key.strip() not in str(error.value) + repr(error.value.faults)
     good = (
         f"<ossec_config><cluster><key>{KEY[:-1]}_</key><nodes><node>a</node></nodes></cluster></ossec_config>"
     )
-    parsed = parse_manager(good)
+    parsed = parse_manager_config(good)
     assert parsed.config.cluster.key == KEY[:-1] + "_" and KEY[:-1] not in repr(parsed)
 
 
-def test_diagnostics_are_bounded_and_errors_survive_many_warnings() -> None:
+def test_warnings_and_errors_are_capped_separately_at_500_each() -> None:
     many = "<localfile/>" * 3000
-    assert len(parse_manager(f"<ossec_config>{many}</ossec_config>").warnings) == 500
+    assert len(parse_manager_config(f"<ossec_config>{many}</ossec_config>").warnings) == 500
     with pytest.raises(ConfigError) as error:
-        parse_manager(f"<ossec_config>{many}<cluster></cluster>{'<nonsense/>' * 3000}</ossec_config>")
+        parse_manager_config(f"<ossec_config>{many}<cluster></cluster>{'<nonsense/>' * 3000}</ossec_config>")
     found = [fault.found for fault in error.value.faults if not fault.is_warning]
     assert (
         len(found) == 500 and "Unspecified key" in found and "there are more messages of this kind" in found

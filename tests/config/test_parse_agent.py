@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from garrison.config import template
 from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf, apply_agent_conf, matches_pattern
 from garrison.config.model import AgentConfig, InternalOptions
-from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.parse import parse_agent_config, parse_manager_config
 from garrison.core.errors import ConfigError
 
 
@@ -20,8 +20,8 @@ def client(options: str, rest: str = "") -> str:
 SERVER = "<server><address>10.0.0.1</address></server>"
 
 
-def test_servers_get_defaults_and_keep_their_failover_order() -> None:
-    config = parse_agent(client(SERVER + "<server><address>b.example</address><port>99</port><protocol>udp</protocol>"
+def test_server_entries_keep_their_configured_order_and_get_defaults_for_missing_options() -> None:
+    config = parse_agent_config(client(SERVER + "<server><address>b.example</address><port>99</port><protocol>udp</protocol>"
                                 "<max_retries>1</max_retries><retry_interval>2</retry_interval></server>")).config.client  # fmt: skip
     first, second = config.servers
     assert (first.port, first.protocol, first.max_retries, first.retry_interval_s) == (1514, "tcp", 5, 10)
@@ -30,9 +30,9 @@ def test_servers_get_defaults_and_keep_their_failover_order() -> None:
     assert config.enrollment.enabled and config.enrollment.delay_after_enrollment_s == 20
 
 
-def test_the_time_to_reconnect_is_above_the_notify_time() -> None:
+def test_reconnect_time_is_increased_if_it_is_below_the_notify_time() -> None:
     text = client(SERVER + "<notify_time>100</notify_time><time-reconnect>50</time-reconnect>")
-    assert parse_agent(text).config.client.time_reconnect_s == 300
+    assert parse_agent_config(text).config.client.time_reconnect_s == 300
 
 
 @pytest.mark.parametrize(
@@ -54,15 +54,15 @@ def test_the_time_to_reconnect_is_above_the_notify_time() -> None:
 )  # fmt: skip
 def test_invalid_agent_options_are_reported(text: str, found: str) -> None:
     with pytest.raises(ConfigError) as error:
-        parse_agent(text)
+        parse_agent_config(text)
     assert found in [fault.found for fault in error.value.faults]
 
 
-def test_deprecated_option_names_work_with_a_warning() -> None:
+def test_deprecated_option_names_are_still_applied_but_give_a_warning() -> None:
     text = client(
         "<server-ip>10.0.0.7</server-ip><port>99</port>", "<client_buffer><length>10</length></client_buffer>"
     )
-    parsed = parse_agent(text)
+    parsed = parse_agent_config(text)
     assert (parsed.config.client.servers[0].address, parsed.config.client.servers[0].port) == ("10.0.0.7", 99)
     assert parsed.config.client_buffer.queue_size == 10
     assert [fault.found for fault in parsed.warnings] == [
@@ -80,7 +80,9 @@ def test_deprecated_option_names_work_with_a_warning() -> None:
         ("a.c", "abc", False), ("a.c", "a.c", True),
     ],
 )  # fmt: skip
-def test_agent_conf_patterns_match_the_expected_texts(pattern: str, text: str, fits: bool) -> None:
+def test_agent_config_selector_patterns_support_anchors_alternatives_and_negation(
+    pattern: str, text: str, fits: bool
+) -> None:
     assert matches_pattern(pattern, text) is fits
 
 
@@ -89,7 +91,7 @@ IDENTITY = AgentIdentity(
 )
 
 
-def test_blocks_are_read_when_all_their_attributes_match() -> None:
+def test_agent_config_block_is_applied_only_if_name_os_and_profile_match() -> None:
     text = """<agent_config><labels><label key="a">1</label></labels></agent_config>
 <agent_config name="^web" os="linux" profile="db"><labels><label key="b">2</label></labels></agent_config>
 <agent_config name="db"><labels><label key="c">3</label></labels></agent_config>
@@ -112,13 +114,13 @@ def test_blocks_are_read_when_all_their_attributes_match() -> None:
         ("<agent_config>", "syscheck"),
     ],
 )
-def test_a_faulty_file_names_its_section(text: str, section: str) -> None:
+def test_invalid_agent_conf_raises_an_error_with_the_section_name(text: str, section: str) -> None:
     with pytest.raises(InvalidAgentConf) as error:
         apply_agent_conf(AgentConfig(), text, IDENTITY, "agent.conf")
     assert error.value.section == section
 
 
-def test_commands_from_the_manager_are_refused_unless_allowed() -> None:
+def test_localfile_commands_in_agent_conf_are_ignored_unless_remote_commands_is_enabled() -> None:
     text = "<agent_config><localfile><log_format>command</log_format><command>id</command></localfile></agent_config>"
     config, warnings = apply_agent_conf(AgentConfig(), text, IDENTITY, "agent.conf")
     assert config.localfiles == () and "accepts none from agent.conf" in warnings[0].found
@@ -127,7 +129,7 @@ def test_commands_from_the_manager_are_refused_unless_allowed() -> None:
 
 
 @given(st.text(max_size=200))
-def test_any_agent_conf_is_applied_or_refused(text: str) -> None:
+def test_arbitrary_agent_conf_text_is_applied_or_rejected_without_a_crash(text: str) -> None:
     for each in (text, f"<agent_config>{text}</agent_config>"):
         try:
             apply_agent_conf(AgentConfig(), each, IDENTITY, "agent.conf")
@@ -135,13 +137,13 @@ def test_any_agent_conf_is_applied_or_refused(text: str) -> None:
             pass
 
 
-def test_templates_parse_without_warnings() -> None:
+def test_generated_manager_and_agent_ossec_conf_files_parse_without_warnings() -> None:
     manager = template.render_manager_conf(
         template.ManagerAnswers(
             node_name="m", node_type="worker", key="k" * 32, bind="10.0.0.2", nodes=("10.0.0.1",), hidden=True
         )
     )
-    parsed = parse_manager(manager)
+    parsed = parse_manager_config(manager)
     assert (
         parsed.warnings == () and parsed.config.cluster.hidden and parsed.config.auth.local_ip == "10.0.0.2"
     )
@@ -151,7 +153,7 @@ def test_templates_parse_without_warnings() -> None:
             name="web01", logs=("/var/log/a&b.log",), enroll_manager="c", local_ip="10.0.0.3",
         )
     )  # fmt: skip
-    config = parse_agent(agent)
+    config = parse_agent_config(agent)
     assert config.warnings == () and [s.port for s in config.config.client.servers] == [1514, 9]
     assert config.config.localfiles[0].location == "/var/log/a&b.log"
     assert config.config.client.enrollment.agent_name == "web01"

@@ -7,14 +7,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.config.model import AuthConfig, ForceConfig, ManagerConfig
-from garrison.config.parse import Parsed, parse_manager
+from garrison.config.parse import Parsed, parse_manager_config
 from garrison.core.errors import ConfigError, Diagnostic
 
 KEY = "0123456789abcdef0123456789abcdef"
 
 
 def parse(text: str) -> Parsed[ManagerConfig]:
-    return parse_manager(text, "ossec.conf")
+    return parse_manager_config(text, "ossec.conf")
 
 
 def cluster(options: str) -> str:
@@ -95,7 +95,7 @@ def test_each_cluster_error_names_its_file_and_line(options: str, line: int, fou
     assert KEY not in str(fault)
 
 
-def test_a_disabled_cluster_is_not_checked_further() -> None:
+def test_disabled_cluster_section_is_accepted_without_its_required_options() -> None:
     assert parse(cluster("<disabled>yes</disabled>")).config.cluster.disabled
 
 
@@ -103,7 +103,7 @@ def warnings_of(text: str) -> list[tuple[int, str]]:
     return [(fault.line, fault.found) for fault in parse(text).warnings]
 
 
-def test_old_spellings_warn_once_with_their_line() -> None:
+def test_deprecated_options_and_duplicate_cluster_sections_give_warnings() -> None:
     assert warnings_of(cluster(GOOD + "<node_type>client</node_type>")) == [
         (5, "Deprecated node type 'client'. Using 'worker' instead.")
     ]
@@ -116,7 +116,7 @@ def test_old_spellings_warn_once_with_their_line() -> None:
     assert parse(twice).config.cluster.name == "second"
 
 
-def test_several_roots_comments_and_an_xml_declaration_are_accepted() -> None:
+def test_multiple_root_elements_comments_and_an_xml_declaration_are_accepted() -> None:
     text = f"""<?xml version="1.0"?>
 <!-- one -->
 <ossec_config><global><logall>yes</logall></global></ossec_config>
@@ -140,7 +140,7 @@ def test_several_roots_comments_and_an_xml_declaration_are_accepted() -> None:
         ("<ossec_config>" + "<a>" * 40 + "</a>" * 40 + "</ossec_config>", 1, "nested too deeply"),
     ],
 )
-def test_broken_files_name_the_line(text: str, line: int, part: str) -> None:
+def test_malformed_config_file_gives_an_error_with_the_line_number(text: str, line: int, part: str) -> None:
     fault = faults_of(text)[0]
     assert fault.line == line and part in fault.found
 
@@ -193,7 +193,7 @@ def test_enrollment_options_and_their_deprecated_names_are_parsed() -> None:
         ("worker", "10.0.0.9", "0.0.0.0 10.0.0.2 localhost", ("10.0.0.2",), 2),
     ],
 )
-def test_a_placeholder_for_this_node_under_nodes_is_no_error(
+def test_the_wazuh_placeholder_address_in_the_cluster_node_list_causes_no_config_error(
     kind: str, bind: str, nodes: str, expected: tuple[str, ...], warnings: int
 ) -> None:
     listed = "".join(f"<node>{node}</node>" for node in nodes.split())
@@ -205,7 +205,7 @@ def test_a_placeholder_for_this_node_under_nodes_is_no_error(
     assert len(parsed.warnings) == warnings
 
 
-def test_remote_options_are_parsed_and_a_second_secure_section_is_reported() -> None:
+def test_remote_sections_are_parsed_and_a_second_secure_connection_is_an_error() -> None:
     text = """<ossec_config><remote><connection>secure</connection><protocol>tcp, udp</protocol><local_ip>127.0.0.9</local_ip>
     <connection_overtake_time>0</connection_overtake_time><proxy_protocol>yes</proxy_protocol>
     <proxy_trusted>10.0.0.0/8</proxy_trusted></remote>
@@ -220,7 +220,7 @@ def test_remote_options_are_parsed_and_a_second_secure_section_is_reported() -> 
     assert faults_of(trusting)[0].found == "<proxy_protocol> needs <proxy_trusted>"
 
 
-def test_whole_sections_that_are_not_used_warn_with_their_line() -> None:
+def test_unused_sections_give_warnings_with_line_numbers() -> None:
     text = "<ossec_config>\n<rootcheck><x>1</x></rootcheck>\n<syscheck/>\n</ossec_config>"
     assert [line for line, _ in warnings_of(text)] == [2, 3]
 
@@ -230,16 +230,18 @@ def test_internal_options_are_parsed_and_errors_name_their_line() -> None:
         "internal_options.conf": "# x\nremoted.verify_msg_id=1\nother.option=5\n",
         "local": "agent.warn_level=80\n",
     }
-    internal = parse_manager("<ossec_config/>", internal=files).config.internal
+    internal = parse_manager_config("<ossec_config/>", internal_options_by_path=files).config.internal
     assert (internal.remoted_verify_msg_id, internal.agent_warn_level) == (1, 80)
     with pytest.raises(ConfigError) as error:
-        parse_manager("<ossec_config/>", internal={"local": "\nremoted.request_pool=0\nnonsense\n"})
+        parse_manager_config(
+            "<ossec_config/>", internal_options_by_path={"local": "\nremoted.request_pool=0\nnonsense\n"}
+        )
     assert [(fault.path, fault.line) for fault in error.value.faults] == [("local", 2), ("local", 3)]
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.text(alphabet="<>/=\"'&;!-abcdefgossec_configluster \n", max_size=200))
-def test_any_text_gives_a_configuration_or_diagnostics(text: str) -> None:
+def test_arbitrary_text_is_parsed_or_raises_a_config_error(text: str) -> None:
     for each in (
         text,
         f"<ossec_config>{text}</ossec_config>",
@@ -288,7 +290,7 @@ SHAPED_LIKE_A_STOCK_FILE = """<!--
 """
 
 
-def test_a_stock_file_is_parsed_with_a_warning_for_each_unused_option() -> None:
+def test_default_wazuh_config_is_parsed_with_a_warning_for_each_unused_option() -> None:
     parsed = parse(SHAPED_LIKE_A_STOCK_FILE)
     assert (
         parsed.config.auth.purge and parsed.config.cluster.disabled and parsed.config.remotes[0].port == 1514

@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 
 from garrison.config import agent_conf
 from garrison.config.model import AgentConfig, InternalOptions
-from garrison.config.parse import parse_manager
+from garrison.config.parse import parse_manager_config
 from garrison.config.protected import (
-    PATHS,
-    PROGRAMS,
+    PATH_OPTIONS,
+    PROGRAM_OPTIONS,
     TLS_FILES,
-    check_commands_allowed,
-    check_protected_settings,
-    protected_values,
+    collect_protected_values,
+    find_forbidden_commands,
+    find_protected_option_violations,
 )
 from garrison.config.pushed import PushedLayer
 from garrison.config.xml import XmlElement, decode_xml
@@ -60,7 +60,7 @@ def sections(text: str) -> list[XmlElement]:
 
 def faults_of(text: str) -> list[str]:
     try:
-        return [str(fault) for fault in parse_manager(text).warnings]
+        return [str(fault) for fault in parse_manager_config(text).warnings]
     except ConfigError as error:
         return [str(fault) for fault in error.faults]
 
@@ -73,7 +73,7 @@ def known_options(section: str) -> list[str]:
     return told.partition(" allows only ")[2].split(", ")
 
 
-def test_every_option_that_takes_a_foreign_path_is_in_the_table() -> None:
+def test_every_option_that_accepts_a_path_outside_home_is_listed_as_protected() -> None:
     taken = set()
     for section, inner in SECTIONS.items():
         for option in known_options(section):
@@ -81,43 +81,46 @@ def test_every_option_that_takes_a_foreign_path_is_in_the_table() -> None:
             before = COMMAND if section == "active-response" else ""
             text = f"<ossec_config>{before}<{section}>{inner}{element}</{section}></ossec_config>"
             try:
-                if FOREIGN in repr(parse_manager(text).config):
+                if FOREIGN in repr(parse_manager_config(text).config):
                     taken.add(f"{section}/{option}")
             except ConfigError:  # the option takes no such text
                 continue
-    assert taken - set(NO_PATHS) == (PATHS | PROGRAMS) - TLS_FILES - {"cluster/identity", "integration/name"}
+    assert taken - set(NO_PATHS) == (PATH_OPTIONS | PROGRAM_OPTIONS) - TLS_FILES - {
+        "cluster/identity",
+        "integration/name",
+    }
 
 
-@pytest.mark.parametrize("option", sorted(PATHS | PROGRAMS))
-def test_a_program_or_a_foreign_path_is_refused(option: str) -> None:
+@pytest.mark.parametrize("option", sorted(PATH_OPTIONS | PROGRAM_OPTIONS))
+def test_protected_option_rejects_a_new_executable_or_a_path_outside_home(option: str) -> None:
     section, *_, name = steps = option.split("/")
 
     def refused(value: str, **more: Any) -> list[str]:
         text = f"<ossec_config>\n<{'><'.join(steps)}>{value}</{'></'.join(reversed(steps))}></ossec_config>"
-        return [str(fault) for fault in check_protected_settings(sections(text), "x", HOME, **more)]
+        return [str(fault) for fault in find_protected_option_violations(sections(text), "x", HOME, **more)]
 
     for value in (FOREIGN, "../../opt/chosen", "etc/../../x", f"{HOME}/../x", f"{HOME}2/x"):
         (told,) = refused(value)
         assert told.startswith(f"x:2: error: <{name}> of <{section}> names a ") and value in told
-        assert not refused(value, known={(option, value)})
-        assert refused(value, known={(option, "/another")})
-    if option in PATHS:
+        assert not refused(value, current_values={(option, value)})
+        assert refused(value, current_values={(option, "/another")})
+    if option in PATH_OPTIONS:
         assert not refused("etc/file") and not refused(f"{HOME}/etc/file")
 
 
-def test_existing_protected_values_may_stay() -> None:
+def test_collect_protected_values_returns_the_configured_program_path_cluster_key_and_nodes() -> None:
     text = "<ossec_config><cluster><engine_path>/usr/bin/nats-server</engine_path></cluster></ossec_config>"
-    assert protected_values(sections(text)) == {("cluster/engine_path", "/usr/bin/nats-server")}
+    assert collect_protected_values(sections(text)) == {("cluster/engine_path", "/usr/bin/nats-server")}
     text = "<ossec_config><cluster><key>k</key><nodes><node>a</node><node>b</node></nodes></cluster></ossec_config>"
-    assert protected_values(sections(text)) == {("cluster/key", "k"), ("cluster/nodes", "a,b")}
+    assert collect_protected_values(sections(text)) == {("cluster/key", "k"), ("cluster/nodes", "a,b")}
 
 
-def test_foreign_paths_cannot_be_pushed() -> None:
+def test_pushed_config_with_a_path_outside_the_home_folder_is_rejected() -> None:
     for path in ("/srv/rules", "../rules"):
         with pytest.raises(ConfigError) as error:
-            parse_manager(
+            parse_manager_config(
                 "<ossec_config><global/></ossec_config>",
-                pushed=[PushedLayer(f"<ruleset><rule_dir>{path}</rule_dir></ruleset>", "pushed v1")],
+                pushed_layers=[PushedLayer(f"<ruleset><rule_dir>{path}</rule_dir></ruleset>", "pushed v1")],
             )
         assert "outside of the home folder" in str(error.value)
 
@@ -161,20 +164,22 @@ GROUP_FILES = several(element("agent_config", MODULES), element("agent_config", 
 
 @settings(max_examples=150, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
 @given(GROUP_FILES)
-def test_the_check_and_the_agent_read_every_text_alike(text: str) -> None:
+def test_manager_rejects_agent_conf_that_an_agent_finds_invalid_or_that_has_forbidden_commands(
+    text: str,
+) -> None:
     identity = agent_conf.AgentIdentity(name="web01", os="Linux", profile=None)
     try:
         config, _ = agent_conf.apply_agent_conf(AGENT, text, identity, "agent.conf")
     except agent_conf.InvalidAgentConf:
         with pytest.raises(agent_conf.InvalidAgentConf):
-            agent_conf.check(text, "agent.conf", NO_COMMANDS)
+            agent_conf.validate_agent_conf(text, "agent.conf", NO_COMMANDS)
         return
-    agent_conf.check(text, "agent.conf")
+    agent_conf.validate_agent_conf(text, "agent.conf")
     forbidden = [source.command for source in config.localfiles if source.command not in (None, *ALLOWED)]
     try:
-        agent_conf.check(text, "agent.conf", NO_COMMANDS)
+        agent_conf.validate_agent_conf(text, "agent.conf", NO_COMMANDS)
     except agent_conf.ForbiddenCommands:
-        written = [option for section in sections(text) for option in section.named("command")]
+        written = [option for section in sections(text) for option in section.find_children("command")]
         assert any(option.text not in ALLOWED for option in written), "stock agents may take any of several"
     else:
         assert forbidden == []
@@ -182,10 +187,10 @@ def test_the_check_and_the_agent_read_every_text_alike(text: str) -> None:
     assert [source for source in guarded.localfiles if source.command] == []
 
 
-def test_the_command_module_has_its_own_permission_setting() -> None:
+def test_command_wodle_is_restricted_separately_from_localfile_commands() -> None:
     module = sections('<agent_config><wodle name="command"><command>uptime</command></wodle></agent_config>')
-    assert check_commands_allowed(module, "x", NO_COMMANDS)
-    assert not check_commands_allowed(module, "x", {"localfile": NO_COMMANDS["localfile"]})
+    assert find_forbidden_commands(module, "x", NO_COMMANDS)
+    assert not find_forbidden_commands(module, "x", {"localfile": NO_COMMANDS["localfile"]})
 
 
 def message_output(url: str, kind: str = "message") -> list[XmlElement]:
@@ -195,21 +200,21 @@ def message_output(url: str, kind: str = "message") -> list[XmlElement]:
 
 
 @pytest.mark.parametrize("parameter", ["template", "keyfile", "subfile", "pgppub", "pgpprv"])
-def test_a_message_output_cannot_name_a_file(parameter: str) -> None:
+def test_notification_url_with_a_local_file_parameter_is_rejected(parameter: str) -> None:
     for name in (parameter, parameter.upper(), f"%{ord(parameter[0]):x}{parameter[1:]}"):
         url = f"slack://hidden/B/C?mode=hook&{name}=notes.json"
-        (fault,) = check_protected_settings(message_output(url), "x", HOME)
+        (fault,) = find_protected_option_violations(message_output(url), "x", HOME)
         assert "names a file of the host" in fault.found and "hidden" not in str(fault)
-        assert not check_protected_settings(
-            message_output(url), "x", HOME, protected_values(message_output(url))
+        assert not find_protected_option_violations(
+            message_output(url), "x", HOME, collect_protected_values(message_output(url))
         )
-    assert not check_protected_settings(message_output("slack://A/B/C?mode=hook"), "x", HOME)
-    assert not check_protected_settings(
+    assert not find_protected_option_violations(message_output("slack://A/B/C?mode=hook"), "x", HOME)
+    assert not find_protected_option_violations(
         message_output(f"https://example.org/?{parameter}=a", "webhook"), "x", HOME
     )
 
 
-def test_no_other_service_of_apprise_opens_files() -> None:
+def test_no_apprise_plugin_outside_the_reviewed_list_opens_local_files_or_runs_programs() -> None:
     """After an upgrade of Apprise, check that `protected` knows the parameters of each new name here."""
     plugins = Path(pytest.importorskip("apprise").__file__).with_name("plugins")
     opens_files = re.compile(
@@ -225,26 +230,29 @@ def test_no_other_service_of_apprise_opens_files() -> None:
     }
 
 
-def test_the_same_commands_are_refused_in_the_configuration_of_a_group() -> None:
+def test_forbidden_localfile_command_is_rejected_in_a_group_agent_conf() -> None:
     text = """<agent_config>
   <localfile><log_format>command</log_format><command>id</command></localfile></agent_config>"""
-    assert agent_conf.check(text, "agent.conf") == ()
+    assert agent_conf.validate_agent_conf(text, "agent.conf") == ()
     with pytest.raises(agent_conf.ForbiddenCommands) as error:
-        agent_conf.check(text, "agent.conf", NO_COMMANDS)
+        agent_conf.validate_agent_conf(text, "agent.conf", NO_COMMANDS)
     assert "agent.conf:2: error: the command 'id' is not allowed" in str(error.value)
 
 
-def test_an_invalid_pattern_is_refused_in_a_group_configuration() -> None:
+def test_an_invalid_or_catastrophically_slow_regex_in_a_group_agent_conf_is_rejected() -> None:
     localfile = "<localfile><log_format>syslog</log_format><location>/a</location>{}</localfile>"
     text = f"<agent_config>\n{localfile}</agent_config>"
     with pytest.raises(agent_conf.InvalidAgentConf) as error:
-        agent_conf.check(text.format("<ignore>(a</ignore>"), "agent.conf")
+        agent_conf.validate_agent_conf(text.format("<ignore>(a</ignore>"), "agent.conf")
     assert "agent.conf:2: error: <ignore> has an invalid pattern: '(a'" in str(error.value)
     with pytest.raises(agent_conf.InvalidAgentConf) as error:
-        agent_conf.check(text.format("<restrict>^(?!a)(b+)+$</restrict>"), "agent.conf")
+        agent_conf.validate_agent_conf(text.format("<restrict>^(?!a)(b+)+$</restrict>"), "agent.conf")
     assert "agent.conf:2: error: the pattern of <restrict> can block an agent" in str(error.value)
     with pytest.raises(agent_conf.InvalidAgentConf):
-        agent_conf.check(text.format("<multiline_regex>(a+)+$</multiline_regex>"), "agent.conf")
+        agent_conf.validate_agent_conf(text.format("<multiline_regex>(a+)+$</multiline_regex>"), "agent.conf")
     with pytest.raises(agent_conf.InvalidAgentConf):
-        agent_conf.check(text.format('<ignore type="PCRE2">(a</ignore>'), "agent.conf")
-    assert agent_conf.check(text.format(r"<ignore>^(?!.*debug)\w+ .*: </ignore>"), "agent.conf") == ()
+        agent_conf.validate_agent_conf(text.format('<ignore type="PCRE2">(a</ignore>'), "agent.conf")
+    assert (
+        agent_conf.validate_agent_conf(text.format(r"<ignore>^(?!.*debug)\w+ .*: </ignore>"), "agent.conf")
+        == ()
+    )

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.config.model import GlobalConfig, ManagerConfig
-from garrison.config.parse import parse_manager
-from garrison.config.pushed import MAX_BYTES, PushedLayer, format_origin
+from garrison.config.parse import parse_manager_config
+from garrison.config.pushed import MAX_BYTES, PushedLayer, format_pushed_config_label
 from garrison.core.errors import ConfigError
 
 OWN = """<ossec_config>
@@ -22,17 +22,17 @@ OWN = """<ossec_config>
 
 
 def with_pushed(*texts: str, own: str = OWN) -> ManagerConfig:
-    layers = [PushedLayer(text, format_origin(place + 1)) for place, text in enumerate(texts)]
-    return parse_manager(own, pushed=layers).config
+    layers = [PushedLayer(text, format_pushed_config_label(place + 1)) for place, text in enumerate(texts)]
+    return parse_manager_config(own, pushed_layers=layers).config
 
 
 def faults(text: str, own: str = OWN) -> list[str]:
     with pytest.raises(ConfigError) as caught:
-        parse_manager(own, pushed=[PushedLayer(text, format_origin(3, "w1"))])
+        parse_manager_config(own, pushed_layers=[PushedLayer(text, format_pushed_config_label(3, "w1"))])
     return [str(fault) for fault in caught.value.faults if not fault.is_warning]
 
 
-def test_pushed_options_override_and_others_stay() -> None:
+def test_pushed_options_override_local_values_and_leave_other_options_unchanged() -> None:
     config = with_pushed(
         "<auth><use_password>yes</use_password></auth>\n<global><logall>yes</logall></global>",
         "<ossec_config><alerts><log_alert_level>7</log_alert_level></alerts></ossec_config>",
@@ -69,23 +69,25 @@ def test_pushed_and_local_ruleset_sections_are_merged() -> None:
         ("<alerts>", 1, "invalid XML"),
     ],
 )
-def test_errors_name_version_node_and_line(text: str, place: int, word: str) -> None:
+def test_pushed_config_errors_include_the_version_node_and_line(text: str, place: int, word: str) -> None:
     found = faults(text)
     assert any(fault.startswith(f"pushed v3 for w1:{place}: ") and word in fault for fault in found), found
 
 
-def test_empty_and_oversized_texts_are_refused() -> None:
+def test_empty_or_oversized_pushed_config_is_rejected() -> None:
     assert "the text has no sections" in faults("<ossec_config></ossec_config>")[0]
     assert "too long" in faults("<global/>" + " " * MAX_BYTES)[0]
 
 
-def test_flags_that_sound_like_secrets_may_be_pushed() -> None:
+def test_use_password_flag_can_be_pushed_because_it_is_not_a_secret() -> None:
     assert with_pushed("<auth><use_password>yes</use_password></auth>").auth.use_password
 
 
-def test_errors_in_the_local_text_name_the_local_file() -> None:
+def test_local_config_errors_are_attributed_to_the_local_file_not_the_pushed_config() -> None:
     with pytest.raises(ConfigError) as caught:
-        parse_manager(OWN.replace("3", "99"), "own.conf", pushed=[PushedLayer("<global/>", "pushed v1")])
+        parse_manager_config(
+            OWN.replace("3", "99"), "own.conf", pushed_layers=[PushedLayer("<global/>", "pushed v1")]
+        )
     assert {fault.path for fault in caught.value.faults} == {"own.conf"}
 
 
@@ -100,7 +102,9 @@ def xml(block: Block) -> str:
 
 
 @given(own=st.lists(blocks, max_size=3), pushed=st.lists(blocks, max_size=3))
-def test_the_last_text_that_sets_an_option_wins(own: list[Block], pushed: list[Block]) -> None:
+def test_last_config_layer_that_sets_an_option_takes_precedence(
+    own: list[Block], pushed: list[Block]
+) -> None:
     expected = GlobalConfig()
     for block in (*own, *pushed):
         expected = replace(expected, **block)

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.cli.setup.check_config import check_home
+from garrison.cli.setup.check_config import find_home_config_problems
 from garrison.config.home import Home
 from garrison.config.model import InternalOptions, ManagerConfig
-from garrison.config.reader import load_agent, load_kind, load_manager
+from garrison.config.reader import load_agent_config, load_config_kind, load_manager_config
 from garrison.config.xml import MAX_BYTES
 from garrison.core.errors import ConfigError
 
@@ -25,16 +25,16 @@ def home(tmp_path: Path) -> Home:
 
 def told(home: Home) -> list[str]:
     with pytest.raises(ConfigError) as error:
-        load_manager(home)
+        load_manager_config(home)
     return [str(fault).removeprefix(f"{home.root}/etc/") for fault in error.value.faults]
 
 
-def test_missing_internal_options_are_the_defaults_and_both_files_count(home: Home) -> None:
+def test_internal_options_have_defaults_and_the_local_file_overrides_the_base_file(home: Home) -> None:
     home.conf.write_text("<ossec_config/>")
-    assert load_manager(home).config.internal == InternalOptions()
+    assert load_manager_config(home).config.internal == InternalOptions()
     home.internal_options.write_text("remoted.max_attempts=5\nremoted.request_pool=7\n")
     home.local_internal_options.write_text("remoted.max_attempts=6\n")
-    loaded = load_manager(home.root)
+    loaded = load_manager_config(home.root)
     assert (loaded.config.internal.remoted_max_attempts, loaded.config.internal.remoted_request_pool) == (
         6,
         7,
@@ -43,7 +43,7 @@ def test_missing_internal_options_are_the_defaults_and_both_files_count(home: Ho
     assert len(loaded.digest) == 64
 
 
-def test_errors_of_all_files_are_reported_together(home: Home) -> None:
+def test_errors_in_ossec_conf_and_internal_options_are_reported_in_one_run(home: Home) -> None:
     home.conf.write_text("<ossec_config>\n<nonsense/></ossec_config>")
     home.local_internal_options.write_text("remoted.max_attempts=0\n")
     assert [line.split(" error")[0] for line in told(home)] == [
@@ -83,9 +83,11 @@ def test_a_missing_non_utf8_empty_or_oversized_file_is_an_error(home: Home) -> N
         ("<agent_config/>", "agent_conf"),
     ],
 )
-def test_the_parser_decides_about_the_kind_of_a_file(home: Home, text: str, kind: str) -> None:
+def test_agent_or_manager_config_type_is_detected_from_parsed_xml_elements(
+    home: Home, text: str, kind: str
+) -> None:
     home.conf.write_text(text)
-    assert load_kind(home) == kind
+    assert load_config_kind(home) == kind
 
 
 PIECES = st.sampled_from(
@@ -98,16 +100,18 @@ PIECES = st.sampled_from(
 
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(pieces=st.lists(PIECES, max_size=14), root=st.booleans())
-def test_checking_and_loading_give_the_same_diagnostics(home: Home, pieces: list[str], root: bool) -> None:
+def test_check_config_reports_the_same_errors_and_warnings_as_loading_the_config(
+    home: Home, pieces: list[str], root: bool
+) -> None:
     text = "".join(pieces)
     home.conf.write_text(f"<ossec_config>{text}</ossec_config>" if root else text, encoding="utf-8")
-    report = check_home(home)
+    report = find_home_config_problems(home)
     try:
-        used = (load_agent if load_kind(home) == "agent" else load_manager)(home)
+        used = (load_agent_config if load_config_kind(home) == "agent" else load_manager_config)(home)
     except ConfigError as error:
         assert report.faults == list(error.faults) and any(not fault.is_warning for fault in report.faults)
     else:
         risks = [each for each in report.faults if "can enroll an agent" in each.found]
         told = [each for each in report.faults if each not in risks]
         assert told == list(used.warnings) and all(fault.is_warning for fault in report.faults)
-        assert bool(risks) is (isinstance(used.config, ManagerConfig) and used.config.auth.is_open)
+        assert bool(risks) is (isinstance(used.config, ManagerConfig) and used.config.auth.is_enrollment_open)

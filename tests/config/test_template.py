@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.parse import parse_agent_config, parse_manager_config
 from garrison.config.template import (
     AgentAnswers,
     ManagerAnswers,
@@ -39,7 +39,7 @@ FULL_AGENT = AgentAnswers(
     ],
 )  # fmt: skip
 def test_the_node_template_parses_without_warnings_and_keeps_all_values(answers: ManagerAnswers) -> None:
-    parsed = parse_manager(render_manager_conf(answers))
+    parsed = parse_manager_config(render_manager_conf(answers))
     cluster, auth, (remote,) = parsed.config.cluster, parsed.config.auth, parsed.config.remotes
     assert parsed.warnings == ()
     assert (cluster.name, cluster.node_name, cluster.node_type, cluster.key, cluster.nodes) == (
@@ -56,7 +56,7 @@ def test_the_node_template_parses_without_warnings_and_keeps_all_values(answers:
 
 @pytest.mark.parametrize("answers", [AGENT, FULL_AGENT])
 def test_the_agent_template_parses_without_warnings_and_keeps_all_values(answers: AgentAnswers) -> None:
-    parsed = parse_agent(render_agent_conf(answers))
+    parsed = parse_agent_config(render_agent_conf(answers))
     client, enrollment = parsed.config.client, parsed.config.client.enrollment
     assert parsed.warnings == ()
     assert [(s.address, s.port) for s in client.servers] == [(s.address, s.port) for s in answers.servers]
@@ -69,7 +69,7 @@ def test_the_agent_template_parses_without_warnings_and_keeps_all_values(answers
 @pytest.mark.parametrize(
     "text", [render_manager_conf(NODE), render_agent_conf(FULL_AGENT)], ids=["node", "agent"]
 )
-def test_every_option_has_a_comment_above_it(text: str) -> None:
+def test_every_option_in_a_generated_ossec_conf_has_a_comment_above_it(text: str) -> None:
     above = ""
     silent = []
     for line in text.splitlines():
@@ -84,7 +84,7 @@ EXPLAINED_TOGETHER = ("address", "port", "protocol", "max_retries", "retry_inter
 
 
 @given(st.text(max_size=40))
-def test_no_value_can_inject_xml_outside_its_option(answer: str) -> None:
+def test_template_values_cannot_inject_xml_elements(answer: str) -> None:
     """An answer becomes the text of one element, or the file is invalid XML."""
     for text, name in (
         (render_manager_conf(ManagerAnswers(node_name=answer, node_type="master", key=KEY, nodes=(answer,), bind=answer, port=answer)), "cluster"),
@@ -97,7 +97,7 @@ def test_no_value_can_inject_xml_outside_its_option(answer: str) -> None:
         assert {child.name for child in root.children} <= {
             "global", "alerts", "remote", "auth", "cluster", "ruleset", "client", "client_buffer", "localfile",
         }  # fmt: skip
-        (section,) = root.named(name)
-        first = section.named("node_name" if name == "cluster" else "server")[0]
-        read = first if name == "cluster" else first.named("address")[0]
+        (section,) = root.find_children(name)
+        first = section.find_children("node_name" if name == "cluster" else "server")[0]
+        read = first if name == "cluster" else first.find_children("address")[0]
         assert read.raw == answer.replace("\r\n", "\n").replace("\r", "\n")

@@ -9,9 +9,9 @@ import pytest
 from garrison.config import agent_conf
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.config.parse import parse_agent, parse_manager
-from garrison.config.reader import load_manager
-from garrison.config.uploaded import check_upload
+from garrison.config.parse import parse_agent_config, parse_manager_config
+from garrison.config.reader import load_manager_config
+from garrison.config.uploaded import validate_uploaded_config
 from garrison.core.errors import Refused
 from tests.support.idle_node import idle_node
 from tests.support.played import played
@@ -23,28 +23,32 @@ RESPONSE = "<command><name>a</name><executable>b</executable><timeout_allowed>ye
 
 
 def config_of(text: str) -> ManagerConfig:
-    return parse_manager(f"<ossec_config>{text}</ossec_config>").config
+    return parse_manager_config(f"<ossec_config>{text}</ossec_config>").config
 
 
 @pytest.mark.parametrize("name", MAIN_SECTIONS)
-def test_a_stock_section_is_one_warning_on_managers_and_agents(name: str) -> None:
+def test_unsupported_wazuh_section_gives_one_warning_on_managers_and_agents(name: str) -> None:
     section = f"<{name}><enabled>yes</enabled></{name}>"
     for parsed in (
-        parse_manager(f"<ossec_config>{section}</ossec_config>"),
-        parse_agent(f"<ossec_config>{SERVER}{section}</ossec_config>"),
+        parse_manager_config(f"<ossec_config>{section}</ossec_config>"),
+        parse_agent_config(f"<ossec_config>{SERVER}{section}</ossec_config>"),
     ):
         assert [warning.found for warning in parsed.warnings] == [f"section <{name}> has no effect"]
 
 
 @pytest.mark.parametrize("name", ["office365", "github", "ms-graph", "gcp-pubsub", "socket"])
-def test_a_group_may_configure_modules_of_stock_agents(name: str) -> None:
+def test_group_agent_conf_accepts_wazuh_only_modules_with_one_warning(name: str) -> None:
     assert (
-        len(agent_conf.check(f"<agent_config><{name}><enabled>yes</enabled></{name}></agent_config>", "x"))
+        len(
+            agent_conf.validate_agent_conf(
+                f"<agent_config><{name}><enabled>yes</enabled></{name}></agent_config>", "x"
+            )
+        )
         == 1
     )
 
 
-def test_stock_values_keep_their_meaning() -> None:
+def test_edge_case_option_values_such_as_allowed_ips_any_are_interpreted_as_in_wazuh() -> None:
     (syslog,) = config_of(
         "<remote><connection>syslog</connection><allowed-ips>any</allowed-ips></remote>"
     ).remotes
@@ -65,17 +69,17 @@ def test_stock_values_keep_their_meaning() -> None:
     assert not config_of(without_json).global_.jsonout_output
 
 
-def test_hyphens_in_internal_options_and_comments_in_another_encoding_are_read(tmp_path: Path) -> None:
+def test_hyphenated_internal_options_and_latin1_comments_load_without_warnings(tmp_path: Path) -> None:
     home = Home(tmp_path)
     home.conf.parent.mkdir()
     home.conf.write_bytes("<!-- geändert --><ossec_config><global/></ossec_config>".encode("latin-1"))
     home.internal_options.write_bytes(
         "# Größe\nvulnerability-detection.osdata_lru_size=1000\n".encode("latin-1")
     )
-    assert load_manager(home).warnings == ()
+    assert load_manager_config(home).warnings == ()
 
 
-def test_only_enabled_sources_count_as_unread() -> None:
+def test_unsupported_event_sources_are_reported_only_if_enabled() -> None:
     config = config_of("""
         <office365><enabled>yes</enabled></office365> <github><enabled>no</enabled></github>
         <wodle name="aws-s3"><disabled>no</disabled></wodle> <wodle name="osquery"><disabled>yes</disabled></wodle>
@@ -91,9 +95,9 @@ def test_only_enabled_sources_count_as_unread() -> None:
 
 
 @played
-async def test_the_status_names_each_unread_source(tmp_path: Path) -> None:
+async def test_node_status_lists_each_configured_event_source_that_is_not_collected(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
-    assert node.config_reload.unread_sources() == []
+    assert node.config_reload.describe_unread_sources() == []
     logs = [f"/var/log/service-{number}.log" for number in range(40)]
     sections = "".join(f"<localfile><location>{path}</location></localfile>" for path in logs)
     node.context.home.conf.write_text(
@@ -104,15 +108,17 @@ async def test_the_status_names_each_unread_source(tmp_path: Path) -> None:
     assert all(any(name in problem[:400] for problem in problems) for name in ("<ms-graph>", *logs))
 
 
-def test_the_api_may_forbid_a_change_of_the_limit_of_events(tmp_path: Path) -> None:
+def test_config_upload_that_changes_the_eps_limit_is_rejected_without_permission(tmp_path: Path) -> None:
     home = Home(tmp_path)
     home.conf.parent.mkdir()
     home.conf.write_text(
         "<ossec_config><global><limits><eps><maximum>9</maximum></eps></limits></global></ossec_config>"
     )
-    check_upload(home.conf.read_text(), home, "node01", {}, may_change_eps=False)
+    validate_uploaded_config(home.conf.read_text(), home, "node01", {}, may_change_eps=False)
     with pytest.raises(Refused, match="<limits><eps>"):
-        check_upload("<ossec_config><global/></ossec_config>", home, "node01", {}, may_change_eps=False)
+        validate_uploaded_config(
+            "<ossec_config><global/></ossec_config>", home, "node01", {}, may_change_eps=False
+        )
 
 
 @pytest.mark.parametrize(
@@ -127,8 +133,10 @@ def test_the_api_may_forbid_a_change_of_the_limit_of_events(tmp_path: Path) -> N
         ("<active-response><repeated_offenders>1,2,3,4,5,6</repeated_offenders></active-response>", "<active-response><repeated_offenders>"),
     ],
 )  # fmt: skip
-def test_a_value_that_stock_managers_tolerate_is_a_warning_and_is_named(text: str, named: str) -> None:
-    parsed = parse_manager(f"<ossec_config>{text}</ossec_config>")
+def test_invalid_value_that_wazuh_tolerates_gives_a_warning_and_is_listed_as_ignored(
+    text: str, named: str
+) -> None:
+    parsed = parse_manager_config(f"<ossec_config>{text}</ossec_config>")
     assert parsed.config.not_honored == (named,)
     assert any("is not used as written" in warning.found for warning in parsed.warnings)
 
@@ -136,7 +144,9 @@ def test_a_value_that_stock_managers_tolerate_is_a_warning_and_is_named(text: st
 @pytest.mark.parametrize(
     ("written", "name"), [("m1.example.org", "m1.example.org"), ("..", "_."), ("a:b", "a_b")]
 )
-def test_a_node_name_keeps_its_dots_and_is_never_a_special_path(written: str, name: str) -> None:
+def test_sanitized_node_name_may_contain_dots_but_is_never_a_single_or_double_dot(
+    written: str, name: str
+) -> None:
     text = f"<cluster><disabled>yes</disabled><node_name>{written}</node_name></cluster>"
     assert config_of(text).cluster.node_name == name
 
@@ -145,7 +155,9 @@ def test_a_node_name_keeps_its_dots_and_is_never_a_special_path(written: str, na
     ("path", "is_run"),
     [("own/block.sh", True), ("./block.sh", True), ("own\\block.cmd", True), ("/opt/block", False)],
 )
-def test_a_response_runs_only_executables_below_its_folder(path: str, is_run: bool) -> None:
+def test_active_response_is_dropped_if_its_executable_is_outside_the_script_folder(
+    path: str, is_run: bool
+) -> None:
     response = (
         "<active-response><command>a</command><level>9</level><location>local</location></active-response>"
     )
@@ -153,14 +165,14 @@ def test_a_response_runs_only_executables_below_its_folder(path: str, is_run: bo
     assert [response.executable for response in config.responding.responses] == [path] * is_run
 
 
-def test_a_filter_level_above_16_is_kept_with_a_warning() -> None:
+def test_a_syslog_output_level_above_16_is_accepted_with_a_warning_that_no_alert_reaches_it() -> None:
     text = "<syslog_output><server>192.0.2.1</server><level>99</level></syslog_output>"
-    parsed = parse_manager(f"<ossec_config>{text}</ossec_config>")
+    parsed = parse_manager_config(f"<ossec_config>{text}</ossec_config>")
     assert parsed.config.outputs[0].filter.min_level == 99
     assert [warning.found for warning in parsed.warnings] == ["no alert reaches the level 99 of <level>"]
 
 
-def test_syslog_without_a_protocol_takes_those_that_no_other_block_names() -> None:
+def test_syslog_block_without_a_protocol_defaults_to_protocols_unused_by_other_blocks() -> None:
     block = "<remote><connection>syslog</connection><allowed-ips>any</allowed-ips>{}</remote>"
     assert config_of(block.format("")).remotes[0].protocols == {"tcp", "udp"}
     both = config_of(block.format("") + block.format("<protocol>tcp</protocol>"))

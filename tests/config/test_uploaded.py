@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from garrison.config.home import Home
-from garrison.config.uploaded import check_upload
+from garrison.config.uploaded import validate_uploaded_config
 from garrison.core.errors import Refused
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -23,7 +23,7 @@ NO_COMMANDS = {"localfile": {"allow": False, "exceptions": []}}
 
 def code_of(folder: Path, text: str, commands: dict[str, Any] | None = None) -> tuple[int, str]:
     try:
-        check_upload(text, Home(folder), "m1", commands or {})
+        validate_uploaded_config(text, Home(folder), "m1", commands or {})
     except Refused as error:
         return error.code, error.message
     return 0, ""
@@ -36,14 +36,14 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_an_upload_cannot_change_the_nats_settings(home: Path) -> None:
+def test_an_uploaded_ossec_conf_that_changes_the_nats_executable_path_is_rejected(home: Path) -> None:
     assert code_of(home, OWN % (ENGINE, "<global><logall>yes</logall></global>")) == (0, "")
     assert code_of(home, OWN % ("", "")) == (0, "")
     code, told = code_of(home, OWN % ("<engine_path>/tmp/program</engine_path>", ""))
     assert code == 1127 and "names a program: /tmp/program; only etc/ossec.conf" in told
 
 
-def test_an_upload_cannot_move_the_node_to_another_cluster(home: Path) -> None:
+def test_an_uploaded_ossec_conf_that_changes_the_cluster_key_or_nodes_is_rejected(home: Path) -> None:
     """A node would trust every host of another cluster."""
     same = OWN % (ENGINE, "")
     for wrong in (same.replace(KEY, "f" * 32), same.replace("192.0.2.1", "203.0.113.9")):
@@ -58,7 +58,7 @@ def test_paths_outside_the_home_folder_are_refused(home: Path) -> None:
     assert code == 1127 and "/srv" in told and "../a" in told
 
 
-def test_other_errors_keep_their_error_codes(home: Path) -> None:
+def test_each_kind_of_invalid_upload_returns_its_specific_api_error_code(home: Path) -> None:
     command = "<localfile><log_format>command</log_format><command>id</command></localfile>"
     assert code_of(home, OWN % ("", command)) == (0, "")
     assert code_of(home, OWN % ("", command), NO_COMMANDS)[0] == 1124

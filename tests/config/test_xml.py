@@ -20,13 +20,13 @@ def fault_of(text: str) -> Diagnostic:
     return fault
 
 
-def test_roots_lines_attributes_and_texts_are_parsed() -> None:
+def test_parser_returns_root_elements_with_line_numbers_attributes_and_text() -> None:
     document = decode_xml('\ufeff<?xml version="1.0"?>\n<a x="1">\n <b> t </b>\n</a>\n\n<c/>', "x")
     first, second = document.children
     assert (first.name, first.line, first.attributes) == ("a", 2, {"x": "1"})
     assert first.children == [XmlElement("b", 3, raw=" t ", text="t")]
     assert (second.name, second.line, second.text) == ("c", 6, "")
-    assert [leaf.name for leaf in document.leaves()] == ["b"]
+    assert [leaf.name for leaf in document.iter_leaves()] == ["b"]
 
 
 def test_comments_are_removed_and_line_numbers_are_kept() -> None:
@@ -72,7 +72,7 @@ def test_escaped_and_bare_ampersands_are_accepted(written: str, read: str) -> No
         ("</configuration-of-garrison><configuration-of-garrison>", "x.conf:1: error: invalid XML: junk after document element"),
     ],
 )  # fmt: skip
-def test_refused_content_is_reported_with_its_line(text: str, told: str) -> None:
+def test_malformed_or_forbidden_xml_raises_an_error_with_the_line_number(text: str, told: str) -> None:
     assert str(fault_of(text)) == told
 
 
@@ -101,14 +101,14 @@ PIECES = st.sampled_from(
 
 @settings(max_examples=400)
 @given(st.lists(PIECES, max_size=40).map("".join))
-def test_any_text_gives_elements_or_one_error_with_a_valid_line(text: str) -> None:
+def test_arbitrary_text_is_parsed_or_raises_one_error_with_a_valid_line_number(text: str) -> None:
     try:
         document = decode_xml(text, "x")
     except ConfigError as error:
         (fault,) = error.faults
         assert 1 <= fault.line <= text.count("\n") + 1
     else:
-        assert all(1 <= leaf.line <= text.count("\n") + 1 for leaf in document.leaves())
+        assert all(1 <= leaf.line <= text.count("\n") + 1 for leaf in document.iter_leaves())
 
 
 def test_a_backslash_escapes_an_angle_bracket() -> None:
@@ -121,7 +121,7 @@ def test_a_backslash_escapes_an_angle_bracket() -> None:
     assert error.value.faults[0].expected.startswith("remove the backslash before </location>")
 
 
-def test_an_element_that_is_written_is_read_back() -> None:
+def test_xml_element_round_trips_through_encode_and_decode() -> None:
     text = '<a b="&quot;1&quot; &lt; 2"><c>x &amp; y</c><d><e>1</e></d></a>'
     element = decode_xml(text, "x").children[0]
     again = decode_xml(encode_element(element), "x").children[0]

@@ -36,7 +36,7 @@ def main() -> None:
         folder = Path(name)
         walkthrough = Walkthrough(DemoStage(folder, False))
         try:
-            walkthrough.play()
+            walkthrough.run_all_steps()
             for (address, homes), path, subject, language, theme in PICTURES:
                 url, password = f"https://{address}:8443", first_password(folder, homes)
                 with visitor(chromium, url, password, language=language, theme=theme, width=1280) as page:
@@ -44,7 +44,7 @@ def main() -> None:
                     prepare(page, subject)
                     page.screenshot(path=FOLDER / f"{subject}-{language[:2]}-{theme}.png")
         finally:
-            walkthrough.end()
+            walkthrough.stop_all()
     print(f"{len(PICTURES)} pictures are in {FOLDER}. Look at them before you commit them.")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.console.answer_cache import MAX_BYTES, AnswerCache
+from garrison.console.answer_cache import MAX_BYTES, ResponseCache
 from garrison.console.ports import ApiAnswer
 from garrison.console.session import BrowserSession, BrowserSessions
 from tests.support.api.node import settings_of
@@ -15,41 +15,41 @@ from tests.support.played import played
 
 
 def session_of(sessions: BrowserSessions) -> BrowserSession:
-    return sessions.begin("eve", "token", 900.0, 0.0)
+    return sessions.create_session("eve", "token", 900.0, 0.0)
 
 
 def answer(size: int = 1) -> ApiAnswer:
     return ApiAnswer(status=200, content=b"x" * size, content_type="application/json")
 
 
-def test_a_cached_response_is_valid_briefly_and_only_for_its_session() -> None:
-    recent, sessions = AnswerCache(2.0), BrowserSessions(SeededEntropy(1))
+def test_a_cached_api_response_expires_after_its_ttl_and_is_not_shared_between_sessions() -> None:
+    recent, sessions = ResponseCache(2.0), BrowserSessions(SeededEntropy(1))
     mine, other, first = session_of(sessions), session_of(sessions), answer()
-    recent.keep(mine, "/x?", first, 10.0, mine.changes)
+    recent.put(mine, "/x?", first, 10.0, mine.changes)
     assert recent.find(mine, "/x?", 11.9) is first
     assert recent.find(other, "/x?", 11.9) is None
     assert recent.find(mine, "/y?", 11.9) is None
     assert recent.find(mine, "/x?", 12.0) is None
 
 
-def test_a_change_invalidates_responses_requested_before_it() -> None:
-    recent, mine = AnswerCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
+def test_write_invalidates_cached_responses_of_requests_started_before_the_write() -> None:
+    recent, mine = ResponseCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
     begun = mine.changes
     mine.changes += 1
-    recent.keep(mine, "/x?", answer(), 10.0, begun)
+    recent.put(mine, "/x?", answer(), 10.0, begun)
     assert recent.find(mine, "/x?", 10.0) is None
 
 
-def test_the_oldest_responses_are_evicted_for_large_ones() -> None:
-    recent, mine = AnswerCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
+def test_oldest_responses_are_evicted_when_the_cache_exceeds_its_size_limit() -> None:
+    recent, mine = ResponseCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
     for name in "abc":
-        recent.keep(mine, name, answer(MAX_BYTES // 2), 10.0, 0)
-    recent.keep(mine, "c", answer(MAX_BYTES // 2), 10.0, 0)
+        recent.put(mine, name, answer(MAX_BYTES // 2), 10.0, 0)
+    recent.put(mine, "c", answer(MAX_BYTES // 2), 10.0, 0)
     assert [name for name in "abc" if recent.find(mine, name, 10.0)] == ["b", "c"]
 
 
 @played
-async def test_windows_that_ask_the_same_cost_one_call_until_something_changes(tmp_path: Path) -> None:
+async def test_repeated_page_loads_share_one_api_call_until_the_cache_is_invalidated(tmp_path: Path) -> None:
     async with console(tmp_path, good_s=2.0) as lab:
         api = played_api(lab)
         for _ in range(3):
@@ -66,7 +66,7 @@ async def test_windows_that_ask_the_same_cost_one_call_until_something_changes(t
 
 
 @played
-async def test_a_page_counts_as_one_call_and_the_rate_limit_still_applies(tmp_path: Path) -> None:
+async def test_all_api_calls_of_one_page_load_count_once_toward_the_rate_limit(tmp_path: Path) -> None:
     """The page of agents makes three calls."""
     async with console(tmp_path, settings=settings_of(access={"max_request_per_minute": 10})) as lab:
         api = played_api(lab)

@@ -12,7 +12,7 @@ from tests.support.played import played
 
 
 @played
-async def test_nobody_sees_anything_before_logging_in(tmp_path: Path) -> None:
+async def test_unauthenticated_requests_are_redirected_to_the_login_page(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         response = await lab.ask("GET", "/nodes?x=1")
         assert (response.status, dict(response.headers)["Location"]) == (303, "/login?next=%2Fnodes%3Fx%3D1")
@@ -59,9 +59,9 @@ async def test_a_logged_in_user_is_redirected_from_the_login_page(tmp_path: Path
 
 
 @played
-async def test_forms_of_other_sites_change_nothing(tmp_path: Path) -> None:
+async def test_cross_site_form_posts_are_rejected_with_403(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
-        session = next(iter(lab.console.sessions._all.values()))
+        session = next(iter(lab.console.sessions._sessions_by_id.values()))
         good = {"proof": session.proof}
         for form, headers in (
             ({}, {}),
@@ -93,9 +93,9 @@ async def test_logging_out_ends_the_session(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_refused_change_is_reported_on_the_previous_page(tmp_path: Path) -> None:
+async def test_a_rejected_form_post_redirects_back_and_shows_the_error_message_once(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
-        session = next(iter(lab.console.sessions._all.values()))
+        session = next(iter(lab.console.sessions._sessions_by_id.values()))
         response = await lab.ask(
             "POST", "/account/password", {"proof": session.proof, "new": "short", "again": "short"}
         )
@@ -138,7 +138,7 @@ async def test_assets_are_cached_as_immutable_and_need_no_session(tmp_path: Path
             assert response.status == 200 and "immutable" in dict(response.headers)["Cache-Control"]
 
 
-def test_no_request_ever_leaves_the_origin() -> None:
+def test_first_party_static_assets_contain_no_external_urls() -> None:
     for name, asset in load_assets().items():
         if not name.startswith("vendor/") and name != "mark.svg":
             assert b"http://" not in asset.content and b"https://" not in asset.content, name

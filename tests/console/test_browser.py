@@ -76,7 +76,7 @@ def test_no_page_has_accessibility_violations(lab: Place, language: str, theme: 
     assert not found, "\n".join(found)
 
 
-def test_a_page_fits_into_320_pixels(lab: Place) -> None:
+def test_no_page_scrolls_horizontally_in_a_320_pixel_viewport(lab: Place) -> None:
     with visitor(lab.chromium, lab.url(), lab.password, width=320) as page:
         for path in PAGES:
             page.goto(lab.url() + path)
@@ -84,7 +84,7 @@ def test_a_page_fits_into_320_pixels(lab: Place) -> None:
             assert wide <= 320, f"{path} is {wide} pixels wide"
 
 
-def test_find_an_agent_by_keyboard(lab: Place) -> None:
+def test_agent_can_be_found_and_opened_with_the_keyboard_alone(lab: Place) -> None:
     with visitor(lab.chromium, lab.url(), lab.password) as page:
         page.keyboard.press("/")
         page.keyboard.type("db-0")
@@ -95,7 +95,7 @@ def test_find_an_agent_by_keyboard(lab: Place) -> None:
         expect(page.locator("h1")).to_contain_text("db-01")
 
 
-def test_enroll_an_agent_by_keyboard(lab: Place) -> None:
+def test_agent_can_be_enrolled_with_the_keyboard_alone(lab: Place) -> None:
     with visitor(lab.chromium, lab.url(), lab.password) as page:
         page.keyboard.press("g")
         page.keyboard.press("e")
@@ -113,7 +113,7 @@ def test_enroll_an_agent_by_keyboard(lab: Place) -> None:
         )
 
 
-def test_edit_a_group_by_keyboard(lab: Place) -> None:
+def test_group_config_can_be_edited_with_the_keyboard_alone(lab: Place) -> None:
     with visitor(lab.chromium, lab.url(), lab.password) as page:
         page.goto(f"{lab.url()}/groups/web")
         tab_to(page, "textarea")
@@ -127,7 +127,7 @@ def test_edit_a_group_by_keyboard(lab: Place) -> None:
         lab.nodes.wait(lambda: b"tier" in saved.read_bytes(), what="the group's file on every node")
 
 
-def test_try_a_log_line_by_keyboard(lab: Place) -> None:
+def test_log_line_can_be_tested_with_the_keyboard_alone(lab: Place) -> None:
     with visitor(lab.chromium, lab.url(), lab.password) as page:
         page.goto(f"{lab.url()}/logtest")
         tab_to(page, "textarea")
@@ -136,7 +136,7 @@ def test_try_a_log_line_by_keyboard(lab: Place) -> None:
         expect(page.locator("main")).to_contain_text("sshd")
 
 
-def test_silence_a_rule_for_one_host_and_test_a_log_as_that_host(lab: Place) -> None:
+def test_rule_silenced_for_one_host_alerts_only_for_other_hosts_in_logtest(lab: Place) -> None:
     url = lab.url(lab.nodes.wait(lab.nodes.master, what="one master"))
     with visitor(lab.chromium, url, lab.password) as page:
         page.goto(f"{url}/rules/silence?rule=200104&host=web-01")
@@ -156,7 +156,7 @@ def test_silence_a_rule_for_one_host_and_test_a_log_as_that_host(lab: Place) -> 
             expect(page.locator("main")).to_contain_text(result)
 
 
-def test_drain_a_node_by_keyboard(lab: Place) -> None:
+def test_node_can_be_drained_with_the_keyboard_alone(lab: Place) -> None:
     master = lab.nodes.wait(lab.nodes.master, what="one master")
     other = next(name for name in ("m3", "m2") if name != master)
     with visitor(lab.chromium, lab.url(), lab.password) as page:
@@ -170,7 +170,7 @@ def test_drain_a_node_by_keyboard(lab: Place) -> None:
             expect(page.locator(".head")).to_contain_text(word)
 
 
-def test_a_failover_is_seen_without_a_click(lab: Place) -> None:
+def test_page_shows_the_new_master_after_failover_without_a_manual_reload(lab: Place) -> None:
     """Somebody watches while the master is killed: the page tells who is master now, by itself."""
     master = lab.nodes.wait(lab.nodes.master, what="one master")
     others = [name for name in lab.nodes.nodes if name != master]

@@ -11,21 +11,26 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.balance.plan import BalanceSettings, plan_moves
-from garrison.cluster.balance.service import build_planned_share
+from garrison.cluster.balance.plan import BalanceSettings, plan_agent_moves
+from garrison.cluster.balance.service import build_rebalance_preview_row
 from garrison.cluster.failover_commands import build_balance_report
 from garrison.cluster.rpc.failover import DrainProgress, ListedDrain, RebalancePreview
 from garrison.cluster.status.commands import build_cluster_status
 from garrison.cluster.status.health import ClusterView, MemberView
-from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, merge_node_series
-from garrison.cluster.status.lost_agents import find_agent_losses
+from garrison.cluster.status.history import (
+    ClusterMinutes,
+    HistoryReading,
+    MinuteStatistics,
+    merge_node_series,
+)
+from garrison.cluster.status.lost_agents import summarize_lost_agent_connections
 from garrison.cluster.status.report import OutputStatus
 from garrison.console.page_table import all_page_routes
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.terms import MasterTerm
 from garrison.core.tally import AlertCounts
 from garrison.history.rehearsal.orders import RehearsalTask
-from garrison.history.rehearsal.status import final_status, make_failed_progress
+from garrison.history.rehearsal.status import build_final_status, make_failed_progress
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus, count_by_state
 from tests.api.lab import answer_plainly
@@ -117,16 +122,16 @@ def furnish(lab: ApiNode, scene: Scene) -> None:
             last_keepalive=AT - 20,
             lost_at=AT - 12 if number <= scene.lost else 0.0,
         )
-    index = lab.agents.index()
-    lab.agents.index = lambda: index  # type: ignore[method-assign]
+    index = lab.agents.get_listing_index()
+    lab.agents.get_listing_index = lambda: index  # type: ignore[method-assign]
     statuses = list(lab.agents.statuses.values())
-    seen = replace(scene.view, losses=find_agent_losses(statuses, names, {}, AT))
+    seen = replace(scene.view, losses=summarize_lost_agent_connections(statuses, names, {}, AT))
     lab.cluster.down = list(scene.down)
     lab.cluster.infos = [replace(lab.cluster.infos[0], name=name) for name in names]
     lab.cluster.name = names[0]
     lab.cluster.answers |= {
         "job_list": [JOB],
-        "job_show": final_status(JOB, {each.name: make_failed_progress("it is away") for each in scene.view.nodes}, {}, {}),
+        "job_show": build_final_status(JOB, {each.name: make_failed_progress("it is away") for each in scene.view.nodes}, {}, {}),
         "cluster_status": build_cluster_status(seen, statuses, scene.agents, AT),
         "history": history_of(names, scene, count_by_state(statuses, scene.agents)),
         "failover": failover_of(names, scene),
@@ -137,12 +142,14 @@ def furnish(lab: ApiNode, scene: Scene) -> None:
 
 
 def history_of(names: Sequence[str], scene: Scene, states: dict[str, int]) -> ClusterMinutes:
-    own = History()
+    own = MinuteStatistics()
     for minute in range(3):
         counts = AlertCounts(levels=(minute,) * 17)
-        own.note(HistoryReading(events=minute, alerts=counts, agents=1, states=states), AT + 60 * minute)
+        own.finish_minute(
+            HistoryReading(events=minute, alerts=counts, agents=1, states=states), AT + 60 * minute
+        )
     first, count = int(AT // 60) - 5, 10
-    known = {name: own.series(first, count) for name in names}
+    known = {name: own.get_series(first, count) for name in names}
     down = {each.name: each.left_at for each in scene.down}
     return merge_node_series(first, count, {**known, **dict.fromkeys(down)}, down)
 
@@ -152,8 +159,10 @@ def failover_of(names: Sequence[str], scene: Scene) -> dict[str, Any]:
         [NodeInfo(name=name, address="", agents=9 * place) for place, name in enumerate(names)],
         BalanceSettings(),
     )
-    made = plan_moves(nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings)
-    shares = [build_planned_share(each, made) for each in nodes]
+    made = plan_agent_moves(
+        nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings
+    )
+    shares = [build_rebalance_preview_row(each, made) for each in nodes]
     preview = filled(
         {"balanced": made.is_balanced, "tolerance_percent": 10, "nodes": shares}, RebalancePreview
     )
@@ -238,7 +247,9 @@ async def test_every_page_loads_in_every_cluster_state(tmp_path: Path, name: str
 
 
 @played
-async def test_a_node_that_is_down_is_on_the_map_and_its_warning_leads_to_its_page(tmp_path: Path) -> None:
+async def test_down_node_appears_on_the_cluster_map_and_its_warning_links_to_the_node_page(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node, SCENES["members down"])
         overview = await lab.get("/")
@@ -252,7 +263,9 @@ async def test_a_node_that_is_down_is_on_the_map_and_its_warning_leads_to_its_pa
 
 
 @played
-async def test_lost_agents_are_shown_at_once(tmp_path: Path) -> None:
+async def test_agents_that_lost_their_connection_are_flagged_on_the_overview_and_agent_pages(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node, replace(SCENES["healthy"], agents=5, lost=4))
         overview = await lab.get("/")

@@ -14,7 +14,7 @@ import pytest
 from garrison.access import passwords
 from garrison.console.application import Response
 from garrison.console.page_table import all_page_routes
-from garrison.console.visit import content_digest
+from garrison.console.visit import content_sha256_hex
 from tests.api.lab import answer_plainly, furnish
 from tests.console.foreign_data import EDITED, PAGES, fill, furnish_with
 from tests.support.api.played import PlayedApi
@@ -73,7 +73,7 @@ async def seen(lab: Lab, word: str) -> dict[str, Markup]:
     """Return every page with this word in all texts from outside."""
     fill(lab, word)
     found = {path: Markup(await lab.get(path)) for path in PAGES}
-    proof = next(iter(lab.console.sessions._all.values())).proof
+    proof = next(iter(lab.console.sessions._sessions_by_id.values())).proof
     editor = {"proof": proof, "text": word, "base": word + "\nx", "started": "0"}
     for path, form in {
         "/logtest": {"logs": word, "location": word, "log_format": word},
@@ -119,7 +119,7 @@ FORM = {
     "act": "restart",
     "ids": "001",
     "text": "<agent_config>\n</agent_config>\n",
-    "started": content_digest(b""),
+    "started": content_sha256_hex(b""),
     "new": "Another.Passw0rd2",
     "again": "Another.Passw0rd2",
     "logs": "hello",
@@ -154,10 +154,10 @@ def api_of_all(lab: Lab) -> PlayedApi:
 
 
 @played
-async def test_no_form_without_its_csrf_token_changes_anything(tmp_path: Path) -> None:
+async def test_every_form_post_without_a_csrf_token_is_rejected_with_403(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api, paths = api_of_all(lab), all_paths("POST")
-        proof = next(iter(lab.console.sessions._all.values())).proof
+        proof = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         assert len(paths) > 15
         for path in paths:
             for form, headers in (
@@ -186,7 +186,7 @@ CHANGES = {"drain", "step_down", "rebalance", "add_group", "remove_group", "rest
 
 
 @played
-async def test_a_user_without_rights_sees_and_changes_nothing(tmp_path: Path) -> None:
+async def test_a_user_without_permissions_can_neither_view_nor_change_data(tmp_path: Path) -> None:
     """The administrator's same forms show that there was something to do."""
     planted = "planted-7f3a"
     async with console(tmp_path, logged_in=False) as lab:
@@ -213,7 +213,7 @@ async def test_a_user_without_rights_sees_and_changes_nothing(tmp_path: Path) ->
 
 async def sent_by_all_forms(lab: Lab) -> list[str]:
     """Return the changes after all forms were sent with their proof."""
-    proof = next(iter(lab.console.sessions._all.values())).proof
+    proof = next(iter(lab.console.sessions._sessions_by_id.values())).proof
     for path in all_paths("POST"):
         if path != "/account/password":
             await lab.ask("POST", path, {**FORM, "proof": proof})
@@ -235,7 +235,7 @@ async def test_a_removed_user_is_logged_out_at_once(tmp_path: Path) -> None:
 
 
 @played
-async def test_of_many_log_ins_at_once_no_more_are_tried_than_allowed(
+async def test_concurrent_logins_cannot_exceed_the_login_attempt_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tried: list[str] = []
@@ -245,7 +245,7 @@ async def test_of_many_log_ins_at_once_no_more_are_tried_than_allowed(
         return password == "right"
 
     async with console(tmp_path, logged_in=False) as lab:
-        monkeypatch.setattr(passwords, "matches", matches)
+        monkeypatch.setattr(passwords, "verify_password", matches)
         forms = [{"user": "wazuh", "password": f"guess {number}"} for number in range(200)]
         found = await asyncio.gather(*(lab.ask("POST", "/login", form) for form in forms))
         assert all(each.status == 401 for each in found)
@@ -273,7 +273,9 @@ AWAY = (
 
 @pytest.mark.parametrize("name", AWAY)
 @played
-async def test_no_file_name_escapes_its_folder(tmp_path: Path, name: str) -> None:
+async def test_path_traversal_in_file_names_cannot_read_or_write_other_files(
+    tmp_path: Path, name: str
+) -> None:
     secret = "planted-key-7f3a"
     for folder in ("etc/rules", "etc/lists", "etc/decoders", "etc/shared/blue"):
         (tmp_path / folder).mkdir(parents=True)
@@ -284,7 +286,7 @@ async def test_no_file_name_escapes_its_folder(tmp_path: Path, name: str) -> Non
         last = tmp_path / "api/configuration/security/public_key.pem"
         await until(last.is_file, what="what the API itself writes a moment later")
         before = files_below(tmp_path)
-        proof = next(iter(lab.console.sessions._all.values())).proof
+        proof = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         part = quote(name, safe="")
         places = [
             f"/groups/blue/files/{part}",

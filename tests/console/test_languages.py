@@ -12,7 +12,14 @@ import pytest
 from babel.messages.extract import extract_from_file
 
 from garrison import console
-from garrison.console.languages import CHINESE, ENGLISH, NAMES, ReaderLocale, choose_language, find_time_zone
+from garrison.console.languages import (
+    CHINESE,
+    ENGLISH,
+    LANGUAGE_NAMES,
+    ReaderLocale,
+    choose_language,
+    find_time_zone,
+)
 from garrison.console.translations import load_catalogs, read_catalog
 
 FOLDER = Path(console.__file__).parent
@@ -34,7 +41,7 @@ NOW = datetime(2026, 12, 17, 8, 15, 9, tzinfo=UTC)
         ("", "zh;q=x,,;;,en" * 200, ENGLISH),
     ],
 )
-def test_the_language_choice_of_the_user_overrides_the_browser(
+def test_the_language_chosen_by_the_user_overrides_the_accept_language_header(
     wish: str, accepted: str, language: str
 ) -> None:
     assert choose_language(wish, accepted) == language
@@ -43,14 +50,17 @@ def test_the_language_choice_of_the_user_overrides_the_browser(
 def test_times_are_shown_in_the_time_zone_of_the_user() -> None:
     english = ReaderLocale(ENGLISH, load_catalogs()[ENGLISH], find_time_zone("Asia/Shanghai"))
     chinese = ReaderLocale(CHINESE, load_catalogs()[CHINESE])
-    assert english.moment(NOW) == "2026-12-17 16:15:09" and chinese.moment(NOW) == "2026-12-17 08:15:09"
-    assert english.ago(NOW.timestamp() - 180, NOW) == "3 minutes ago"
-    assert chinese.ago("2026-12-17T08:12:09Z", NOW) == "3分钟前"
-    assert english.ago(None, NOW) == english.moment("9999-12-31T23:59:59+00:00") == "–"
     assert (
-        english.number(1234567) == "1,234,567"
-        and english.number(None) == "–"
-        and english.number(1.25, 1) == "1.2"
+        english.format_timestamp(NOW) == "2026-12-17 16:15:09"
+        and chinese.format_timestamp(NOW) == "2026-12-17 08:15:09"
+    )
+    assert english.format_time_ago(NOW.timestamp() - 180, NOW) == "3 minutes ago"
+    assert chinese.format_time_ago("2026-12-17T08:12:09Z", NOW) == "3分钟前"
+    assert english.format_time_ago(None, NOW) == english.format_timestamp("9999-12-31T23:59:59+00:00") == "–"
+    assert (
+        english.format_number(1234567) == "1,234,567"
+        and english.format_number(None) == "–"
+        and english.format_number(1.25, 1) == "1.2"
     )
 
 
@@ -71,8 +81,8 @@ def messages() -> Iterator[tuple[Any, str]]:
             yield message, path.name
 
 
-@pytest.mark.parametrize("language", [each for each in NAMES if each != ENGLISH])
-def test_every_text_has_a_translation_with_the_same_values(language: str) -> None:
+@pytest.mark.parametrize("language", [each for each in LANGUAGE_NAMES if each != ENGLISH])
+def test_every_ui_string_has_a_translation_with_the_same_placeholders(language: str) -> None:
     catalog = read_catalog(language)
     missing, wrong, known = [], [], set()
     for message, file in messages():

@@ -7,15 +7,17 @@ from typing import Any
 
 import pytest
 
-from garrison.analysis.starter import moved_ids
+from garrison.analysis.starter import remap_conflicting_ids
 from garrison.console.render import _translate_rule_description
 
 CHINESE: Any = {"reader_locale": SimpleNamespace(code="zh-Hans")}
 
 
 @pytest.mark.parametrize("site_ids", [{200834}, {200834, 210834}])
-def test_a_moved_rule_is_translated_and_the_sites_rule_is_not(site_ids: set[int]) -> None:
-    moved = moved_ids({200834}, site_ids)[200834]
+def test_renumbered_builtin_rule_is_translated_but_a_custom_rule_with_its_old_id_is_not(
+    site_ids: set[int],
+) -> None:
+    moved = remap_conflicting_ids({200834}, site_ids)[200834]
     translated = _translate_rule_description(CHINESE, "A login failed.", 200834)
     assert (
         "登录" in translated

@@ -72,7 +72,7 @@ async def test_a_read_only_user_sees_no_forbidden_buttons(tmp_path: Path) -> Non
 
 
 @played
-async def test_every_user_may_change_his_own_password(tmp_path: Path) -> None:
+async def test_a_read_only_user_can_change_their_own_password(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         await log_in_as_reader(lab)
         wrong = {"current": "Wrong.Passw0rd", "new": OTHER, "again": OTHER}

@@ -44,7 +44,9 @@ def run_reader(script: str, given: object) -> Any:
     ],
     ids=["pyarrow", "polars"],
 )
-def test_a_folder_of_the_history_is_one_table(tmp_path: Path, script: str) -> None:
+def test_third_party_libraries_read_a_parquet_history_folder_as_one_table(
+    tmp_path: Path, script: str
+) -> None:
     spool(tmp_path, [arrived(alert(NOON - day * 86400)) for day in (1, 0)])
     seal_all(tmp_path)
     alerts = with_every_kind_of_file(tmp_path)
@@ -52,7 +54,7 @@ def test_a_folder_of_the_history_is_one_table(tmp_path: Path, script: str) -> No
     assert run_reader(script, list(map(str, folders))) == [["5710"], ["5710"], ["5710", "5710"]]
 
 
-def test_findings_fit_the_schema_of_ocsf() -> None:
+def test_alerts_converted_to_ocsf_validate_against_the_detection_finding_json_schema() -> None:
     script = """
 from jsonschema import Draft202012Validator
 from ocsf_json_schema import OcsfJsonSchemaEmbedded, get_ocsf_schema

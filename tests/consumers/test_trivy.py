@@ -46,7 +46,7 @@ def trivy() -> str:
         ("rocky:9", "rpm", "rocky"),
     ],
 )
-def test_trivy_finds_the_system_and_its_packages(
+def test_trivy_reads_the_os_and_packages_from_the_cyclonedx_export(
     trivy: str, tmp_path: Path, release: str, form: str, family: str
 ) -> None:
     with FindingLab(tmp_path) as lab:

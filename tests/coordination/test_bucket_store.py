@@ -30,11 +30,11 @@ class Link:
         client: Any = SimpleNamespace(jetstream=lambda timeout: self, new_inbox=lambda: "_INBOX.x")
         self._session = EngineSession(client, "m1:1516", FakeClock())
 
-    def session(self) -> EngineSession:
+    def require_session(self) -> EngineSession:
         return self._session
 
-    def record_write_result(self, *, was_taken: bool) -> None:
-        self.taken.append(was_taken)
+    def record_write_result(self, *, was_accepted: bool) -> None:
+        self.taken.append(was_accepted)
 
     async def add_stream(self, config: object) -> None:
         """The table is there."""
@@ -56,14 +56,14 @@ def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @played
-async def test_a_write_waits_for_the_next_leader() -> None:
+async def test_a_bucket_write_during_a_leader_election_succeeds_once_a_new_leader_is_elected() -> None:
     link: Any = Link(deaf=2)
     assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
     assert link.taken == [True]
 
 
 @played
-async def test_the_wait_for_the_next_leader_times_out() -> None:
+async def test_write_raises_cluster_unavailable_if_no_new_leader_is_elected_in_time() -> None:
     link: Any = Link(deaf=3)
     with pytest.raises(ClusterUnavailable):
         await EngineBucket(link, "agents", None, 3).put("a", b"1")
@@ -89,7 +89,7 @@ async def told(*changes: Change) -> AsyncGenerator[Change, None]:
 
 
 @played
-async def test_listing_a_table_includes_all_earlier_writes() -> None:
+async def test_bucket_listing_includes_all_earlier_writes_even_if_the_replica_lags() -> None:
     """A replica says that it is through with what it has, and gets the rest a moment later."""
     behind = (
         entry("1", 1),

@@ -17,7 +17,7 @@ from garrison.coordination.link import Bucket, BucketEntry, BucketWrite, CaughtU
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, NodeUnavailable
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.engine import ENDS_WITHIN_S, Member, engines, linked
 from tests.support.wait import until
 
@@ -30,7 +30,7 @@ class Watching:
     def __init__(self, bucket: Bucket) -> None:
         self.seen: list[Any] = []
         self._stop = Stop()
-        self._task = start(self._follow(bucket), name="watching")
+        self._task = start_task(self._follow(bucket), name="watching")
 
     async def _follow(self, bucket: Bucket) -> None:
         async for change in bucket.watch(self._stop):
@@ -44,14 +44,14 @@ class Watching:
         await asyncio.wait_for(self._task, ENDS_WITHIN_S)
 
 
-def test_an_expired_entry_is_reported_while_others_keep_changing(tmp_path: Path) -> None:
+def test_watch_reports_an_expired_key_even_while_other_keys_are_constantly_updated(tmp_path: Path) -> None:
     """A node that dies in a large cluster: the others' cards never leave a quiet moment."""
 
     lives_s = 4.0
 
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("nodes", ttl_s=lives_s)
+            bucket = await link.open_bucket("nodes", ttl_s=lives_s)
             watching = Watching(bucket)
 
             async def is_there() -> bool:
@@ -78,7 +78,7 @@ def test_an_expired_entry_is_reported_while_others_keep_changing(tmp_path: Path)
 
             async def is_alone() -> bool:
                 await refreshed()
-                return [entry.key for entry in await bucket.entries()] == ["alive"]
+                return [entry.key for entry in await bucket.list_entries()] == ["alive"]
 
             await until(is_alone)
             assert await bucket.create("dead", b"again") > 0
@@ -90,12 +90,12 @@ def test_an_expired_entry_is_reported_while_others_keep_changing(tmp_path: Path)
 def test_the_client_reconnects_after_nats_closes_with_an_error(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             watching = Watching(bucket)
             await until(lambda: CaughtUp() in watching.seen)
-            former = link.session()
-            link.client()._transport.write(b"NONSENSE\r\n")
-            await until(lambda: link.session() is not former, what="another connection")
+            former = link.require_session()
+            link.require_client()._transport.write(b"NONSENSE\r\n")
+            await until(lambda: link.require_session() is not former, what="another connection")
             await bucket.put("after", b"1")
             await until(lambda: watching.has("after"))
             await watching.end()
@@ -114,12 +114,14 @@ def test_subscriptions_can_start_before_nats_and_survive_its_restart(tmp_path: P
                 async for _, data in late.subscribe("seen.>", stop_listening):
                     heard.append(data)
 
-            listening = start(listen(), name="listen")
-            running = start(late.run(stop), name="late")
+            listening = start_task(listen(), name="listen")
+            running = start_task(late.run(stop), name="late")
             await until(lambda: said(link, b"1", heard))
-            former = link.session(), late.session()
+            former = link.require_session(), late.require_session()
             os.kill(members[0].engine.pid() or 0, signal.SIGKILL)
-            await until(lambda: link.session() is not former[0] and late.session() is not former[1])
+            await until(
+                lambda: link.require_session() is not former[0] and late.require_session() is not former[1]
+            )
             await until(lambda: said(link, b"2", heard))
             stop_listening.set()
             await asyncio.wait_for(listening, ENDS_WITHIN_S)
@@ -146,7 +148,9 @@ def make_link(member: Member, name: str) -> EngineLink:
     )
 
 
-def test_a_failed_or_overloaded_handler_gives_the_caller_an_error_at_once(tmp_path: Path) -> None:
+def test_an_rpc_to_a_failing_or_overloaded_handler_returns_an_error_instead_of_timing_out(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with (
             engines(tmp_path) as members,
@@ -165,17 +169,18 @@ def test_a_failed_or_overloaded_handler_gives_the_caller_an_error_at_once(tmp_pa
             async def write(_: bytes) -> bytes:
                 raise ClusterUnavailable("no leader")
 
-            two.serve("write", write)
+            two.register_handler("write", write)
             with pytest.raises(CoordinationError, match="a change may still take effect"):
                 await one.call("two", "write", b"", 60.0)
-            two.serve("fail", fail)
-            two.serve("wait", wait)
+            two.register_handler("fail", fail)
+            two.register_handler("wait", wait)
             far_longer_than_until_s = 600.0
             with pytest.raises(CoordinationError) as failure:
                 await one.call("two", "fail", b"", far_longer_than_until_s)
             assert "secret" not in str(failure.value)
             asking = [
-                start(one.call("two", "wait", b"", far_longer_than_until_s), name="ask") for _ in range(400)
+                start_task(one.call("two", "wait", b"", far_longer_than_until_s), name="ask")
+                for _ in range(400)
             ]
             refused = await until(lambda: [task for task in asking if task.done()])
             told = refused[0].exception()
@@ -187,37 +192,37 @@ def test_a_failed_or_overloaded_handler_gives_the_caller_an_error_at_once(tmp_pa
     asyncio.run(play())
 
 
-def test_the_longest_value_and_a_long_file_fit(tmp_path: Path) -> None:
+def test_nats_stores_a_1_mib_value_and_a_24_mib_file_but_rejects_a_larger_value(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             longest = os.urandom(1 << 20)
             await bucket.put("long", longest)
             entry = await bucket.get("long")
             assert entry is not None and entry.value == longest
             with pytest.raises(CoordinationError):
                 await bucket.put("long", longest + b"x")
-            store = await link.files("shared")
+            store = await link.open_file_store("shared")
             content = os.urandom(24 << 20)
             assert await store.get(await store.put(content)) == content
 
     asyncio.run(play())
 
 
-def test_the_writer_of_a_large_file_makes_its_own_member_the_leader(tmp_path: Path) -> None:
+def test_large_file_upload_moves_the_stream_leader_to_the_uploading_node(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path, 3) as members, linked(members[0], "one") as link:
 
             async def leader() -> str:
-                cluster = (await link.session().streams.stream_info("OBJ_shared")).cluster
+                cluster = (await link.require_session().streams.stream_info("OBJ_shared")).cluster
                 is_settled = cluster and cluster.replicas and all(peer.current for peer in cluster.replicas)
                 return str(cluster.leader) if is_settled else ""
 
-            await until(lambda: link.files("shared"))
+            await until(lambda: link.open_file_store("shared"))
             former = await until(leader)
             follower = next(member for member in members if member.settings.node_name != former)
             async with linked(follower, "two") as writer:
-                store = await writer.files("shared")
+                store = await writer.open_file_store("shared")
                 await store.put(os.urandom(1 << 10))
                 assert await until(leader) == former
                 content = os.urandom(1 << 20)
@@ -227,10 +232,10 @@ def test_the_writer_of_a_large_file_makes_its_own_member_the_leader(tmp_path: Pa
     asyncio.run(play())
 
 
-def test_a_large_table_that_changes_while_it_is_read_arrives_whole_and_in_order(tmp_path: Path) -> None:
+def test_large_bucket_is_read_completely_and_in_order_despite_concurrent_writes(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             keys = [f"agent{number}" for number in range(2 * MAX_UNPACED_ENTRIES)]
             for first in range(0, len(keys), 50):
                 await bucket.write(
@@ -253,14 +258,14 @@ def test_a_large_table_that_changes_while_it_is_read_arrives_whole_and_in_order(
     asyncio.run(play())
 
 
-def test_a_watch_that_gets_fewer_entries_than_announced_reads_the_table_again(
+def test_watch_rereads_the_bucket_if_it_receives_fewer_entries_than_expected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             await bucket.put("agent", b"key")
-            streams, announced = link.session().streams, []
+            streams, announced = link.require_session().streams, []
             add_consumer = streams.add_consumer
 
             async def add_consumer_and_purge(*arguments: Any) -> Any:

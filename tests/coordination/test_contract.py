@@ -20,7 +20,7 @@ from garrison.core.errors import (
     Refused,
     WrongRevision,
 )
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.simulation.coordination import Network, SimHub, SimLink
 from tests.simulation.loop import SimLoop
 from tests.support.engine import engines, linked
@@ -44,7 +44,7 @@ async def on_an_engine(folder: Path) -> AsyncIterator[Pair]:
 
 async def table(links: Pair) -> None:
     one, two = links
-    bucket, other = await one.bucket("agents"), await two.bucket("agents")
+    bucket, other = await one.open_bucket("agents"), await two.open_bucket("agents")
     assert await bucket.get("agent.001") is None
     revision = await bucket.create("agent.001", b"first")
     with pytest.raises(KeyTaken):
@@ -58,7 +58,7 @@ async def table(links: Pair) -> None:
         await bucket.delete("agent.001", revision)
     for key in ("name.web 01", "path/with/..", "ä*>.", "x" * 200):
         await bucket.put(key, key.encode())
-    assert {entry.key: entry.value for entry in await other.entries()} == {
+    assert {entry.key: entry.value for entry in await other.list_entries()} == {
         "agent.001": b"changed",
         **{key: key.encode() for key in ("name.web 01", "path/with/..", "ä*>.", "x" * 200)},
     }
@@ -72,7 +72,7 @@ async def table(links: Pair) -> None:
 
 async def writing_together(links: Pair) -> None:
     one, two = links
-    bucket, other = await one.bucket("agents"), await two.bucket("agents")
+    bucket, other = await one.open_bucket("agents"), await two.open_bucket("agents")
     first = await bucket.write(
         [BucketWrite(key="a", value=b"1", revision=0), BucketWrite(key="~name", value=b"a", revision=0)]
     )
@@ -92,7 +92,7 @@ async def writing_together(links: Pair) -> None:
     again = [BucketWrite(key=key, value=b"3", revision=0) for key in ("a", "b", "~name")]
     revisions = await other.write(again)
     assert revisions == sorted(revisions) and revisions[0] > first[1]
-    assert [entry.key for entry in await bucket.entries()] == ["a", "b"]
+    assert [entry.key for entry in await bucket.list_entries()] == ["a", "b"]
     with pytest.raises(Conflict) as conflict:
         await bucket.write(
             [
@@ -108,7 +108,7 @@ async def writing_together(links: Pair) -> None:
 
 async def watching(links: Pair) -> None:
     one, two = links
-    bucket = await one.bucket("agents")
+    bucket = await one.open_bucket("agents")
     await bucket.put("a", b"1")
     await bucket.put("b", b"2")
     await bucket.put("~not watched", b"2")
@@ -116,10 +116,10 @@ async def watching(links: Pair) -> None:
     stop = Stop()
 
     async def follow() -> None:
-        async for change in (await two.bucket("agents")).watch(stop):
+        async for change in (await two.open_bucket("agents")).watch(stop):
             seen.append(change)
 
-    task = start(follow(), name="follow")
+    task = start_task(follow(), name="follow")
     await until(lambda: CaughtUp() in seen)
     assert {change.key for change in seen[: seen.index(CaughtUp())]} == {"a", "b"}
     await bucket.put("~not watched", b"3")
@@ -135,14 +135,16 @@ async def watching(links: Pair) -> None:
 async def watching_on(links: Pair) -> None:
     """A reader that names a revision gets the changes since then, including deleted keys."""
     one, two = links
-    bucket = await one.bucket("agents")
+    bucket = await one.open_bucket("agents")
     revisions = [await bucket.put(key, key.encode()) for key in ("same", "changed", "gone")]
     changed = await bucket.put("changed", b"new")
     await bucket.delete("gone")
     new = await bucket.put("new", b"new")
     seen: list[Any] = []
     async with aclosing(
-        (await two.bucket("agents")).watch(Stop(), revisions[-1], ["same", "changed", "gone", "long gone"])
+        (await two.open_bucket("agents")).watch(
+            Stop(), revisions[-1], ["same", "changed", "gone", "long gone"]
+        )
     ) as changes:
         async for change in changes:
             seen.append(change)
@@ -158,11 +160,11 @@ async def watching_on(links: Pair) -> None:
 
 async def contents(links: Pair) -> None:
     one, two = links
-    store = await one.files("shared")
+    store = await one.open_file_store("shared")
     big = bytes(range(256)) * 4000
     digest = await store.put(big)
     assert await store.put(big) == digest
-    assert await (await two.files("shared")).get(digest) == big
+    assert await (await two.open_file_store("shared")).get(digest) == big
     await store.delete(digest)
     with pytest.raises(CoordinationError):
         await store.get(digest)
@@ -177,7 +179,7 @@ async def talking(links: Pair) -> None:
         async for message in two.subscribe("status.*", stop):
             heard.append(message)
 
-    task = start(listen(), name="listen")
+    task = start_task(listen(), name="listen")
 
     async def said() -> bool:
         await one.publish("status.seen", b"x")
@@ -197,7 +199,7 @@ async def calling(links: Pair) -> None:
             raise Refused("not that", 1701)
         return data * 2
 
-    two.serve("double", double)
+    two.register_handler("double", double)
     assert await one.call("two", "double", b"ab", 60) == b"abab"
     with pytest.raises(Refused, match="not that") as refusal:
         await one.call("two", "double", b"no", 60)
@@ -212,7 +214,7 @@ SCENES = [table, writing_together, watching, watching_on, contents, talking, cal
 
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_the_in_memory_link_meets_the_contract(
+def test_the_in_memory_fake_of_nats_passes_the_shared_messaging_and_storage_contract_tests(
     scene: Callable[[Pair], Awaitable[None]], tmp_path: Path
 ) -> None:
     async def play() -> None:
@@ -223,7 +225,9 @@ def test_the_in_memory_link_meets_the_contract(
 
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_the_simulated_link_meets_the_contract(scene: Callable[[Pair], Awaitable[None]]) -> None:
+def test_the_network_simulator_passes_the_shared_messaging_and_storage_contract_tests(
+    scene: Callable[[Pair], Awaitable[None]],
+) -> None:
     """The double that loses, delays and splits; here it does none of it."""
     loop, dice = SimLoop(1), random.Random(1)
     hub = SimHub(loop, Network(dice), ["one"], dice)
@@ -232,7 +236,9 @@ def test_the_simulated_link_meets_the_contract(scene: Callable[[Pair], Awaitable
 
 @pytest.mark.engine
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_the_nats_link_meets_the_contract(scene: Callable[[Pair], Awaitable[None]], tmp_path: Path) -> None:
+def test_the_real_nats_client_passes_the_shared_messaging_and_storage_contract_tests(
+    scene: Callable[[Pair], Awaitable[None]], tmp_path: Path
+) -> None:
     async def play() -> None:
         async with on_an_engine(tmp_path) as links:
             await scene(links)

@@ -16,7 +16,7 @@ REPLIES = [
 
 
 @pytest.mark.parametrize("reply", REPLIES)
-def test_the_reply_subject_is_parsed_as_the_nats_client_parses_it(reply: str) -> None:
+def test_a_jetstream_reply_subject_parses_to_the_same_sequence_numbers_as_in_nats_py(reply: str) -> None:
     metadata = Msg.Metadata._from_reply(reply)
     assert parse_delivery_info(reply) == (
         metadata.sequence.stream,
@@ -29,6 +29,6 @@ def test_the_reply_subject_is_parsed_as_the_nats_client_parses_it(reply: str) ->
 @pytest.mark.parametrize(
     "reply", ["", "x", "$JS.ACK.a", "$JS.ACK.a.b.1.x.7.1.2", "$JS.NAK.a.b.1.205.7.1.2", "a." * 9]
 )
-def test_an_unknown_reply_subject_restarts_the_watch(reply: str) -> None:
+def test_parsing_a_malformed_jetstream_reply_subject_raises_cluster_unavailable(reply: str) -> None:
     with pytest.raises(ClusterUnavailable):
         parse_delivery_info(reply)

@@ -21,17 +21,17 @@ def refusal_after(outcomes: dict[str, GarrisonError]) -> Refused:
         raise outcomes[node]
 
     link = SimpleNamespace(node_name="w1", transfers=None, call=call)
-    dispatcher = dependencies(link, SimpleNamespace(holder=iter(outcomes).__next__)).dispatcher
+    dispatcher = dependencies(link, SimpleNamespace(get_holder=iter(outcomes).__next__)).dispatcher
     with pytest.raises(Refused) as raised:
         asyncio.run(dispatcher.call_master(AddGroup("web")))
     return raised.value
 
 
-def test_a_refusal_after_an_unanswered_try_says_that_the_work_may_be_done() -> None:
+def test_error_of_a_retried_rpc_warns_that_an_earlier_unanswered_attempt_may_have_succeeded() -> None:
     refusal = refusal_after({"m1": NodeUnavailable("no answer"), "m2": Refused(EXISTS, 1711)})
     assert refusal.code == 1711
     assert refusal.message == f"{EXISTS} (m1 did not answer an earlier try, and may have carried it out)"
 
 
-def test_a_refusal_of_the_first_try_keeps_its_text() -> None:
+def test_an_error_from_the_first_rpc_attempt_is_raised_with_its_message_unchanged() -> None:
     assert refusal_after({"m1": Refused(EXISTS, 1711)}).message == EXISTS

@@ -23,18 +23,18 @@ texts = st.text(st.characters(exclude_categories=()), min_size=1, max_size=40)
         ("_", "_"),
     ],
 )
-def test_sample_texts_are_escaped_and_unescaped(text: str, token: str) -> None:
+def test_sample_strings_escape_to_the_expected_nats_subject_tokens_and_back(text: str, token: str) -> None:
     assert escape(text) == token
     assert unescape(token) == text
 
 
 @given(texts)
-def test_every_text_round_trips(text: str) -> None:
+def test_any_string_round_trips_through_escape_and_unescape(text: str) -> None:
     assert unescape(escape(text)) == text
 
 
 @given(st.text("=0123456789ABCDEFabcxyz-_.", min_size=1, max_size=12))
-def test_a_token_decodes_to_at_most_one_text(token: str) -> None:
+def test_unescape_accepts_only_canonically_escaped_tokens(token: str) -> None:
     try:
         text = unescape(token)
     except PeerError:
@@ -43,6 +43,6 @@ def test_a_token_decodes_to_at_most_one_text(token: str) -> None:
 
 
 @pytest.mark.parametrize("token", ["", ".", "a b", "=4", "=4x", "=2e", "=41", "=FF", "=C3", "a=2Eb="])
-def test_an_invalid_token_is_refused(token: str) -> None:
+def test_unescaping_a_malformed_nats_subject_token_raises_peer_error(token: str) -> None:
     with pytest.raises(PeerError):
         unescape(token)

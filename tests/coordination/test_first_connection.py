@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from garrison.coordination.client import EngineLink
-from garrison.coordination.connection import OWN_MEMBER_STARTS_S
-from garrison.core.tasks import Stop, start
+from garrison.coordination.connection import LOCAL_MEMBER_STARTUP_S
+from garrison.core.tasks import Stop, start_task
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.engine import identity
 from tests.support.played import played
@@ -32,18 +32,25 @@ class Warnings(logging.Handler):
 
 @pytest.mark.parametrize("own", ["127.0.0.1", None])
 @played
-async def test_the_connection_warning_waits_for_the_own_member_to_start(
+async def test_connection_warning_is_delayed_while_the_local_nats_server_starts(
     tmp_path: Path, own: str | None
 ) -> None:
     clock, stop = FakeClock(), Stop()
     files = identity(tmp_path, "m1", ["127.0.0.1"])
     link = EngineLink(
-        "m1", ["127.0.0.1"], free_port(), files, replicas=1, clock=clock, entropy=SeededEntropy(), own=own
+        "m1",
+        ["127.0.0.1"],
+        free_port(),
+        files,
+        replicas=1,
+        clock=clock,
+        entropy=SeededEntropy(),
+        local_member=own,
     )
     warnings, began = Warnings(clock), clock.monotonic()
     log = logging.getLogger("garrison.coordination.connection")
     log.addHandler(warnings)
-    task = start(link.run(stop), name="link")
+    task = start_task(link.run(stop), name="link")
 
     async def has_warned() -> bool:
         await clock.advance(0.5)
@@ -55,4 +62,4 @@ async def test_the_connection_warning_waits_for_the_own_member_to_start(
         log.removeHandler(warnings)
         stop.set()
         await task
-    assert (warnings.times[0] - began >= OWN_MEMBER_STARTS_S) is (own is not None)
+    assert (warnings.times[0] - began >= LOCAL_MEMBER_STARTUP_S) is (own is not None)

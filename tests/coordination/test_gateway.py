@@ -19,13 +19,13 @@ from garrison.coordination.identity.bundle import decode_bundle, encode_bundle
 from garrison.coordination.identity.certificates import (
     NodeCertificate,
     derive_authorities,
-    issue_leaf,
-    write_identity,
+    issue_node_certificate,
+    write_identity_files,
 )
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.restricted_nodes import RestrictedNode, engine_user_name
 from garrison.coordination.link import BucketEntry, CaughtUp, Removed
-from garrison.coordination.nats.conf import inbox_subject, replicas
+from garrison.coordination.nats.conf import choose_replica_count, inbox_subject
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import (
@@ -37,7 +37,7 @@ from garrison.core.errors import (
     Refused,
     WrongRevision,
 )
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.engine import CONNECTS_WITHIN_S, ENDS_WITHIN_S, KEY, Member, engines
 from tests.support.played import played
 from tests.support.wait import until
@@ -60,17 +60,17 @@ async def trusted(member: Member, name: str = "one") -> AsyncIterator[tuple[Engi
         member.settings.members,
         member.settings.port,
         member.files,
-        replicas=replicas(member.settings.members),
+        replicas=choose_replica_count(member.settings.members),
         clock=clock,
         entropy=entropy,
     )
     gateway, store = (
         Gateway(link, clock, entropy, as_it_is),
-        RestrictedNodeStore(link, clock, member.engine.admit),
+        RestrictedNodeStore(link, clock, member.engine.set_allowed_nodes),
     )
-    link.open_gateway(gateway.answer)
+    link.set_gateway_handler(gateway.handle_request)
     stop = Stop()
-    tasks = [start(part.run(stop), name="part") for part in (link, gateway, store)]
+    tasks = [start_task(part.run(stop), name="part") for part in (link, gateway, store)]
     try:
         await asyncio.wait_for(link.connected.wait(), CONNECTS_WITHIN_S)
         yield link, store
@@ -83,10 +83,12 @@ async def trusted(member: Member, name: str = "one") -> AsyncIterator[tuple[Engi
 async def issued(member: Member, folder: Path, who: RestrictedNode = WORKER) -> AsyncIterator[GatewayLink]:
     """A node with an issued worker's identity; connected once its entry is there."""
     both = derive_authorities(KEY, "test")
-    leaf = issue_leaf(both.issued, who.node, who.role, [], SystemEntropy(), user=engine_user_name(who.id))
+    leaf = issue_node_certificate(
+        both.issued, who.node, who.role, [], SystemEntropy(), user=engine_user_name(who.id)
+    )
     bundle = decode_bundle(encode_bundle(both, leaf))
     assert bundle.is_issued and (bundle.node, bundle.role, bundle.cluster) == (who.node, who.role, "test")
-    files = write_identity(folder / who.node, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
+    files = write_identity_files(folder / who.node, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
     link = GatewayLink(
         who.node,
         member.settings.members,
@@ -98,7 +100,7 @@ async def issued(member: Member, folder: Path, who: RestrictedNode = WORKER) -> 
         inbox=inbox_subject(who.node),
     )
     stop = Stop()
-    task = start(link.run(stop), name="issued")
+    task = start_task(link.run(stop), name="issued")
     try:
         yield link
     finally:
@@ -132,15 +134,17 @@ async def test_an_unlisted_node_is_refused_and_a_revoked_node_is_disconnected(tm
 
 
 @played
-async def test_a_worker_reads_and_watches_through_the_gateway(tmp_path: Path) -> None:
+async def test_a_restricted_worker_can_read_and_watch_a_nats_bucket_through_the_gateway(
+    tmp_path: Path,
+) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
-        agents = await one.bucket("agents")
+        agents = await one.open_bucket("agents")
         await agents.put("agent.001", b"first")
-        there = await w1.bucket("agents")
+        there = await w1.open_bucket("agents")
         assert (await there.get("agent.002")) is None
         first = await there.get("agent.001")
         assert first is not None and first.value == b"first"
-        assert [entry.key for entry in await until(there.entries)] == ["agent.001"]
+        assert [entry.key for entry in await until(there.list_entries)] == ["agent.001"]
         seen: list[object] = []
         stop = Stop()
 
@@ -148,7 +152,7 @@ async def test_a_worker_reads_and_watches_through_the_gateway(tmp_path: Path) ->
             async for change in there.watch(stop):
                 seen.append(change)
 
-        task = start(follow(), name="follow")
+        task = start_task(follow(), name="follow")
         await until(lambda: CaughtUp() in seen)
         await agents.put("agent.001", b"second")
         await until(
@@ -163,13 +167,15 @@ async def test_a_worker_reads_and_watches_through_the_gateway(tmp_path: Path) ->
 
 
 @played
-async def test_a_large_table_comes_in_pages(tmp_path: Path) -> None:
+async def test_worker_reads_a_bucket_larger_than_one_page_completely_through_the_gateway(
+    tmp_path: Path,
+) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
-        bucket = await one.bucket("agents")
+        bucket = await one.open_bucket("agents")
         big = b"x" * (messages.PAGE_BYTES // 3)
         for number in range(8):
             await bucket.put(f"agent.{number}", big)
-        entries = await until((await w1.bucket("agents")).entries)
+        entries = await until((await w1.open_bucket("agents")).list_entries)
         assert [entry.key for entry in entries] == [f"agent.{number}" for number in range(8)]
         assert all(entry.value == big for entry in entries)
 
@@ -178,19 +184,21 @@ async def test_a_large_table_comes_in_pages(tmp_path: Path) -> None:
 async def test_a_worker_downloads_files_through_the_gateway(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
         content = bytes(range(256)) * (3 * messages.CHUNK_BYTES // 256)
-        digest = await (await one.files("shared")).put(content)
-        files = await w1.files("shared")
+        digest = await (await one.open_file_store("shared")).put(content)
+        files = await w1.open_file_store("shared")
         assert await files.get(digest) == content
         with pytest.raises(CoordinationError):
             await files.get("0" * 64)
         with pytest.raises(CoordinationError):
             await files.put(b"x")
         with pytest.raises(Refused):
-            await (await w1.files("other")).get(digest)
+            await (await w1.open_file_store("other")).get(digest)
 
 
 @played
-async def test_a_worker_publishes_only_its_own_alerts_and_receives_subscriptions(tmp_path: Path) -> None:
+async def test_a_restricted_worker_can_subscribe_but_can_publish_alerts_only_under_its_own_name(
+    tmp_path: Path,
+) -> None:
     async with both_sides(tmp_path) as (one, w1, _store):
         heard: list[tuple[str, bytes]] = []
         stop = Stop()
@@ -200,8 +208,8 @@ async def test_a_worker_publishes_only_its_own_alerts_and_receives_subscriptions
                 heard.append(message)
 
         tasks = [
-            start(follow(one, "alerts.live.*"), name="live"),
-            start(follow(w1, "alerts.wanted"), name="wanted"),
+            start_task(follow(one, "alerts.live.*"), name="live"),
+            start_task(follow(w1, "alerts.wanted"), name="wanted"),
         ]
 
         async def both() -> bool:
@@ -220,7 +228,7 @@ async def test_a_worker_publishes_only_its_own_alerts_and_receives_subscriptions
 @played
 async def test_a_worker_writes_only_its_own_node_info_and_statuses(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (_, w1, _store):
-        nodes, status = await w1.bucket("nodes"), await w1.bucket("status")
+        nodes, status = await w1.open_bucket("nodes"), await w1.open_bucket("status")
         node_info = json.dumps({"name": "w1"}).encode()
         revision = await nodes.create("w1", node_info)
         with pytest.raises(KeyTaken):
@@ -249,15 +257,17 @@ async def test_a_worker_writes_only_its_own_node_info_and_statuses(tmp_path: Pat
             ("identities", "00112233445566cc", b"{}"),
         ):
             with pytest.raises(Refused):
-                await (await w1.bucket(bucket)).put(key, value)
+                await (await w1.open_bucket(bucket)).put(key, value)
         with pytest.raises(Refused):
-            await (await w1.bucket("security")).get("document")
+            await (await w1.open_bucket("security")).get("document")
         with pytest.raises(Refused):
             await status.delete("001")
 
 
 @played
-async def test_calls_work_both_ways_and_forbidden_calls_are_refused(tmp_path: Path) -> None:
+async def test_a_restricted_worker_sends_and_receives_allowed_rpcs_but_forbidden_ones_are_rejected(
+    tmp_path: Path,
+) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
 
         async def release(data: bytes) -> bytes:
@@ -266,9 +276,9 @@ async def test_calls_work_both_ways_and_forbidden_calls_are_refused(tmp_path: Pa
         async def health(data: bytes) -> bytes:
             return b"w1 heard " + data
 
-        one.serve("release", release)
-        one.serve("send_control", release)
-        w1.serve("own_health", health)
+        one.register_handler("release", release)
+        one.register_handler("send_control", release)
+        w1.register_handler("own_health", health)
         assert await w1.call("one", "release", b"x", 30.0) == b"one heard x"
         assert await one.call("w1", "own_health", b"y", 30.0) == b"w1 heard y"
         with pytest.raises(Refused, match="may not"):
@@ -280,7 +290,7 @@ async def test_calls_work_both_ways_and_forbidden_calls_are_refused(tmp_path: Pa
 
 
 @played
-async def test_nats_itself_restricts_a_worker_to_its_own_name(tmp_path: Path) -> None:
+async def test_nats_permissions_block_a_worker_from_using_subjects_of_other_nodes(tmp_path: Path) -> None:
     """Attacks with a stolen identity and another client."""
     async with both_sides(tmp_path) as (one, w1, _store):
         heard: list[str] = []
@@ -289,10 +299,10 @@ async def test_nats_itself_restricts_a_worker_to_its_own_name(tmp_path: Path) ->
             heard.append("call")
             return b""
 
-        one.serve("step_down", listen)
-        agents = await one.bucket("agents")
+        one.register_handler("step_down", listen)
+        agents = await one.open_bucket("agents")
         await agents.put("agent.001", b"precious")
-        thief = w1.client()
+        thief = w1.require_client()
         question = messages.encode({"bucket": "agents", "key": "agent.001"})
         for subject in (
             "gate.w2.any.get",
@@ -305,14 +315,14 @@ async def test_nats_itself_restricts_a_worker_to_its_own_name(tmp_path: Path) ->
         for reply in ("node.one.step_down", "$KV.agents.agent=2E001"):
             await thief.publish("gate.w1.any.get", question, reply=reply)
         await thief.flush()
-        assert await (await w1.bucket("agents")).get("agent.001") is not None
+        assert await (await w1.open_bucket("agents")).get("agent.001") is not None
         assert heard == []
         kept = await agents.get("agent.001")
         assert kept is not None and kept.value == b"precious"
 
 
 @played
-async def test_malformed_requests_are_refused(tmp_path: Path) -> None:
+async def test_the_gateway_rejects_malformed_requests_from_a_restricted_worker(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (_, w1, _store):
         for command, data in (
             ("get", b"["),
@@ -324,13 +334,13 @@ async def test_malformed_requests_are_refused(tmp_path: Path) -> None:
             ("call", messages.encode({"node": "one", "command": "release", "data": "", "within_s": 1e9})),
             ("nonsense", b"{}"),
         ):
-            message = await w1.client().request(f"gate.w1.any.{command}", data, timeout=60)
+            message = await w1.require_client().request(f"gate.w1.any.{command}", data, timeout=60)
             with pytest.raises((Refused, CoordinationError)):
-                messages.decode_answer(message.data.removeprefix(b"+"), dict)
+                messages.decode_response(message.data.removeprefix(b"+"), dict)
 
 
 @played
-async def test_a_watch_continues_through_another_gateway(tmp_path: Path) -> None:
+async def test_worker_watch_fails_over_to_another_gateway_when_the_first_stops(tmp_path: Path) -> None:
     async with engines(tmp_path) as members, AsyncExitStack() as first_gate:
         one, store = await first_gate.enter_async_context(trusted(members[0], "one"))
         await store.add(WORKER)
@@ -340,15 +350,15 @@ async def test_a_watch_continues_through_another_gateway(tmp_path: Path) -> None
             stop = Stop()
 
             async def follow() -> None:
-                async for change in (await w1.bucket("agents")).watch(stop):
+                async for change in (await w1.open_bucket("agents")).watch(stop):
                     seen.append(change)
 
-            task = start(follow(), name="follow")
-            await (await one.bucket("agents")).put("before", b"")
+            task = start_task(follow(), name="follow")
+            await (await one.open_bucket("agents")).put("before", b"")
             await until(lambda: any(isinstance(each, BucketEntry) for each in seen))
             async with trusted(members[0], "two") as (two, _):
                 await first_gate.aclose()
-                await (await two.bucket("agents")).put("after", b"")
+                await (await two.open_bucket("agents")).put("after", b"")
                 await until(
                     lambda: any(isinstance(each, BucketEntry) and each.key == "after" for each in seen)
                 )
@@ -356,12 +366,12 @@ async def test_a_watch_continues_through_another_gateway(tmp_path: Path) -> None
                 await asyncio.wait_for(task, ENDS_WITHIN_S)
 
 
-def test_an_identity_bundle_names_its_node_and_a_damaged_one_is_refused() -> None:
+def test_identity_bundle_decodes_to_node_name_and_role_and_is_rejected_if_corrupt() -> None:
     both, foreign = derive_authorities(KEY, "test"), derive_authorities(KEY[::-1], "test")
-    leaf = issue_leaf(both.nodes, "m2", "master", ["10.0.0.1"], SystemEntropy())
+    leaf = issue_node_certificate(both.nodes, "m2", "master", ["10.0.0.1"], SystemEntropy())
     bundle = decode_bundle(encode_bundle(both, leaf))
     assert (bundle.node, bundle.role, bundle.is_issued) == ("m2", "master", False)
-    other = issue_leaf(both.nodes, "m3", "master", [], SystemEntropy())
+    other = issue_node_certificate(both.nodes, "m3", "master", [], SystemEntropy())
     whole = encode_bundle(both, leaf)
     for wrong in (
         b"",

@@ -8,10 +8,10 @@ import pytest
 
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.lease import HEAD_START_S, Lease
-from garrison.coordination.presence import REFRESH_S, Presence
-from garrison.coordination.terms import read_terms
+from garrison.coordination.presence import REFRESH_INTERVAL_S, Presence
+from garrison.coordination.terms import read_master_term_history
 from garrison.core.errors import ClusterUnavailable
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub, MemoryBucket
 from tests.support.wait import until
@@ -35,15 +35,15 @@ def test_releasing_the_lease_waits_for_the_renewal_in_flight(
     async def scene() -> None:
         hub, clock, stop = Hub(), FakeClock(), Stop()
         one = Lease(hub.link("m1"), clock, "one", is_candidate=True)
-        running = [start(one.run(stop), name="one")]
+        running = [start_task(one.run(stop), name="one")]
         await until(one.is_held)
         two = Lease(hub.link("m2"), clock, "two", is_candidate=True)
-        running.append(start(two.run(stop), name="two"))
+        running.append(start_task(two.run(stop), name="two"))
         may_end.clear()
         is_under_way.clear()
         await clock.advance(1.1)
         await is_under_way.wait()
-        giving = start(one.offer_to("m2") if is_handed else one.step_down(), name="give")
+        giving = start_task(one.hand_over_to("m2") if is_handed else one.step_down(), name="give")
         await asyncio.sleep(0)
         may_end.set()
         await giving
@@ -59,7 +59,7 @@ def test_releasing_the_lease_waits_for_the_renewal_in_flight(
 
         async def formers() -> list[str]:
             await clock.advance(0.1)
-            return [term.former for term in await read_terms(hub.link("m3"))]
+            return [term.former for term in await read_master_term_history(hub.link("m3"))]
 
         found: list[str] = []
         while len(found) < 2:
@@ -74,30 +74,32 @@ def test_releasing_the_lease_waits_for_the_renewal_in_flight(
 
 
 @pytest.mark.parametrize("first_starts", [True, False])
-def test_the_first_member_gets_the_first_term_if_it_starts_in_time(first_starts: bool) -> None:
+def test_first_listed_node_wins_the_initial_master_election_if_it_starts_in_time(first_starts: bool) -> None:
     async def scene() -> None:
         hub, clock, stop = Hub(), FakeClock(), Stop()
         first = Lease(hub.link("m1"), clock, "one", is_candidate=True)
-        second = Lease(hub.link("m2"), clock, "two", is_candidate=True, gives_way=True)
-        running = [start(second.run(stop), name="two")]
+        second = Lease(hub.link("m2"), clock, "two", is_candidate=True, defers_first_term=True)
+        running = [start_task(second.run(stop), name="two")]
         await clock.advance(HEAD_START_S / 2)
         assert not second.is_held()
         if first_starts:
-            running.append(start(first.run(stop), name="one"))
+            running.append(start_task(first.run(stop), name="one"))
 
         async def holder() -> str | None:
             await clock.advance(0.5)
-            return second.holder()
+            return second.get_holder()
 
         await until(holder)
-        assert second.holder() == ("m1" if first_starts else "m2")
+        assert second.get_holder() == ("m1" if first_starts else "m2")
         stop.set()
         await asyncio.gather(*running)
 
     asyncio.run(scene())
 
 
-def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_master_shutdown_completes_even_if_nats_never_acknowledges_writes(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     async def no_answer(*_: object) -> None:
         await asyncio.Event().wait()
 
@@ -107,10 +109,10 @@ def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytes
         lease, presence = Lease(link, clock, "one", is_candidate=True), Presence(link, clock, info)
         running = asyncio.gather(lease.run(stop), presence.run(stop))
         await until(lease.is_held)
-        monkeypatch.setattr("garrison.coordination.lease.TRY_WITHIN_S", 0.01)
+        monkeypatch.setattr("garrison.coordination.lease.ATTEMPT_TIMEOUT_S", 0.01)
         for name in ("update", "delete"):
             monkeypatch.setattr(MemoryBucket, name, no_answer)
-        await clock.advance(REFRESH_S)
+        await clock.advance(REFRESH_INTERVAL_S)
         stop.set()
 
         async def has_ended() -> bool:
@@ -124,7 +126,9 @@ def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytes
     asyncio.run(scene())
 
 
-def test_renewals_go_on_while_the_move_of_a_stream_leader_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_master_lease_is_still_renewed_while_a_stream_leader_transfer_hangs(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     async def scene() -> None:
         hub, clock, stop, is_moving = Hub(), FakeClock(), Stop(), asyncio.Event()
         link = hub.link("m1")
@@ -135,7 +139,7 @@ def test_renewals_go_on_while_the_move_of_a_stream_leader_hangs(monkeypatch: pyt
 
         monkeypatch.setattr(link, "transfer_leadership", hang)
         lease = Lease(link, clock, "one", is_candidate=True)
-        running = start(lease.run(stop), name="one")
+        running = start_task(lease.run(stop), name="one")
         await until(lease.is_held)
         for _ in range(40):
             await clock.advance(0.25)
@@ -147,7 +151,9 @@ def test_renewals_go_on_while_the_move_of_a_stream_leader_hangs(monkeypatch: pyt
     asyncio.run(scene())
 
 
-def test_a_master_takes_its_own_lease_again_at_once_after_a_lapse(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_master_reacquires_its_lease_immediately_if_it_expired_due_to_lost_renewal_responses(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     update, loses_responses = MemoryBucket.update, False
 
     async def lossy_update(self: MemoryBucket, key: str, value: bytes, revision: int) -> int:
@@ -160,13 +166,13 @@ def test_a_master_takes_its_own_lease_again_at_once_after_a_lapse(monkeypatch: p
         nonlocal loses_responses
         hub, clock, stop = Hub(), FakeClock(), Stop()
         lease = Lease(hub.link("m1"), clock, "one", is_candidate=True)
-        running = start(lease.run(stop), name="one")
+        running = start_task(lease.run(stop), name="one")
         await until(lease.is_held)
-        assert not lease.may_resume()
+        assert not lease.may_become_master_again()
         loses_responses = True
         for _ in range(24):
             await clock.advance(0.25)
-        assert not lease.is_held() and lease.may_resume()
+        assert not lease.is_held() and lease.may_become_master_again()
         loses_responses = False
         for _ in range(4):
             await clock.advance(0.25)

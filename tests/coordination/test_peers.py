@@ -23,7 +23,7 @@ def answer(**group: object) -> bytes:
     return json.dumps({"data": {"meta_cluster": {"leader": "n0", "peer": "p0", **group}}}).encode()
 
 
-def test_the_peer_list_has_the_leader_and_its_replicas() -> None:
+def test_the_decoded_nats_peer_list_has_the_leader_and_each_replica_with_its_online_state() -> None:
     replicas = [
         {"name": "n1", "peer": "p1"},
         {"name": "Server name unknown at this time", "peer": "p2", "offline": True},
@@ -50,23 +50,23 @@ def test_a_malformed_peer_list_is_refused(text: bytes) -> None:
 
 
 @pytest.mark.engine
-def test_a_removed_member_is_no_longer_counted(tmp_path: Path) -> None:
+def test_removed_member_disappears_from_the_nats_peer_list(tmp_path: Path) -> None:
     async def story() -> None:
         async with engines(tmp_path, 3) as three, linked(three[0], "n0") as link:
-            await until(lambda: link.bucket("agents"), what="a table that has a leader")
+            await until(lambda: link.open_bucket("agents"), what="a table that has a leader")
             peers = EnginePeers("n0", SystemClock(), SystemEntropy(), tmp_path)
-            member = link.member()
+            member = link.get_connected_member()
             assert member is not None
             asked = (member, derive_authorities(KEY, "test").nodes, three[0].files)
 
             async def are(wanted: set[str]) -> bool:
-                return {each.node for each in await peers.all(*asked)} == wanted
+                return {each.node for each in await peers.list_peers(*asked)} == wanted
 
             await until(lambda: are({"n0", "n1", "n2"}), what="all are known by name")
             await three[2].end()
 
             async def gone() -> list[CountedPeer]:
-                return [each for each in await peers.all(*asked) if not each.is_online]
+                return [each for each in await peers.list_peers(*asked) if not each.is_online]
 
             (lost,) = await until(gone, what="one is off")
             assert lost.node == "n2"
@@ -84,17 +84,17 @@ def test_a_removed_member_is_no_longer_counted(tmp_path: Path) -> None:
             assert not list(tmp_path.glob("membership.*")), "the leaf is not kept"
             other = derive_authorities("f" * 32, "test").nodes
             with pytest.raises(ClusterUnavailable):
-                await peers.all(member, other, three[0].files)
+                await peers.list_peers(member, other, three[0].files)
 
     asyncio.run(story())
 
 
 @pytest.mark.engine
-def test_an_ordinary_node_cannot_remove_a_member(tmp_path: Path) -> None:
+def test_regular_node_credentials_cannot_remove_a_nats_cluster_member(tmp_path: Path) -> None:
     async def story() -> None:
         async with engines(tmp_path, 1) as (lone,), linked(lone, "n0") as link:
             for subject in ("$JS.API.SERVER.REMOVE", "$SYS.REQ.SERVER.PING.JSZ"):
                 with pytest.raises((nats.errors.NoRespondersError, nats.errors.TimeoutError)):
-                    await link.client().request(subject, b"{}", timeout=1)
+                    await link.require_client().request(subject, b"{}", timeout=1)
 
     asyncio.run(story())

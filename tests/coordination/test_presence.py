@@ -10,7 +10,7 @@ from garrison.coordination.identity.node_info import NodeInfo, decode_node_info,
 from garrison.core.errors import PeerError
 
 
-def test_node_info_has_no_line_breaks_or_terminal_codes() -> None:
+def test_node_info_with_control_characters_in_the_name_is_rejected() -> None:
     node_info = NodeInfo(
         name="node01", instance="i", type="worker", version="1", address="192.0.2.7", joined_at=1.0
     )

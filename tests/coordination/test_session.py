@@ -19,5 +19,5 @@ from garrison.coordination.session import EngineClient
         b"Text: \xff\xc3\xa4\r\n",
     ],
 )
-def test_headers_are_those_of_the_library(raw: bytes) -> None:
+def test_custom_header_parser_gives_the_same_result_as_the_nats_library(raw: bytes) -> None:
     assert EngineClient._parse_header_lines(raw) == Client._parse_header_lines(raw)

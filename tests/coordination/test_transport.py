@@ -12,7 +12,7 @@ from garrison.coordination.transport import AllAddressesTransport
 from tests.support.ports import free_port
 
 
-def test_the_library_keeps_the_transport_that_it_was_given() -> None:
+def test_nats_client_does_not_replace_an_injected_transport_on_connect() -> None:
     async def play() -> None:
         client = Client()
         client._transport = transport = AllAddressesTransport()

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import pytest
 
 from garrison.coordination.link import Bucket, BucketWrite
-from garrison.coordination.write_batcher import MANY_CALLERS, WriteBatcher
+from garrison.coordination.write_batcher import FULL_LINGER_CALLERS, WriteBatcher
 from garrison.core.errors import ClusterUnavailable, Conflict
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub, MemoryBucket
@@ -35,7 +35,7 @@ def new(*keys: str) -> list[BucketWrite]:
 
 def a_bucket() -> Callable[[], Awaitable[Bucket]]:
     link = Hub().link("one")
-    return lambda: link.bucket("agents")
+    return lambda: link.open_bucket("agents")
 
 
 @played
@@ -47,9 +47,11 @@ async def test_writes_that_arrive_during_a_write_join_the_next_batch(written: li
 
 
 @played
-async def test_a_write_soon_after_a_batch_waits_for_more_writes(written: list[list[str]]) -> None:
+async def test_writes_that_closely_follow_a_flushed_batch_are_delayed_and_batched_together(
+    written: list[list[str]],
+) -> None:
     clock = FakeClock()
-    together = WriteBatcher(a_bucket(), clock, 0.5 * MANY_CALLERS)
+    together = WriteBatcher(a_bucket(), clock, 0.5 * FULL_LINGER_CALLERS)
     assert await together.write(new("a")) == [1]
     later = asyncio.gather(together.write(new("b")), together.write(new("c")))
     await clock.advance(0.4)
@@ -57,7 +59,7 @@ async def test_a_write_soon_after_a_batch_waits_for_more_writes(written: list[li
     await clock.advance(0.2)
     assert await later == [[2], [3]]
     assert written == [["a"], ["b", "c"]]
-    await together.end()
+    await together.close()
 
 
 @played
@@ -75,7 +77,9 @@ async def test_a_key_conflict_fails_only_the_affected_write(written: list[list[s
 
 
 @played
-async def test_the_second_write_to_a_key_conflicts_with_the_first(written: list[list[str]]) -> None:
+async def test_the_second_of_two_concurrent_creates_of_the_same_key_fails_with_a_conflict(
+    written: list[list[str]],
+) -> None:
     together = WriteBatcher(a_bucket(), FakeClock())
     wishes = [together.write(new("a")), together.write(new("a", "b")), together.write(new("c"))]
     first, second, third = await asyncio.gather(*wishes, return_exceptions=True)
@@ -95,5 +99,5 @@ async def test_shutdown_fails_all_waiting_writes() -> None:
     together = WriteBatcher(never, FakeClock())
     waiting = asyncio.gather(together.write(new("a")), together.write(new("a")), return_exceptions=True)
     await reached.wait()
-    await together.end()
+    await together.close()
     assert [type(error) for error in await waiting] == [ClusterUnavailable, ClusterUnavailable]

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from garrison.core.errors import StoreError
-from garrison.core.files import make_folder, write_atomic, write_new
+from garrison.core.files import make_folder, write_atomic, write_if_absent
 
 
-def test_every_failure_is_a_store_error(tmp_path: Path) -> None:
+def test_failed_file_write_or_folder_creation_raises_store_error(tmp_path: Path) -> None:
     """On a read-only mount the temporary file cannot be deleted either."""
     (tmp_path / "file").write_text("x")
     with pytest.raises(StoreError, match="Not a directory"):
@@ -21,10 +21,10 @@ def test_every_failure_is_a_store_error(tmp_path: Path) -> None:
 
 def test_writing_a_new_file_never_replaces_an_existing_one(tmp_path: Path) -> None:
     path = tmp_path / "agent.conf"
-    assert write_new(path, b"mine", 0o600)
-    assert not write_new(path, b"template")
+    assert write_if_absent(path, b"mine", 0o600)
+    assert not write_if_absent(path, b"template")
     assert path.read_bytes() == b"mine" and path.stat().st_mode & 0o777 == 0o600
     link = tmp_path / "link"
     link.symlink_to(tmp_path / "nothing")
-    assert not write_new(link, b"template") and link.is_symlink()
+    assert not write_if_absent(link, b"template") and link.is_symlink()
     assert {each.name for each in tmp_path.iterdir()} == {"agent.conf", "link"}, "nothing is left over"

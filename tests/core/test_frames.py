@@ -13,7 +13,9 @@ CONTENTS = st.lists(st.binary(max_size=60), max_size=8)
 
 
 @given(CONTENTS, st.lists(st.integers(0, 400), max_size=10))
-def test_any_split_equals_the_whole(contents: list[bytes], cuts: list[int]) -> None:
+def test_frames_decode_identically_however_the_byte_stream_is_split(
+    contents: list[bytes], cuts: list[int]
+) -> None:
     stream = b"".join(map(encode_frame, contents))
     reader, found, last = ProcessFrameReader(), [], 0
     for cut in [*sorted(min(cut, len(stream)) for cut in cuts), len(stream)]:
@@ -23,7 +25,7 @@ def test_any_split_equals_the_whole(contents: list[bytes], cuts: list[int]) -> N
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_give_frames_or_a_refusal(data: bytes) -> None:
+def test_arbitrary_bytes_decode_into_frames_or_raise_peer_error(data: bytes) -> None:
     try:
         found = ProcessFrameReader().feed(data)
     except PeerError:
@@ -31,7 +33,7 @@ def test_any_bytes_give_frames_or_a_refusal(data: bytes) -> None:
     assert sum(len(content) + 4 for content in found) <= len(data)
 
 
-def test_a_length_above_the_limit_is_refused() -> None:
+def test_encoding_or_decoding_a_frame_above_the_size_limit_raises_peer_error() -> None:
     with pytest.raises(PeerError, match="the limit is 1,048,576"):
         ProcessFrameReader().feed((MAX_FRAME_BYTES + 1).to_bytes(4, "little") + b"x")
     with pytest.raises(PeerError, match="the limit is 3"):

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from garrison.core.listener import PortListener
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from tests.support.wait import until
 
 
@@ -19,7 +19,7 @@ class Receiver:
         self.socket = socket.create_server(("127.0.0.1", 0), backlog=1024)
         self.socket.setblocking(False)
         self.handed_on: list[tuple[socket.socket, str]] = []
-        self.listener = PortListener(self.socket, self.take, max_silent=max_silent, silent_s=silent_s)
+        self.listener = PortListener(self.socket, self.take, max_silent=max_silent, silent_timeout_s=silent_s)
 
     def take(self, connection: socket.socket, source: str) -> None:
         self.handed_on.append((connection, source))
@@ -35,7 +35,7 @@ class Receiver:
 @asynccontextmanager
 async def open_receiver(max_silent: int = 100, silent_s: float = 60.0) -> AsyncIterator[Receiver]:
     receiver = Receiver(max_silent, silent_s)
-    running = start(receiver.listener.run(), name="listener")
+    running = start_task(receiver.listener.run(), name="listener")
     try:
         yield receiver
     finally:
@@ -50,32 +50,32 @@ async def is_closed(connection: socket.socket) -> bool:
     return await asyncio.get_running_loop().sock_recv(connection, 10) == b""
 
 
-def test_a_connection_is_passed_on_with_its_first_byte_unread() -> None:
+def test_listener_passes_a_connection_to_its_handler_when_data_arrives_and_leaves_data_unread() -> None:
     async def scene() -> None:
         async with open_receiver() as receiver:
             early, late = await receiver.connect(), await receiver.connect("127.0.0.2")
-            await until(lambda: receiver.listener.silent == 2)
+            await until(lambda: receiver.listener.silent_count == 2)
             late.sendall(b"hello")
             await until(lambda: len(receiver.handed_on) == 1)
             connection, source = receiver.handed_on[0]
             assert source == "127.0.0.2" and connection.recv(10) == b"hello"
-            assert receiver.listener.silent == 1
+            assert receiver.listener.silent_count == 1
             early.close()
-            await until(lambda: receiver.listener.silent == 0)
+            await until(lambda: receiver.listener.silent_count == 0)
             assert len(receiver.handed_on) == 1, "a health check is nobody's business"
             late.close()
 
     asyncio.run(scene())
 
 
-def test_a_flood_of_silent_connections_evicts_its_own_oldest() -> None:
+def test_flood_of_idle_connections_evicts_the_oldest_from_the_flooding_source() -> None:
     async def scene() -> None:
         async with open_receiver(max_silent=20) as receiver:
             other = await receiver.connect("127.0.0.9")
-            await until(lambda: receiver.listener.silent == 1)
+            await until(lambda: receiver.listener.silent_count == 1)
             crowd = [await receiver.connect("127.0.0.2") for _ in range(40)]
             assert await is_closed(crowd[0])
-            await until(lambda: receiver.listener.silent == 20)
+            await until(lambda: receiver.listener.silent_count == 20)
             other.sendall(b"x")
             await until(lambda: len(receiver.handed_on) == 1)
             for connection in (other, *crowd):

@@ -23,9 +23,9 @@ def test_unprintable_characters_are_escaped(text: str | bytes, shown: str) -> No
     assert printable(text) == printable(text, None) == shown
 
 
-def test_long_text_is_truncated_and_chosen_characters_stay_unescaped() -> None:
+def test_printable_truncates_long_text_and_does_not_escape_explicitly_allowed_characters() -> None:
     assert printable("a" * 300) == "a" * 200 + "..."
     assert printable("\n" * 300, 6) == r"\x0a\x"[:6] + "..."
     assert printable("\n" * 300, None) == r"\x0a" * 300
-    assert printable("a\n\tb\x1b", None, keeps="\n\t") == "a\n\tb\\x1b"
-    assert printable("\udcff", None, keeps=FOREIGN_BYTES) == "\udcff"
+    assert printable("a\n\tb\x1b", None, allowed_chars="\n\t") == "a\n\tb\\x1b"
+    assert printable("\udcff", None, allowed_chars=FOREIGN_BYTES) == "\udcff"

@@ -17,7 +17,9 @@ def record(text: str) -> logging.LogRecord:
     return logging.LogRecord("x", logging.INFO, "", 0, text, None, None)
 
 
-def test_a_line_is_there_when_the_call_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_line_is_written_to_the_file_before_emit_returns(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(log_file, "MAX_WAIT_S", 60.0)
     path = tmp_path / "ossec.log"
     path.write_text("before\n")
@@ -52,7 +54,9 @@ def test_logging_does_not_block_on_a_hanging_disk(
     handler.close()
 
 
-def test_lines_that_a_disk_refuses_are_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_lines_lost_to_write_errors_is_logged_when_the_disk_recovers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(log_file, "MAX_WAIT_S", 60.0)
     path = tmp_path / "ossec.log"
     handler = LogFile(path)

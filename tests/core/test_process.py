@@ -66,7 +66,7 @@ async def exchange(child: ChildProcess, request: bytes) -> bytes:
 
 
 @on_both_loops
-def test_child_with_niceness_runs_below_its_parent_and_survives_signals_for_it(run: Run) -> None:
+def test_low_priority_child_process_is_niced_and_ignores_sigint_sigterm_and_sighup(run: Run) -> None:
     async def play() -> None:
         child = await spawn("child", niceness=3)
         assert int(await exchange(child, b"niceness")) == min(os.nice(0) + 3, 19)
@@ -74,25 +74,25 @@ def test_child_with_niceness_runs_below_its_parent_and_survives_signals_for_it(r
             child.send_signal(number)
         for message in (b"", b"two\nlines", bytes(1 << 20)):
             assert await exchange(child, message) == message
-        assert await child.end(within_s=60) == 0
+        assert await child.shut_down(timeout_s=60) == 0
 
     run(play())
 
 
 @on_both_loops
-def test_exited_child_gives_its_status_to_every_later_request(run: Run) -> None:
+def test_every_request_to_an_exited_child_raises_an_error_with_the_exit_status(run: Run) -> None:
     async def play() -> None:
         child = await spawn("child")
         for _ in range(2):
             with pytest.raises(ChildProcessError, match="ended with status 3"):
                 await exchange(child, b"exit")
-        assert await child.end() == 3
+        assert await child.shut_down() == 3
 
     run(play())
 
 
 @on_both_loops
-def test_reply_above_the_limit_ends_the_child_and_names_both_sizes(run: Run) -> None:
+def test_oversized_reply_terminates_the_child_and_raises_an_error_with_size_and_limit(run: Run) -> None:
     async def play() -> None:
         child = await spawn("child", max_reply_bytes=4)
         with pytest.raises(ChildProcessError, match="has 5 bytes; the limit is 4"):
@@ -106,18 +106,18 @@ def test_reply_above_the_limit_ends_the_child_and_names_both_sizes(run: Run) -> 
 @pytest.mark.parametrize(
     ("request_", "within_s", "code"), [(b"hang", 0.01, -signal.SIGKILL), (b"flood", 60, 0)]
 )
-def test_end_returns_although_the_child_hangs_or_has_unread_replies(
+def test_stopping_a_child_completes_even_if_it_hangs_or_has_unread_replies(
     run: Run, request_: bytes, within_s: float, code: int
 ) -> None:
     async def play() -> None:
         child = await spawn("child")
         await exchange(child, request_)
-        assert await child.end(within_s) == code
+        assert await child.shut_down(within_s) == code
 
     run(play())
 
 
-def test_module_in_the_current_folder_is_not_imported(
+def test_child_process_does_not_import_modules_from_the_working_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "current").mkdir()
@@ -127,12 +127,12 @@ def test_module_in_the_current_folder_is_not_imported(
     async def play() -> None:
         child = await spawn("child")
         assert await exchange(child, b"a") == b"a"
-        await child.end()
+        await child.shut_down()
 
     asyncio.run(play())
 
 
-def test_hanging_child_dies_with_a_killed_parent() -> None:
+def test_hung_child_process_exits_when_its_parent_is_killed() -> None:
     with subprocess.Popen(python_command("parent"), stdout=subprocess.PIPE) as parent:
         assert parent.stdout is not None
         try:
@@ -144,7 +144,7 @@ def test_hanging_child_dies_with_a_killed_parent() -> None:
     assert has_exited
 
 
-def test_child_drops_a_request_that_is_cut_off() -> None:
+def test_a_child_process_discards_a_truncated_final_request_from_its_parent() -> None:
     parent_end, child_end = socket.socketpair()
     with child_end:
         with parent_end:
@@ -152,7 +152,7 @@ def test_child_drops_a_request_that_is_cut_off() -> None:
         assert list(ParentChannel(child_end)) == [b"whole"]
 
 
-def test_only_the_process_module_starts_python_children() -> None:
+def test_only_allowlisted_source_modules_spawn_python_subprocesses() -> None:
     root = Path(garrison.__file__).parent
     users = {
         str(path.relative_to(root)) for path in root.rglob("*.py") if "python_command(" in path.read_text()

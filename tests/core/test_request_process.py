@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from garrison.core.request_process import RequestProcess
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 
 CHILD = """
 from garrison.core.request_process import serve_requests
@@ -15,20 +15,22 @@ serve_requests(lambda request: seen.append(request or exit()) or b"".join(seen))
 """
 
 
-def test_each_request_gets_its_own_reply(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replies_match_their_requests_after_a_cancellation_or_child_crash(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "child.py").write_text(CHILD)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
 
     async def play() -> None:
         process = RequestProcess("child")
-        assert await process.exchange(b"a", 60) == b"a"
-        canceled = start(process.exchange(b"b", 60), name="canceled")
+        assert await process.send_request(b"a", 60) == b"a"
+        canceled = start_task(process.send_request(b"b", 60), name="canceled")
         await asyncio.sleep(0)
         canceled.cancel()
-        assert await process.exchange(b"c", 60) == b"abc"
+        assert await process.send_request(b"c", 60) == b"abc"
         with pytest.raises(ChildProcessError):
-            await process.exchange(b"", 60)
-        assert await process.exchange(b"d", 60) == b"d"
-        await process.end()
+            await process.send_request(b"", 60)
+        assert await process.send_request(b"d", 60) == b"d"
+        await process.shut_down()
 
     asyncio.run(play())

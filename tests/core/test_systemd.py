@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from garrison.core.log import add_stderr_handler
-from garrison.core.systemd import REPORT_EVERY_S, UnitState, reporting_to_systemd
+from garrison.core.systemd import REPORT_INTERVAL_S, UnitState, reporting_to_systemd
 from tests.support.clock import FakeClock
 
 
@@ -20,12 +20,12 @@ def report(address: str, states: list[UnitState]) -> None:
         clock = FakeClock()
         async with reporting_to_systemd(clock, iter(states).__next__, {"NOTIFY_SOCKET": address}):
             await asyncio.sleep(0)
-            await clock.advance(REPORT_EVERY_S * (len(states) - 1))
+            await clock.advance(REPORT_INTERVAL_S * (len(states) - 1))
 
     asyncio.run(scene())
 
 
-def test_changes_are_reported_once_and_the_watchdog_always() -> None:
+def test_status_is_sent_only_on_change_but_the_watchdog_ping_is_sent_every_time() -> None:
     loading, running = UnitState(False, "m1\nMAINPID=1"), UnitState(True, "Running")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind("")
@@ -38,13 +38,15 @@ def test_changes_are_reported_once_and_the_watchdog_always() -> None:
         ]
 
 
-def test_a_missing_socket_is_logged_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_missing_systemd_notify_socket_is_logged_only_once(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     report(str(tmp_path / "none"), [UnitState(True, "Running")] * 3)
     assert caplog.text.count("Cannot report to systemd") == 1
 
 
 @pytest.mark.parametrize(("is_journal", "expected"), [(True, "<3>one\n<3>two\n"), (False, "one\ntwo\n")])
-def test_only_the_journal_gets_priorities(
+def test_log_lines_get_a_priority_prefix_only_if_stderr_is_the_journal(
     is_journal: bool, expected: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     stream = os.fstat(2)

@@ -8,11 +8,21 @@ import pytest
 
 from garrison.core.clock import SystemClock
 from garrison.core.errors import CoordinationError
-from garrison.core.tasks import Stop, TaskSet, Wakeup, first_of, follow, keep_running, pause, run_all, start
+from garrison.core.tasks import (
+    Stop,
+    TaskSet,
+    Wakeup,
+    keep_bucket_watch_running,
+    run_concurrently,
+    run_with_restart_on_error,
+    sleep_or_stop,
+    start_task,
+    wait_for_first,
+)
 from tests.support.clock import FakeClock
 
 
-def test_cancelling_an_owner_during_task_shutdown_is_not_swallowed() -> None:
+def test_parent_cancellation_propagates_while_a_child_task_is_shutting_down() -> None:
     async def scene() -> None:
         is_ending, may_end = asyncio.Event(), asyncio.Event()
 
@@ -27,9 +37,9 @@ def test_cancelling_an_owner_during_task_shutdown_is_not_swallowed() -> None:
             task_set = TaskSet("test")
             task_set.start(slow_to_end(), name="slow")
             await asyncio.sleep(0)
-            await task_set.end()
+            await task_set.cancel_all()
 
-        owner = start(own(), name="owner")
+        owner = start_task(own(), name="owner")
         await is_ending.wait()
         owner.cancel()
         may_end.set()
@@ -51,7 +61,7 @@ def test_run_all_returns_all_results_and_cancels_the_others_on_a_failure() -> No
             begun.set()
             return 2
 
-        assert await run_all(first(), second(), name="both") == [1, 2]
+        assert await run_concurrently(first(), second(), name="both") == [1, 2]
 
         async def endless() -> int:
             try:
@@ -63,7 +73,7 @@ def test_run_all_returns_all_results_and_cancels_the_others_on_a_failure() -> No
             raise ValueError("no")
 
         with pytest.raises(ValueError, match="no"):
-            await run_all(endless(), fails(), name="one")
+            await run_concurrently(endless(), fails(), name="one")
         assert ended.is_set()
 
     asyncio.run(scene())
@@ -75,14 +85,14 @@ def test_a_wakeup_set_before_the_wait_is_not_lost() -> None:
         wakeup.set()
         wakeup.set()
         assert await wakeup.wait(stop)
-        waiting = start(wakeup.wait(stop), name="wait")
+        waiting = start_task(wakeup.wait(stop), name="wait")
         await asyncio.sleep(0)
         assert not waiting.done(), "it was heard once"
         wakeup.set()
         assert await waiting
         wakeup.set()
         wakeup.clear()
-        waiting = start(wakeup.wait(stop), name="wait")
+        waiting = start_task(wakeup.wait(stop), name="wait")
         await asyncio.sleep(0)
         stop.set()
         assert not await waiting and not await wakeup.wait(stop)
@@ -90,19 +100,19 @@ def test_a_wakeup_set_before_the_wait_is_not_lost() -> None:
     asyncio.run(scene())
 
 
-def test_a_pause_ends_with_its_time_or_with_the_stop() -> None:
+def test_pause_returns_after_its_duration_or_early_on_the_stop_signal() -> None:
     async def scene() -> None:
         clock, stop = FakeClock(), Stop()
-        pausing = start(pause(clock, 5.0, stop), name="pause")
+        pausing = start_task(sleep_or_stop(clock, 5.0, stop), name="pause")
         await clock.advance(4.9)
         assert not pausing.done()
         await clock.advance(0.1)
         assert await pausing
-        pausing = start(pause(clock, 5.0, stop), name="pause")
+        pausing = start_task(sleep_or_stop(clock, 5.0, stop), name="pause")
         await asyncio.sleep(0)
         stop.set()
-        assert not await pausing and not await pause(clock, 5.0, stop)
-        assert not stop.alarms
+        assert not await pausing and not await sleep_or_stop(clock, 5.0, stop)
+        assert not stop.waiters
 
     asyncio.run(scene())
 
@@ -119,8 +129,8 @@ def test_a_failing_task_restarts_with_backoff_until_it_is_stopped() -> None:
                 raise PermissionError(13, "no")
             await stop.wait()
 
-        keeping = start(
-            keep_running(
+        keeping = start_task(
+            run_with_restart_on_error(
                 clock, duty, stop, name="duty", on_failure=lambda name, error: told.append(f"{name} {error}")
             ),
             name="duty",
@@ -142,7 +152,7 @@ def test_a_task_that_fails_during_shutdown_is_not_restarted() -> None:
             await stop.wait()
             raise OSError("at the end")
 
-        keeping = start(keep_running(clock, duty, stop, name="duty"), name="duty")
+        keeping = start_task(run_with_restart_on_error(clock, duty, stop, name="duty"), name="duty")
         await asyncio.sleep(0)
         stop.set()
         await asyncio.wait_for(keeping, 10.0)
@@ -150,14 +160,14 @@ def test_a_task_that_fails_during_shutdown_is_not_restarted() -> None:
     asyncio.run(scene())
 
 
-def test_waiting_for_the_first_result_cancels_coroutines_but_not_futures() -> None:
+def test_wait_for_first_cancels_the_remaining_coroutines_but_not_the_remaining_futures() -> None:
     async def scene() -> None:
         kept = asyncio.get_running_loop().create_future()
-        done = await first_of(
+        done = await wait_for_first(
             kept, asyncio.Event().wait(), asyncio.sleep(0, "first"), asyncio.sleep(0, "second")
         )
         assert done.result() == "first"
-        owner = start(first_of(kept, asyncio.Event().wait()), name="owner")
+        owner = start_task(wait_for_first(kept, asyncio.Event().wait()), name="owner")
         await asyncio.sleep(0)
         owner.cancel()
         await asyncio.wait([owner])
@@ -166,8 +176,10 @@ def test_waiting_for_the_first_result_cancels_coroutines_but_not_futures() -> No
     asyncio.run(scene())
 
 
-def test_a_table_is_watched_again_unless_the_error_is_a_bug(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("garrison.core.tasks.WATCH_AGAIN_S", 0.0)
+def test_watch_restarts_after_a_coordination_error_but_propagates_other_exceptions(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("garrison.core.tasks.WATCH_RETRY_DELAY_S", 0.0)
     ends = iter([CoordinationError("away"), None, KeyError("bug")])
 
     async def watch(stop: Stop) -> None:
@@ -175,4 +187,4 @@ def test_a_table_is_watched_again_unless_the_error_is_a_bug(monkeypatch: pytest.
             raise error
 
     with pytest.raises(KeyError, match="bug"):
-        asyncio.run(follow(SystemClock(), watch, Stop(), name="table"))
+        asyncio.run(keep_bucket_watch_running(SystemClock(), watch, Stop(), name="table"))

@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from garrison.api.alerts.filter import parameter_time
+from garrison.api.alerts.filter import parse_time_value
 from garrison.api.http import formats
-from garrison.cli.rehearsal.job_client import read_period
-from garrison.cli.terminal.time_options import duration_option, time_option
-from garrison.core.times import duration_text, parse_duration, parse_iso_time, parse_time
+from garrison.cli.rehearsal.job_client import parse_time_period
+from garrison.cli.terminal.time_options import parse_duration_option, validate_time_option
+from garrison.core.times import format_duration, parse_duration, parse_iso_time, parse_time
 from garrison.query.checks import DateError, FieldKind, compile_clause
 from garrison.query.syntax import DATABASE_LIST, SEARCH, Clause
 
@@ -28,20 +28,20 @@ AGES_S = DURATIONS | {
 
 
 @pytest.mark.parametrize(("text", "seconds"), DURATIONS.items())
-def test_duration_gives_its_seconds(text: str, seconds: float) -> None:
-    assert parse_duration(text) == duration_option(text) == seconds
+def test_duration_string_is_parsed_into_seconds(text: str, seconds: float) -> None:
+    assert parse_duration(text) == parse_duration_option(text) == seconds
 
 
 @pytest.mark.parametrize("text", ["", "m", "-1", "5 m", "5M", "1e3", "nan", "now", "5\n", "\u0665", "9" * 13])
-def test_other_text_is_no_duration(text: str) -> None:
+def test_invalid_duration_string_is_rejected(text: str) -> None:
     with pytest.raises(argparse.ArgumentTypeError, match="is not a duration; write 90, 5m"):
-        duration_option(text)
+        parse_duration_option(text)
 
 
 @pytest.mark.parametrize(("text", "age_s"), AGES_S.items())
-def test_time_has_one_meaning_in_the_api_and_in_commands(text: str, age_s: float) -> None:
-    assert formats.TIME.fits(text) and time_option(text) == text
-    assert parse_time(text, NOW) == parameter_time(text, "since", AT) == NOW - age_s
+def test_api_and_cli_parse_a_time_string_to_the_same_timestamp(text: str, age_s: float) -> None:
+    assert formats.TIME.matches(text) and validate_time_option(text) == text
+    assert parse_time(text, NOW) == parse_time_value(text, "since", AT) == NOW - age_s
 
 
 @pytest.mark.parametrize(
@@ -49,11 +49,11 @@ def test_time_has_one_meaning_in_the_api_and_in_commands(text: str, age_s: float
 )
 def test_invalid_or_ambiguous_time_is_refused(text: str) -> None:
     with pytest.raises(argparse.ArgumentTypeError, match="is not a time; write 2026-03-01"):
-        time_option(text)
+        validate_time_option(text)
 
 
-def test_period_of_a_job_takes_plain_seconds_and_now() -> None:
-    period = read_period("90", "now")
+def test_job_time_range_accepts_seconds_without_a_unit_and_the_keyword_now() -> None:
+    period = parse_time_period("90", "now")
     assert period.until - period.since == pytest.approx(90)
 
 
@@ -62,7 +62,9 @@ def test_iso_time_without_a_zone_is_read_in_the_given_zone() -> None:
 
 
 @pytest.mark.parametrize(("value", "op", "age_s"), [("2w", ">", 1_209_600), ("now", "<", 0)])
-def test_weeks_and_now_work_in_searches_but_not_in_stock_lists(value: str, op: str, age_s: int) -> None:
+def test_week_units_and_the_now_keyword_are_valid_dates_in_searches_but_not_wazuh_api_queries(
+    value: str, op: str, age_s: int
+) -> None:
     clause = Clause(field="seen", op="<", value=value)
     check = compile_clause(clause, FieldKind.DATE, SEARCH, AT)
     assert (check.op, check.wanted) == (op, (NOW - age_s,))
@@ -73,5 +75,5 @@ def test_weeks_and_now_work_in_searches_but_not_in_stock_lists(value: str, op: s
 @pytest.mark.parametrize(
     ("seconds", "text"), [(45, "45s"), (90, "1.5m"), (43_200, "12.0h"), (129_600, "1.5d")]
 )
-def test_printed_duration_is_read_back(seconds: int, text: str) -> None:
-    assert duration_text(seconds) == text and parse_duration(text) == seconds
+def test_duration_round_trips_through_formatting_and_parsing(seconds: int, text: str) -> None:
+    assert format_duration(seconds) == text and parse_duration(text) == seconds

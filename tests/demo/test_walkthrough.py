@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from garrison.demo import walkthrough
-from garrison.demo.command import format_result
+from garrison.demo.command import format_demo_verdict
 from garrison.demo.stage import DemoStage
 from tests.support.own_network import own_network
 from tests.support.wait import until
@@ -21,11 +21,13 @@ MAX_LINES = 100
 """Two screens."""
 
 
-def test_the_verdict_names_a_skipped_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_demo_result_is_incomplete_and_lists_the_skipped_step_if_nginx_is_missing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(walkthrough, "NGINX_ROOTS", (tmp_path,))
     stage = DemoStage(tmp_path)
-    walkthrough.Walkthrough(stage).balance()
-    assert format_result(None, stage.skipped).startswith(
+    walkthrough.Walkthrough(stage).show_load_balancer()
+    assert format_demo_verdict(None, stage.skipped).startswith(
         'INCOMPLETE: skipped "A load balancer in front" (it needs nginx'
     )
 
@@ -33,7 +35,7 @@ def test_the_verdict_names_a_skipped_step(tmp_path: Path, monkeypatch: pytest.Mo
 @pytest.mark.engine
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
+def test_the_demo_command_exits_with_0_and_leaves_no_process_running(tmp_path: Path) -> None:
     folder = tmp_path / "demo-home"
     done = subprocess.run(
         [*own_network(), sys.executable, "-m", "garrison.cli.main", "demo", "--folder", str(folder)],
@@ -45,7 +47,7 @@ def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
         env={"PATH": os.environ.get("PATH", "")},
     )
     assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
-    has_nginx = walkthrough.Walkthrough(DemoStage(folder)).nginx is not None
+    has_nginx = walkthrough.Walkthrough(DemoStage(folder)).nginx_paths is not None
     lines = done.stdout.splitlines()
     assert lines[-1].startswith("Verdict: PASSED" if has_nginx else "Verdict: INCOMPLETE")
     assert len(lines) <= MAX_LINES

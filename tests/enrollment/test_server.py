@@ -19,10 +19,10 @@ import pytest
 from garrison.config.home import Home
 from garrison.config.model import AuthConfig, ForceConfig
 from garrison.core.errors import ConfigError
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.enrollment import server
-from garrison.enrollment.server import MAX_SERVED, EnrollmentDependencies, EnrollmentServer
-from garrison.registry.model import decode_claim, name_key
+from garrison.enrollment.server import MAX_CONCURRENT_ENROLLMENTS, EnrollmentDependencies, EnrollmentServer
+from garrison.registry.model import decode_claim, name_claim_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
@@ -67,15 +67,15 @@ class Manager:
 @asynccontextmanager
 async def running(manager: Manager) -> AsyncIterator[Manager]:
     stop = Stop()
-    tasks = [start(manager.registry.run(stop), name="registry")]
+    tasks = [start_task(manager.registry.run(stop), name="registry")]
     await asyncio.wait_for(manager.registry.caught_up.wait(), 60)
-    tasks.append(start(manager.server.run(stop), name="server"))
+    tasks.append(start_task(manager.server.run(stop), name="server"))
     try:
         await until(lambda: manager.server.listening.is_set() or tasks[1].done())
         yield manager
     finally:
         stop.set()
-        manager.registry.view.is_old.set()
+        manager.registry.local_copy.is_stale.set()
         await manager.clock.advance(5)
         await asyncio.gather(*tasks)
 
@@ -142,7 +142,7 @@ async def prepare(manager: Manager, case: dict[str, Any]) -> None:
         if state is None:
             continue
         registered = now - state["registered_ago"]
-        await manager.registry.record_store.change(
+        await manager.registry.record_store.update_agent(
             entry.id, lambda record, at=registered: record_at(record, at)
         )
         gone = state["disconnected_ago"]
@@ -156,7 +156,7 @@ def record_at(record: Any, at: float) -> Any:
 
 
 @pytest.mark.parametrize("case", vector_cases())
-def test_every_test_vector_gets_its_expected_reply_from_the_server(
+def test_each_enrollment_request_test_vector_gets_its_expected_reply_over_tls(
     case: dict[str, Any], tmp_path: Path
 ) -> None:
     async def scene() -> None:
@@ -165,10 +165,10 @@ def test_every_test_vector_gets_its_expected_reply_from_the_server(
         if config.use_password:
             (tmp_path / "etc/authd.pass").write_text(case["config"]["password"] + "\n")
         groups = tuple(case.get("groups_present", ("default", "web", "db.prod")))
-        manager = Manager(tmp_path, config, groups=groups, within_s=0.4)
+        manager = Manager(tmp_path, config, groups=groups, handshake_timeout_s=0.4)
         async with running(manager):
             await prepare(manager, case)
-            decide = manager.server._decide
+            decide = manager.server._enroll_agent_and_build_reply
             request = case["request"].encode()
             if not request.endswith(b"\n"):
                 with contextlib.suppress(OSError):  # its deadline may end before the handshake
@@ -189,7 +189,7 @@ def test_every_test_vector_gets_its_expected_reply_from_the_server(
     asyncio.run(scene())
 
 
-def test_an_agent_gets_its_key_in_one_record_and_delivery_is_recorded(
+def test_enrollment_returns_the_key_in_one_tls_record_and_marks_it_as_delivered(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -198,7 +198,7 @@ def test_an_agent_gets_its_key_in_one_record_and_delivery_is_recorded(
             reply = await ask(config.port, b"OSSEC A:'web01' V:'v4.14.7' G:'default,web'\n")
             assert re.fullmatch(rb"OSSEC K:'001 web01 any [0-9a-f]{64}'", reply)
             claims = manager.hub.tables["agents"].entries
-            await until(lambda: not decode_claim(claims[name_key("web01")].value).offered_to)
+            await until(lambda: not decode_claim(claims[name_claim_key("web01")].value).offered_to)
             reply = await ask(config.port, b"OSSEC A:'web01'\n")
             assert reply == b"ERROR: Duplicate agent name: web01. Unable to add agent"
             assert (tmp_path / "etc/sslmanager.key").stat().st_mode & 0o777 == 0o600
@@ -214,28 +214,35 @@ def test_a_source_that_guesses_passwords_is_refused(tmp_path: Path) -> None:
         manager = Manager(tmp_path, auth(use_password=True))
         async with running(manager):
             right, wrong = b"OSSEC PASS: secret OSSEC A:'a1'\n", b"OSSEC PASS: guess OSSEC A:'a1'\n"
-            replies = [(await manager.server._decide(wrong, "192.0.2.7"))[0] for _ in range(31)]
+            replies = [
+                (await manager.server._enroll_agent_and_build_reply(wrong, "192.0.2.7"))[0] for _ in range(31)
+            ]
             assert set(replies[:30]) == {b"ERROR: Invalid password. Unable to add agent"}
             assert b"Too many wrong passwords" in replies[30]
-            assert b"Too many wrong passwords" in (await manager.server._decide(right, "192.0.2.7"))[0]
-            reply, agent = await manager.server._decide(right, "192.0.2.8")
+            assert (
+                b"Too many wrong passwords"
+                in (await manager.server._enroll_agent_and_build_reply(right, "192.0.2.7"))[0]
+            )
+            reply, agent = await manager.server._enroll_agent_and_build_reply(right, "192.0.2.8")
             assert reply.startswith(b"OSSEC K:'001 a1 any ") and agent is not None
 
     asyncio.run(scene())
 
 
-def test_a_lost_answer_gives_the_same_agent_again(tmp_path: Path) -> None:
+def test_enrollment_retry_after_a_lost_response_returns_the_same_agent_key(tmp_path: Path) -> None:
     async def scene() -> None:
         config = auth()
         async with running(Manager(tmp_path, config)) as manager:
-            first, agent = await manager.server._decide(b"OSSEC A:'web01'\n", "127.0.0.1")
+            first, agent = await manager.server._enroll_agent_and_build_reply(
+                b"OSSEC A:'web01'\n", "127.0.0.1"
+            )
             assert agent is not None and await ask(config.port, b"OSSEC A:'web01'\n") == first
             assert len(manager.registry.agents()) == 1
 
     asyncio.run(scene())
 
 
-def test_without_the_engine_the_answer_is_a_clear_error(tmp_path: Path) -> None:
+def test_enrollment_returns_an_error_when_nats_is_unavailable(tmp_path: Path) -> None:
     async def scene() -> None:
         config = auth()
         async with running(Manager(tmp_path, config)) as manager:
@@ -246,7 +253,7 @@ def test_without_the_engine_the_answer_is_a_clear_error(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_the_password_file_is_read_again_and_a_random_one_is_in_it(
+def test_server_generates_a_random_password_file_and_reloads_it_after_an_edit(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -266,7 +273,7 @@ def test_the_password_file_is_read_again_and_a_random_one_is_in_it(
     asyncio.run(scene())
 
 
-def test_an_empty_password_file_stops_the_start(tmp_path: Path) -> None:
+def test_server_fails_to_start_if_the_password_file_is_empty(tmp_path: Path) -> None:
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/authd.pass").write_text("\n")
 
@@ -278,18 +285,18 @@ def test_an_empty_password_file_stops_the_start(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_hostile_bytes_end_only_their_own_connection(
+def test_malformed_input_closes_the_connection_without_affecting_later_enrollments(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, within_s=0.5)) as manager:
+        async with running(Manager(tmp_path, config, handshake_timeout_s=0.5)) as manager:
             for raw in (b"", b"\x16\x03\x01", b"GET / HTTP/1.0\r\n\r\n", bytes(range(256)) * 300):
                 reader, writer = await asyncio.open_connection("127.0.0.1", config.port)
                 writer.write(raw)
                 assert await asyncio.wait_for(drained(reader), 60) is not None
                 writer.close()
-            manager.server._within_s = 30.0
+            manager.server._handshake_timeout_s = 30.0
             for request in (
                 b"x" * 80000,
                 b"OSSEC A:'\x1b[31m\x00evil'\n",
@@ -311,17 +318,17 @@ async def drained(reader: asyncio.StreamReader) -> bytes:
         return b"reset"
 
 
-def test_many_silent_peers_do_not_block_enrollment(tmp_path: Path) -> None:
+def test_hundreds_of_connections_that_send_no_data_do_not_block_enrollment(tmp_path: Path) -> None:
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, max_silent=100, within_s=60.0)) as manager:
+        async with running(Manager(tmp_path, config, max_silent=100, handshake_timeout_s=60.0)) as manager:
             silent = []
             for _ in range(400):
                 connection = socket.socket()
                 connection.setblocking(False)
                 await asyncio.get_running_loop().sock_connect(connection, ("127.0.0.1", config.port))
                 silent.append(connection)
-            await until(lambda: manager.server.clients.silent == 100)
+            await until(lambda: manager.server.clients.silent_count == 100)
             replies = await asyncio.gather(
                 *(ask(config.port, f"OSSEC A:'web{number:02}'\n".encode()) for number in range(20))
             )
@@ -346,7 +353,7 @@ async def asked_behind(port: int, header: bytes, request: bytes) -> bytes:
         while data := await loop.sock_recv(source, 65536):
             await loop.sock_sendall(target, data)
 
-    pipes = [start(pipe(inside, server), name="there"), start(pipe(server, inside), name="back")]
+    pipes = [start_task(pipe(inside, server), name="there"), start_task(pipe(server, inside), name="back")]
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     reader, writer = await asyncio.open_connection(sock=outside, ssl=context, server_hostname="x")
@@ -400,14 +407,14 @@ async def connected(port: int, source: str) -> socket.socket:
 
 
 @pytest.mark.parametrize("bound", [{"max_clients": 30}, {"max_silent": 150}])
-def test_a_fleet_that_enrolls_at_once_is_served_one_after_the_other(
+def test_150_concurrent_enrollments_all_succeed_with_unique_agent_ids(
     tmp_path: Path, bound: dict[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "CROWDED_S", 60.0)
+    monkeypatch.setattr(server, "BUSY_HANDSHAKE_TIMEOUT_S", 60.0)
 
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, within_s=60.0, **bound)) as manager:
+        async with running(Manager(tmp_path, config, handshake_timeout_s=60.0, **bound)) as manager:
             replies = await asyncio.gather(
                 *(ask(config.port, f"OSSEC A:'web{number:03}'\n".encode()) for number in range(150))
             )
@@ -418,16 +425,18 @@ def test_a_fleet_that_enrolls_at_once_is_served_one_after_the_other(
     asyncio.run(scene())
 
 
-def test_many_stalled_peers_do_not_block_enrollment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "CROWDED_S", 3.0)
+def test_connections_stalled_in_the_tls_handshake_do_not_block_enrollment(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "BUSY_HANDSHAKE_TIMEOUT_S", 3.0)
 
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, max_silent=200, within_s=600.0)) as manager:
-            crowd = [await connected(config.port, "127.0.0.2") for _ in range(3 * MAX_SERVED)]
+        async with running(Manager(tmp_path, config, max_silent=200, handshake_timeout_s=600.0)) as manager:
+            crowd = [await connected(config.port, "127.0.0.2") for _ in range(3 * MAX_CONCURRENT_ENROLLMENTS)]
             for connection in crowd:
                 await asyncio.get_running_loop().sock_sendall(connection, b"\x16")
-            await until(lambda: len(manager.server._slots) > MAX_SERVED)
+            await until(lambda: len(manager.server._slots) > MAX_CONCURRENT_ENROLLMENTS)
             replies = await asyncio.gather(
                 *(enrolled(config.port, f"web{number:02}") for number in range(20))
             )
@@ -445,7 +454,9 @@ async def check_health(port: int, request: bytes) -> bytes:
         return await asyncio.wait_for(reader.read(), 60)
 
 
-def test_health_checks_distinguish_a_running_node_from_one_that_accepts_agents(tmp_path: Path) -> None:
+def test_a_node_that_accepts_no_agents_answers_pings_but_reports_load_balancer_weight_0(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         config = auth()
 
@@ -463,7 +474,7 @@ def test_health_checks_distinguish_a_running_node_from_one_that_accepts_agents(t
     asyncio.run(play())
 
 
-def test_a_node_that_is_cut_off_refuses_the_next_enrollment_unless_its_balancer_checks_it(
+def test_partitioned_node_keeps_its_enrollment_port_open_only_while_it_receives_health_checks(
     tmp_path: Path,
 ) -> None:
     async def play() -> None:
@@ -484,7 +495,7 @@ def test_a_node_that_is_cut_off_refuses_the_next_enrollment_unless_its_balancer_
             await check_health(config.port, FRAMED_PING)
             for _ in range(2):
                 assert (await ask(config.port, b"OSSEC A:'web01'\n")).startswith(b"ERROR")
-            await manager.clock.advance(server.CHECKED_WITHIN_S)
+            await manager.clock.advance(server.HEALTH_CHECK_WINDOW_S)
             assert (await ask(config.port, b"OSSEC A:'web01'\n")).startswith(b"ERROR")
             await until(is_closed)
             manager.is_cut_off = False

@@ -9,7 +9,12 @@ from pathlib import Path
 import pytest
 
 from garrison.core.errors import StoreError
-from garrison.filesync.local_store import LinkTarget, LocalStore, parse_mount_types, refusal_reason
+from garrison.filesync.local_store import (
+    LinkTarget,
+    LocalStore,
+    find_reason_not_to_share_symlink,
+    parse_mount_types,
+)
 
 GROUP = "etc/shared/web"
 
@@ -21,7 +26,7 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> None:
+def test_symlinks_within_the_folder_are_read_and_outside_or_broken_ones_are_rejected(home: Path) -> None:
     group = home / GROUP
     (group / "..data").mkdir()
     (group / "..data/agent.conf").write_text("<agent_config/>")
@@ -40,14 +45,16 @@ def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> 
     }.items():
         (group / name).symlink_to(target)
     disk = LocalStore(home)
-    tree = disk.tree()
+    tree = disk.scan_files()
     assert tree.keys() == {
         f"{GROUP}/agent.conf",
         f"{GROUP}/same/agent.conf",
         "etc/shared/copy/agent.conf",
         "etc/shared/copy/same/agent.conf",
     }
-    refused = {path.removeprefix(f"{GROUP}/"): why for path, why in disk.left_out.items() if GROUP in path}
+    refused = {
+        path.removeprefix(f"{GROUP}/"): why for path, why in disk.excluded_files.items() if GROUP in path
+    }
     assert refused["passwd"] == "it is a link to /etc/passwd, outside its folder"
     assert refused["etc"] == "it is a link to /etc, outside its folder"
     assert "outside its folder" in refused["secret"] and "outside its folder" in refused["environ"]
@@ -58,7 +65,7 @@ def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> 
         disk.read(f"{GROUP}/passwd")
 
 
-def test_a_link_to_a_mounted_volume_is_read(home: Path) -> None:
+def test_a_symlink_to_a_file_on_a_separately_mounted_volume_is_included_in_the_scan(home: Path) -> None:
     """As a ConfigMap that is mounted beside the home. Shared memory is a file system of its own on every Linux."""
     with tempfile.TemporaryDirectory(dir="/dev/shm") as volume:
         (Path(volume) / "agent.conf").write_text("<agent_config/>")
@@ -66,11 +73,15 @@ def test_a_link_to_a_mounted_volume_is_read(home: Path) -> None:
         (home / "etc/shared/db").symlink_to(volume)
         (home / "etc/authd.pass").symlink_to(f"{volume}/agent.conf")
         disk = LocalStore(home)
-        assert disk.tree().keys() == {f"{GROUP}/agent.conf", "etc/shared/db/agent.conf", "etc/authd.pass"}
-        assert disk.left_out == {}
+        assert disk.scan_files().keys() == {
+            f"{GROUP}/agent.conf",
+            "etc/shared/db/agent.conf",
+            "etc/authd.pass",
+        }
+        assert disk.excluded_files == {}
 
 
-def test_links_of_an_operator_are_neither_replaced_nor_written_through(home: Path) -> None:
+def test_existing_symlinks_are_neither_replaced_nor_written_through(home: Path) -> None:
     group, disk = home / GROUP, LocalStore(home)
     (group / "real.conf").write_text("mine")
     (group / "agent.conf").symlink_to("real.conf")
@@ -80,7 +91,7 @@ def test_links_of_an_operator_are_neither_replaced_nor_written_through(home: Pat
             disk.write(path, b"other")
         with pytest.raises(StoreError, match="is a link, which only an operator changes"):
             disk.delete(path)
-    assert not disk.create(f"{GROUP}/agent.conf", b"template")
+    assert not disk.create_if_absent(f"{GROUP}/agent.conf", b"template")
     assert (group / "agent.conf").is_symlink() and (group / "real.conf").read_text() == "mine"
 
 
@@ -89,8 +100,8 @@ def test_a_non_regular_file_is_skipped_and_reported(home: Path) -> None:
     (home / GROUP / "x.swp").write_text("an editor's")
     (home / GROUP / ".hidden").write_text("nobody's")
     disk = LocalStore(home)
-    assert disk.tree() == {}
-    assert disk.left_out == {f"{GROUP}/pipe": "it is not a regular file"}
+    assert disk.scan_files() == {}
+    assert disk.excluded_files == {f"{GROUP}/pipe": "it is not a regular file"}
 
 
 HOST_MOUNTS = frozenset({1, 2})
@@ -119,8 +130,10 @@ HOST_MOUNTS = frozenset({1, 2})
         ),
     ],
 )
-def test_a_link_is_followed_or_refused_by_its_target(target: LinkTarget, why: str) -> None:
-    assert refusal_reason(target, "/home/etc/shared", HOST_MOUNTS) == why
+def test_a_symlink_is_allowed_only_if_it_targets_its_own_folder_or_a_mounted_data_volume(
+    target: LinkTarget, why: str
+) -> None:
+    assert find_reason_not_to_share_symlink(target, "/home/etc/shared", HOST_MOUNTS) == why
 
 
 def test_the_mount_table_is_parsed_into_filesystem_types() -> None:

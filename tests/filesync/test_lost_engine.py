@@ -25,14 +25,14 @@ def files_of(node: Node) -> dict[str, bytes]:
 
 async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     """The last step of a recovery."""
-    bucket = await hub.link("master").bucket("manifest")
+    bucket = await hub.link("master").open_bucket("manifest")
     entry = await bucket.get(manifest.COMPLETE)
     assert entry is not None
     table = renew_table_id(decode_table_id(entry.value), lost, SeededEntropy(99))
     await bucket.put(manifest.COMPLETE, encode_table_id(table))
 
 
-def test_the_master_fills_an_empty_engine_from_its_disk(tmp_path: Path) -> None:
+def test_master_republishes_its_files_from_disk_after_nats_loses_its_data(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -43,13 +43,13 @@ def test_the_master_fills_an_empty_engine_from_its_disk(tmp_path: Path) -> None:
             node.files.settled.clear()
         async with running(worker, master):
             assert files_of(worker) == files_of(master) == before
-            assert not worker.files.alarm()
-            assert set(worker.files.truth() or ()) == before.keys()
+            assert not worker.files.data_loss_alarm()
+            assert set(worker.files.get_cluster_digests() or ()) == before.keys()
 
     asyncio.run(scene())
 
 
-def test_a_new_master_with_an_empty_disk_takes_no_file_from_a_worker(tmp_path: Path) -> None:
+def test_worker_files_are_not_deleted_when_an_empty_master_joins_after_nats_data_loss(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -60,18 +60,18 @@ def test_a_new_master_with_an_empty_disk_takes_no_file_from_a_worker(tmp_path: P
             fresh = Node(hub, tmp_path / "f", "fresh", lambda: True)
             fresh.write("etc/shared/default/agent.conf", "a fresh template")
             async with running(fresh):
-                await until(worker.files.alarm)
-                await worker.files.round()
-                assert "garrison cluster recover" in worker.files.alarm()
+                await until(worker.files.data_loss_alarm)
+                await worker.files.run_sync_round()
+                assert "garrison cluster recover" in worker.files.data_loss_alarm()
                 assert files_of(worker) == before
                 await renew(hub, [worker.files.planner.copy])
                 await until(lambda: files_of(worker) == files_of(fresh))
-                await until(lambda: not worker.files.alarm())
+                await until(lambda: not worker.files.data_loss_alarm())
 
     asyncio.run(scene())
 
 
-def test_files_that_vanish_from_the_masters_disk_stay_on_the_others(tmp_path: Path) -> None:
+def test_mass_file_loss_on_the_master_raises_an_alarm_and_is_not_replicated(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         for number in range(30):
@@ -85,11 +85,11 @@ def test_files_that_vanish_from_the_masters_disk_stay_on_the_others(tmp_path: Pa
             await at_rest(master)
             await until(lambda: not (worker.root / "etc/shared/small").exists())
             shutil.rmtree(master.root / "etc/shared/web")
-            await master.files.round()
-            assert "30 shared files are gone from its disk" in master.files.alarm()
-            bundle = master.files.bundle(("web",))
+            await master.files.run_sync_round()
+            assert "30 shared files are gone from its disk" in master.files.data_loss_alarm()
+            bundle = master.files.get_bundle(("web",))
             assert bundle is not None and b"file-29" in bundle.data, "agents keep what they have"
-            await worker.files.round()
+            await worker.files.run_sync_round()
             left = {path: data for path, data in before.items() if "/small/" not in path}
             assert files_of(worker) == left
             await renew(hub, set())
@@ -98,7 +98,7 @@ def test_files_that_vanish_from_the_masters_disk_stay_on_the_others(tmp_path: Pa
     asyncio.run(scene())
 
 
-def test_a_group_that_is_removed_by_a_tool_goes_everywhere_whatever_its_size(tmp_path: Path) -> None:
+def test_explicit_removal_of_a_large_group_is_replicated_without_an_alarm(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         for number in range(30):
@@ -107,12 +107,12 @@ def test_a_group_that_is_removed_by_a_tool_goes_everywhere_whatever_its_size(tmp
             await until(lambda: files_of(worker) == files_of(master))
             await master.files.changes.remove_group("web")
             await until(lambda: not (worker.root / "etc/shared/web").exists())
-            assert not master.files.alarm() and not worker.files.alarm()
+            assert not master.files.data_loss_alarm() and not worker.files.data_loss_alarm()
 
     asyncio.run(scene())
 
 
-def test_a_node_that_becomes_master_publishes_an_edit_of_a_file_that_it_always_had(tmp_path: Path) -> None:
+def test_promoted_master_replicates_edits_to_a_file_that_it_had_before_its_first_sync(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         path = "etc/rules/local_rules.xml"
@@ -121,13 +121,13 @@ def test_a_node_that_becomes_master_publishes_an_edit_of_a_file_that_it_always_h
             master.is_master = lambda: False
             worker.is_master = lambda: True
             worker.write(path, "<group>new</group>")
-            await worker.files.round()
+            await worker.files.run_sync_round()
             await until(lambda: master.read(path) == "<group>new</group>")
 
     asyncio.run(scene())
 
 
-def test_an_older_copy_of_the_engine_takes_no_file_from_a_small_cluster(tmp_path: Path) -> None:
+def test_rollback_of_nats_data_raises_an_alarm_and_does_not_delete_newer_files(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -137,13 +137,13 @@ def test_an_older_copy_of_the_engine_takes_no_file_from_a_small_cluster(tmp_path
             await until(lambda: "etc/rules/later.xml" in worker.files.planner.base)
         hub.go_back(copy)
         async with running(worker):
-            await until(worker.files.alarm)
+            await until(worker.files.data_loss_alarm)
             assert worker.read("etc/rules/later.xml") == "<group/>"
 
     asyncio.run(scene())
 
 
-def test_a_file_that_only_this_disk_had_is_copied_before_the_cluster_replaces_it(tmp_path: Path) -> None:
+def test_local_only_file_content_is_backed_up_before_sync_replaces_it(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         own = {"etc/rules/local_rules.xml": "years of work", "etc/lists/hosts": "a:b"}
@@ -159,13 +159,13 @@ def test_a_file_that_only_this_disk_had_is_copied_before_the_cluster_replaces_it
     asyncio.run(scene())
 
 
-def test_a_group_that_vanishes_during_a_round_keeps_its_files_for_agents(tmp_path: Path) -> None:
+def test_group_is_still_served_to_agents_if_its_folder_is_deleted_during_a_sync(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, _ = cluster(tmp_path)
         master.write("etc/shared/web/file", "x")
         async with running(master):
             groups = master.files.group_store
         shutil.rmtree(master.root / "etc/shared/web")
-        assert "web" in groups.read(groups.tree, lambda group: True).groups
+        assert "web" in groups.read_group_versions(groups.tree, lambda group: True).groups
 
     asyncio.run(scene())

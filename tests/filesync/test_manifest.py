@@ -14,9 +14,9 @@ from garrison.filesync.manifest import (
     SharedItem,
     WithdrawFile,
     WriteFile,
-    decode_base,
-    decode_item,
-    encode_base,
+    decode_last_synced_state,
+    decode_manifest_entry,
+    encode_last_synced_state,
     plan_sync_steps,
     shared_file_kind,
 )
@@ -48,7 +48,9 @@ CASES = [
 
 
 @pytest.mark.parametrize(("base", "local", "truth", "on_master", "elsewhere"), CASES)
-def test_each_case_has_one_step(base, local, truth, on_master, elsewhere) -> None:
+def test_the_sync_action_is_chosen_by_comparing_last_synced_local_and_cluster_file_versions(
+    base, local, truth, on_master, elsewhere
+) -> None:
     for is_master, step in ((True, on_master), (False, elsewhere)):
         steps = plan_sync_steps(*trees(base, local, truth), is_master=is_master, is_complete=True)
         assert steps == ([] if step is None else [step])
@@ -66,7 +68,9 @@ FIRST_CASES = [
 
 
 @pytest.mark.parametrize(("base", "local", "truth", "on_master", "elsewhere"), FIRST_CASES)
-def test_an_empty_manifest_deletes_nothing(base, local, truth, on_master, elsewhere) -> None:
+def test_no_local_file_is_deleted_while_the_cluster_file_manifest_is_incomplete(
+    base, local, truth, on_master, elsewhere
+) -> None:
     for is_master, step in ((True, on_master), (False, elsewhere)):
         steps = plan_sync_steps(*trees(base, local, truth), is_master=is_master, is_complete=False)
         assert steps == ([] if step is None else [step])
@@ -102,12 +106,12 @@ def test_an_empty_manifest_deletes_nothing(base, local, truth, on_master, elsewh
         ("", None),
     ],
 )
-def test_only_listed_kinds_of_paths_are_shared(path: str, kind: str | None) -> None:
+def test_only_allowlisted_paths_are_synchronized(path: str, kind: str | None) -> None:
     assert shared_file_kind(path) == kind
 
 
 @given(st.text())
-def test_no_path_leaves_its_folder(rest: str) -> None:
+def test_accepted_shared_paths_never_contain_path_traversal(rest: str) -> None:
     path = "etc/shared/" + rest
     if shared_file_kind(path) is not None:
         assert all(part not in ("", ".", "..") and not part.startswith(".") for part in path.split("/"))
@@ -115,12 +119,12 @@ def test_no_path_leaves_its_folder(rest: str) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_entry_is_an_item_or_an_error(value: bytes) -> None:
+def test_arbitrary_manifest_entry_is_decoded_or_raises_peer_error(value: bytes) -> None:
     try:
-        item = decode_item(value)
+        item = decode_manifest_entry(value)
     except PeerError:
         return
-    assert decode_item(encode_version(FileVersion(item=item, stamp=ChangeStamp()))) == item
+    assert decode_manifest_entry(encode_version(FileVersion(item=item, stamp=ChangeStamp()))) == item
 
 
 @pytest.mark.parametrize(
@@ -131,16 +135,18 @@ def test_any_entry_is_an_item_or_an_error(value: bytes) -> None:
         for size in (b"-1", b"true", b'"1"', b"1e9", b"99999999999")
     ],
 )
-def test_entries_out_of_range_are_refused(value: bytes) -> None:
+def test_manifest_entries_with_out_of_range_values_are_rejected(value: bytes) -> None:
     with pytest.raises(PeerError):
-        decode_item(value)
+        decode_manifest_entry(value)
 
 
-def test_the_base_survives_and_a_damaged_one_is_empty() -> None:
+def test_the_saved_last_sync_state_decodes_unchanged_or_as_empty_if_it_is_corrupt() -> None:
     tree = {PATH: OLD, "etc/authd.pass": NEW}
     for copy in (TableCopy(), TableCopy(TableId(id="a" * 32, positions={"b" * 32: 4}, restored_at=2), 7)):
-        assert decode_base(encode_base(tree, copy)) == (tree, copy)
-    assert decode_base(b'{"table": ["5f0c", 0]}') == ({}, TableCopy(TableId(id="5f0c"))), "as 0.3.0 wrote it"
-    assert decode_base(b'{"etc/rules/x": ') == ({}, TableCopy())
-    assert decode_base(b"[1]") == ({}, TableCopy())
-    assert decode_base(b'{"etc/client.keys": ["' + b"a" * 64 + b'", 1]}') == ({}, TableCopy())
+        assert decode_last_synced_state(encode_last_synced_state(tree, copy)) == (tree, copy)
+    assert decode_last_synced_state(b'{"table": ["5f0c", 0]}') == ({}, TableCopy(TableId(id="5f0c"))), (
+        "as 0.3.0 wrote it"
+    )
+    assert decode_last_synced_state(b'{"etc/rules/x": ') == ({}, TableCopy())
+    assert decode_last_synced_state(b"[1]") == ({}, TableCopy())
+    assert decode_last_synced_state(b'{"etc/client.keys": ["' + b"a" * 64 + b'", 1]}') == ({}, TableCopy())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.filesync.precondition import ABSENT, PRESENT, is_met, parse_precondition
+from garrison.filesync.precondition import ABSENT, PRESENT, is_precondition_met, parse_precondition
 
 ONE, TWO = "1" * 64, "a" * 64
 
@@ -25,10 +25,12 @@ ONE, TWO = "1" * 64, "a" * 64
         ({"if-match": f'"{ABSENT}", "{PRESENT}", "*", "-"'}, set()),
     ],
 )
-def test_a_precondition_is_met_only_by_matching_files(
+def test_if_match_and_if_none_match_headers_are_checked_against_the_current_file_digest(
     headers: dict[str, str], met_by: set[str | None]
 ) -> None:
-    assert {each for each in (ONE, TWO, None) if is_met(parse_precondition(headers), each)} == met_by
+    assert {
+        each for each in (ONE, TWO, None) if is_precondition_met(parse_precondition(headers), each)
+    } == met_by
 
 
 def test_an_invalid_precondition_header_is_refused() -> None:

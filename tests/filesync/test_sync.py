@@ -13,9 +13,9 @@ from zlib import crc32
 import pytest
 
 from garrison.core.errors import CoordinationError, Refused
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.filesync import change_store, manifest, precondition, versions
-from garrison.filesync.local_store import to_shared_item
+from garrison.filesync.local_store import compute_digest_and_size
 from garrison.filesync.manifest import Step
 from garrison.filesync.sync import SharedFiles
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
@@ -46,7 +46,7 @@ class Node:
             QUIET_S,
             lambda: self.may_resume,
         )
-        self.files.on_change(self.changes.append)
+        self.files.add_change_listener(self.changes.append)
 
     def write(self, path: str, text: str) -> None:
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
@@ -60,7 +60,7 @@ class Node:
 @asynccontextmanager
 async def running(*nodes: Node) -> AsyncIterator[None]:
     stop = Stop()
-    tasks = [start(node.files.run(stop), name=str(node.root)) for node in nodes]
+    tasks = [start_task(node.files.run(stop), name=str(node.root)) for node in nodes]
     try:
         for node in nodes:
             await asyncio.wait_for(node.files.settled.wait(), 60)
@@ -82,12 +82,12 @@ def cluster(tmp_path: Path) -> tuple[Hub, Node, Node]:
 
 async def at_rest(master: Node) -> None:
     """The master sees what was edited by hand, and that nobody goes on with it."""
-    await master.files.round()
+    await master.files.run_sync_round()
     await master.clock.advance(QUIET_S)
-    await master.files.round()
+    await master.files.run_sync_round()
 
 
-def test_a_worker_gets_the_files_of_the_master_and_is_notified(tmp_path: Path) -> None:
+def test_a_worker_mirrors_the_shared_files_of_the_master_and_fires_change_callbacks(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         worker.write("etc/rules/old.xml", "only here")
@@ -101,7 +101,7 @@ def test_a_worker_gets_the_files_of_the_master_and_is_notified(tmp_path: Path) -
     asyncio.run(scene())
 
 
-def test_a_file_that_comes_back_while_it_is_deleted_here_stays_in_the_cluster(
+def test_new_master_keeps_a_file_that_was_recreated_while_it_was_deleting_its_local_copy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The next master must not take its own deletion for an order to delete the file everywhere."""
@@ -126,15 +126,15 @@ def test_a_file_that_comes_back_while_it_is_deleted_here_stays_in_the_cluster(
 
             monkeypatch.setattr(other.files._disk, "delete", slow_delete)
             (master.root / path).unlink()
-            await master.files.round()
+            await master.files.run_sync_round()
             await until(is_deleted.is_set)
             master.write(path, "<group/>")
-            await master.files.round()
-            await until(lambda: path in (other.files.truth() or {}))
+            await master.files.run_sync_round()
+            await until(lambda: path in (other.files.get_cluster_digests() or {}))
             master_name = "w"
             is_back.set()
             for _ in range(3):
-                await other.files.round()
+                await other.files.run_sync_round()
             assert other.read(path) == "<group/>"
 
     asyncio.run(scene())
@@ -147,14 +147,14 @@ def test_an_edit_on_the_master_is_replicated_and_one_on_a_worker_is_reverted(
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
             master.write("etc/rules/local_rules.xml", "<group>new</group>")
-            await master.files.round()
+            await master.files.run_sync_round()
             await until(lambda: worker.read("etc/rules/local_rules.xml") == "<group>new</group>")
             worker.write("etc/rules/local_rules.xml", "mine")
-            await worker.files.round()
+            await worker.files.run_sync_round()
             assert worker.read("etc/rules/local_rules.xml") == "<group>new</group>"
             assert "was changed on this node and is put back" in caplog.text
             (master.root / "etc/rules/local_rules.xml").unlink()
-            await master.files.round()
+            await master.files.run_sync_round()
             await until(lambda: worker.read("etc/rules/local_rules.xml") is None)
 
     asyncio.run(scene())
@@ -166,13 +166,13 @@ def test_edits_made_while_nats_was_unavailable_are_synchronized_later(tmp_path: 
         async with running(master, worker):
             hub.cut_all()
             master.write("etc/lists/bad", "1.2.3.4:x\n")
-            await master.files.round()
+            await master.files.run_sync_round()
             assert worker.read("etc/lists/bad") is None
             hub.heal_all()
             await until(lambda: _round_and_read(master, worker))
 
     async def _round_and_read(master: Node, worker: Node) -> bool:
-        await master.files.round()
+        await master.files.run_sync_round()
         return worker.read("etc/lists/bad") == "1.2.3.4:x\n"
 
     asyncio.run(scene())
@@ -186,7 +186,7 @@ def test_a_late_write_of_a_former_master_does_not_overwrite_the_new_master(tmp_p
         path = "etc/rules/local_rules.xml"
         async with running(former, other):
             is_stopped, goes_on = asyncio.Event(), asyncio.Event()
-            store = former.files.manifest.store()
+            store = former.files.manifest.get_content_store()
             put = store.put
 
             async def frozen(content: bytes) -> str:
@@ -196,18 +196,18 @@ def test_a_late_write_of_a_former_master_does_not_overwrite_the_new_master(tmp_p
 
             store.put = frozen  # type: ignore[method-assign]
             former.write(path, "<group>late</group>")
-            late = start(former.files.round(), name="late")
+            late = start_task(former.files.run_sync_round(), name="late")
             await asyncio.wait_for(is_stopped.wait(), 60)
             other.is_master = lambda: True
             other.write(path, "<group>newer</group>")
-            await other.files.round()
+            await other.files.run_sync_round()
             goes_on.set()
             former.is_master = lambda: False
             await late
 
             async def both_have_the_newer() -> bool:
-                await former.files.round()
-                await other.files.round()
+                await former.files.run_sync_round()
+                await other.files.run_sync_round()
                 return former.read(path) == other.read(path) == "<group>newer</group>"
 
             await until(both_have_the_newer)
@@ -215,31 +215,34 @@ def test_a_late_write_of_a_former_master_does_not_overwrite_the_new_master(tmp_p
     asyncio.run(scene())
 
 
-def test_a_node_is_in_sync_only_with_all_files_not_just_the_first_round(tmp_path: Path) -> None:
+def test_node_reports_in_sync_only_after_also_fetching_files_announced_mid_sync(tmp_path: Path) -> None:
     """The rest of the list becomes known while the first file is still under way."""
 
     async def scene() -> None:
         hub = Hub()
-        table, store = await hub.link("master").bucket("manifest"), await hub.link("master").files("shared")
+        table, store = (
+            await hub.link("master").open_bucket("manifest"),
+            await hub.link("master").open_file_store("shared"),
+        )
 
         async def publish(path: str, content: bytes) -> None:
             await store.put(content)
             await table.put(
-                path, encode_version(FileVersion(item=to_shared_item(content), stamp=ChangeStamp()))
+                path, encode_version(FileVersion(item=compute_digest_and_size(content), stamp=ChangeStamp()))
             )
 
         await publish("etc/authd.pass", b"secret\n")
         worker = Node(hub, tmp_path, "worker", lambda: False)
-        is_waiting, goes_on, do = asyncio.Event(), asyncio.Event(), worker.files.steps.do
+        is_waiting, goes_on, do = asyncio.Event(), asyncio.Event(), worker.files.steps.apply_step
 
         async def slow(step: Step, revision: int, content: bytes | None) -> None:
             is_waiting.set()
             await goes_on.wait()
             await do(step, revision, content)
 
-        worker.files.steps.do = slow  # type: ignore[method-assign]
+        worker.files.steps.apply_step = slow  # type: ignore[method-assign]
         stop = Stop()
-        running = start(worker.files.run(stop), name="worker")
+        running = start_task(worker.files.run(stop), name="worker")
         await asyncio.wait_for(is_waiting.wait(), 60)
         await publish("etc/rules/late.xml", b"<group/>")
         await table.put(manifest.COMPLETE, b"{}")
@@ -253,7 +256,7 @@ def test_a_node_is_in_sync_only_with_all_files_not_just_the_first_round(tmp_path
     asyncio.run(scene())
 
 
-def test_a_new_home_that_becomes_master_does_not_overwrite_cluster_files(tmp_path: Path) -> None:
+def test_freshly_installed_node_that_becomes_master_does_not_overwrite_cluster_files(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -269,29 +272,29 @@ def test_a_new_home_that_becomes_master_does_not_overwrite_cluster_files(tmp_pat
 
 async def acted(node: Node, work: Coroutine[None, None, None]) -> None:
     """Run a command to its end while the node's clock advances, so that it can retry after a conflict."""
-    task = start(work, name="command")
+    task = start_task(work, name="command")
 
     async def is_done() -> bool:
-        await node.clock.advance(change_store.PUBLISH_AGAIN_S)
+        await node.clock.advance(change_store.PUBLISH_RETRY_DELAY_S)
         return task.done()
 
     await until(is_done)
     await task
 
 
-def test_groups_are_made_on_the_master_and_known_everywhere(
+def test_group_created_on_the_master_is_replicated_to_workers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+    monkeypatch.setattr(change_store, "PUBLISH_TIMEOUT_S", 1e9)
 
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
             await acted(master, master.files.changes.create_group("web"))
             await until(lambda: worker.files.group_exists("web"))
-            assert worker.files.groups() == ["default", "web"]
-            await until(lambda: worker.files.bundle(("web",)) == master.files.bundle(("web",)))
-            bundle = worker.files.bundle(("web",))
+            assert worker.files.list_groups() == ["default", "web"]
+            await until(lambda: worker.files.get_bundle(("web",)) == master.files.get_bundle(("web",)))
+            bundle = worker.files.get_bundle(("web",))
             assert bundle is not None and bundle.data.startswith(b"#web\n!")
             with pytest.raises(Refused, match="already exists"):
                 await master.files.changes.create_group("web")
@@ -304,12 +307,12 @@ def test_groups_are_made_on_the_master_and_known_everywhere(
                 await master.files.changes.remove_group("default")
             await acted(master, master.files.changes.remove_group("web"))
             await until(lambda: not worker.files.group_exists("web"))
-            await until(lambda: worker.files.bundle(("web",)) is None)
+            await until(lambda: worker.files.get_bundle(("web",)) is None)
 
     asyncio.run(scene())
 
 
-def test_a_folder_made_by_hand_is_a_group(tmp_path: Path) -> None:
+def test_manually_created_group_folder_gets_an_agent_conf_and_is_replicated(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -323,7 +326,7 @@ def test_a_folder_made_by_hand_is_a_group(tmp_path: Path) -> None:
 def test_only_one_of_two_concurrent_edits_of_a_file_succeeds(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+    monkeypatch.setattr(change_store, "PUBLISH_TIMEOUT_S", 1e9)
 
     async def scene() -> None:
         _, master, _ = cluster(tmp_path)
@@ -332,18 +335,18 @@ def test_only_one_of_two_concurrent_edits_of_a_file_succeeds(
         async def change(text: bytes, *wanted: str) -> bytes:
             try:
                 await master.files.changes.change_file(
-                    path, await master.files.changes.put_content(text), wanted
+                    path, await master.files.changes.upload_file_content(text), wanted
                 )
             except Refused as refused:
-                assert refused.code == precondition.CHANGED
+                assert refused.code == precondition.PRECONDITION_FAILED
                 return b""
             return text
 
         async def won(*changes: Coroutine[None, None, bytes]) -> bytes:
-            tasks = [start(each, name="change") for each in changes]
+            tasks = [start_task(each, name="change") for each in changes]
 
             async def are_done() -> bool:
-                await master.clock.advance(change_store.PUBLISH_AGAIN_S)
+                await master.clock.advance(change_store.PUBLISH_RETRY_DELAY_S)
                 return all(task.done() for task in tasks)
 
             await until(are_done)
@@ -363,64 +366,64 @@ def test_only_one_of_two_concurrent_edits_of_a_file_succeeds(
 def test_former_versions_of_a_file_are_kept_with_their_authors(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+    monkeypatch.setattr(change_store, "PUBLISH_TIMEOUT_S", 1e9)
 
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         path = "etc/rules/local_rules.xml"
 
         async def change(text: bytes | None, who: str) -> None:
-            digest = None if text is None else await master.files.changes.put_content(text)
-            await acted(master, master.files.changes.change_file(path, digest, who=who))
+            digest = None if text is None else await master.files.changes.upload_file_content(text)
+            await acted(master, master.files.changes.change_file(path, digest, author=who))
 
         async def told(node: Node) -> list[tuple[str, str]]:
-            now, former = await node.files.changes.versions(path)
+            now, former = await node.files.changes.list_versions(path)
             every = [each for each in (now, *former) if each is not None]
             return [
-                (str(await node.files.changes.version(path, each.item.digest)), each.stamp.who)
+                (str(await node.files.changes.get_version_content(path, each.item.digest)), each.stamp.who)
                 for each in every
             ]
 
         async with running(master, worker):
             await change(b"one", "api:ann")
             master.write(path, "by hand")
-            await master.files.round()
+            await master.files.run_sync_round()
             await change(b"two", "api:bob")
             expected = [("b'two'", "api:bob"), ("b'by hand'", ""), ("b'one'", "api:ann"), ("b'<group/>'", "")]
             assert await told(master) == await told(worker) == expected
             await change(None, "api:ann")
             assert await told(worker) == expected
-            for number in range(versions.MAX_KEPT):
+            for number in range(versions.MAX_VERSIONS_PER_FILE):
                 await change(b"%d" % number, "api:ann")
             await change(b"two", "api:eve")
             kept = await told(worker)
-            assert len(kept) == versions.MAX_KEPT + 1 and kept[0] == ("b'two'", "api:eve")
+            assert len(kept) == versions.MAX_VERSIONS_PER_FILE + 1 and kept[0] == ("b'two'", "api:eve")
             assert kept[-1] == ("b'0'", "api:ann")
-            files = await hub.link("any").files("shared")
+            files = await hub.link("any").open_file_store("shared")
             with pytest.raises(CoordinationError):  # nobody names it any more
                 await files.get(hashlib.sha256(b"by hand").hexdigest())
             with pytest.raises(Refused, match="no such version"):
-                await worker.files.changes.version(path, hashlib.sha256(b"secret\n").hexdigest())
+                await worker.files.changes.get_version_content(path, hashlib.sha256(b"secret\n").hexdigest())
             with pytest.raises(Refused, match="not a file with versions"):
-                await worker.files.changes.versions("etc/authd.pass")
+                await worker.files.changes.list_versions("etc/authd.pass")
 
     asyncio.run(scene())
 
 
-def test_a_changed_group_file_changes_the_bundle(tmp_path: Path) -> None:
+def test_adding_a_group_file_on_the_master_updates_the_agent_bundle_on_workers(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
-            before = worker.files.bundle(("default",))
+            before = worker.files.get_bundle(("default",))
             master.write("etc/shared/default/extra.txt", "more")
             await at_rest(master)
-            await until(lambda: worker.files.bundle(("default",)) != before)
-            assert worker.files.group_store.files_of("default")[0][0] == "agent.conf"
+            await until(lambda: worker.files.get_bundle(("default",)) != before)
+            assert worker.files.group_store.list_file_checksums("default")[0][0] == "agent.conf"
 
     asyncio.run(scene())
 
 
-def test_links_are_neither_read_nor_written_through(tmp_path: Path) -> None:
+def test_sync_does_not_read_or_write_through_symlinks_to_outside_paths(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         outside = tmp_path / "outside"
@@ -429,10 +432,10 @@ def test_links_are_neither_read_nor_written_through(tmp_path: Path) -> None:
         (worker.root / "etc/shared/default").rmdir()
         (worker.root / "etc/shared/default").symlink_to(outside)
         stop = Stop()
-        tasks = [start(node.files.run(stop), name="n") for node in (master, worker)]
+        tasks = [start_task(node.files.run(stop), name="n") for node in (master, worker)]
         await asyncio.wait_for(master.files.settled.wait(), 60)
         await until(lambda: worker.read("etc/rules/local_rules.xml"))
-        await worker.files.round()
+        await worker.files.run_sync_round()
         stop.set()
         await asyncio.gather(*tasks)
         assert worker.read("etc/rules/passwd.xml") is None
@@ -441,22 +444,24 @@ def test_links_are_neither_read_nor_written_through(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_a_worker_waits_for_a_change_that_its_caller_made(tmp_path: Path) -> None:
+def test_wait_for_file_returns_once_the_change_is_replicated_to_the_worker(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         path, content = "etc/shared/default/agent.conf", b"<agent_config></agent_config>"
         async with running(master, worker):
-            digest = await worker.files.changes.put_content(content)
-            changing = start(master.files.changes.change_file(path, digest), name="change")
+            digest = await worker.files.changes.upload_file_content(content)
+            changing = start_task(master.files.changes.change_file(path, digest), name="change")
             await worker.files.wait_for_file(path, lambda here: here == digest)
-            assert worker.files.group_store.contents_of("default")["agent.conf"] == content
+            assert worker.files.group_store.get_file_contents("default")["agent.conf"] == content
             await changing
 
     asyncio.run(scene())
 
 
 @pytest.mark.parametrize("resumes", [True, False])
-def test_an_edit_during_a_lapse_of_the_lease_waits_for_the_next_master(tmp_path: Path, resumes: bool) -> None:
+def test_a_file_edit_made_after_the_master_lease_expires_is_kept_only_if_the_lease_is_regained(
+    tmp_path: Path, resumes: bool
+) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):

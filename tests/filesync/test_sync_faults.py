@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.filesync.test_sync import Node, at_rest, cluster, running
 from tests.support.memory_coordination import Hub
 from tests.support.wait import until
@@ -24,15 +24,15 @@ def test_an_unwritable_folder_does_not_block_other_folders(
         in_the_way.symlink_to(tmp_path / "a volume that is not mounted")
         async with running(master, worker):
             assert worker.read("etc/shared/web/agent.conf") == "<agent_config/>"
-            problem = worker.files.problems()[0]
+            problem = worker.files.list_problems()[0]
             assert "etc/shared/db/agent.conf" in problem and ": make their folder writable" in problem
             for _ in range(3):
-                await worker.files.round()
+                await worker.files.run_sync_round()
             assert caplog.text.count("Error synchronizing etc/shared/db") == 1, "the log has it once"
             in_the_way.unlink()
-            await worker.files.round()
+            await worker.files.run_sync_round()
             assert worker.read("etc/shared/db/agent.conf") == "<agent_config/>"
-            assert worker.files.problems() == []
+            assert worker.files.list_problems() == []
 
     asyncio.run(scene())
 
@@ -46,11 +46,11 @@ def test_a_group_folder_that_links_outside_does_not_crash_the_master(tmp_path: P
         (master.root / "etc/shared/web").symlink_to(outside)
         async with running(master, worker):
             master.write("etc/rules/later.xml", "<group/>")
-            await master.files.round()
+            await master.files.run_sync_round()
             await until(lambda: worker.read("etc/rules/later.xml"))
             assert worker.read("etc/shared/web/secret.txt") is None
             assert [each.name for each in outside.iterdir()] == ["secret.txt"]
-            assert any(f"a link to {outside}" in problem for problem in master.files.problems())
+            assert any(f"a link to {outside}" in problem for problem in master.files.list_problems())
 
     asyncio.run(scene())
 
@@ -67,18 +67,20 @@ def test_a_temporarily_unreadable_file_is_not_treated_as_deleted(tmp_path: Path)
         async with running(master, worker):
             assert worker.read(path) == "<group/>"
             volume.rename(tmp_path / "away")
-            await master.files.round()
-            await worker.files.round()
+            await master.files.run_sync_round()
+            await worker.files.run_sync_round()
             assert worker.read(path) == "<group/>"
-            assert "a file that is not there" in str(master.files.problems())
+            assert "a file that is not there" in str(master.files.list_problems())
             (master.root / path).unlink()
-            await master.files.round()
+            await master.files.run_sync_round()
             await until(lambda: worker.read(path) is None)
 
     asyncio.run(scene())
 
 
-def test_files_that_agents_cannot_take_are_named(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_oversized_binary_or_badly_named_group_files_are_skipped_and_reported(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         group = master.root / "etc/shared/default"
@@ -89,23 +91,23 @@ def test_files_that_agents_cannot_take_are_named(tmp_path: Path, caplog: pytest.
         (group / "two\nlines").write_text("x")
         async with running(master, worker):
             assert worker.read("etc/shared/default/Prüfung.txt") == "read by all"
-            bundle = worker.files.bundle(("default",))
+            bundle = worker.files.get_bundle(("default",))
             assert bundle is not None and "!11 Prüfung.txt\nread by all".encode() in bundle.data
-            assert worker.files.group_store.left_out_of("default") == [
+            assert worker.files.group_store.list_excluded_group_files("default") == [
                 ("tool.bin", "it has NUL bytes, which agents cannot read")
             ]
-            left_out = dict(master.files.group_store.left_out_of("default"))
+            left_out = dict(master.files.group_store.list_excluded_group_files("default"))
             assert left_out["image.iso"] == "it is larger than 32 MiB"
             assert left_out.keys() == {"image.iso", "tool.bin", "two\nlines"}
-            await master.files.round()
+            await master.files.run_sync_round()
             assert caplog.text.count("image.iso is left out: it is larger than 32 MiB") == 1
-            told = " ".join(master.files.problems())
+            told = " ".join(master.files.list_problems())
             assert all(name in told for name in ("image.iso", "tool.bin", "two")) and "\n" not in told
 
     asyncio.run(scene())
 
 
-def test_the_files_of_a_group_reach_agents_as_one_version(tmp_path: Path) -> None:
+def test_gradually_copied_group_files_reach_agents_as_one_atomic_update(tmp_path: Path) -> None:
     """Somebody copies 200 files into a group on the master, a part of them in each round."""
 
     async def scene() -> None:
@@ -114,7 +116,7 @@ def test_the_files_of_a_group_reach_agents_as_one_version(tmp_path: Path) -> Non
 
         def look() -> None:
             for name, node in (("master", master), ("worker", worker)):
-                bundle = node.files.bundle(("default",))
+                bundle = node.files.get_bundle(("default",))
                 assert bundle is not None
                 sums[name].add(bundle.md5)
 
@@ -126,29 +128,31 @@ def test_the_files_of_a_group_reach_agents_as_one_version(tmp_path: Path) -> Non
                     await master.clock.advance(2.0)
                     await worker.clock.advance(2.0)
                     look()
-            publishing = start(at_rest(master), name="publishing")
+            publishing = start_task(at_rest(master), name="publishing")
             while not publishing.done():
                 look()
                 await asyncio.sleep(0)
             await until(lambda: worker.read("etc/shared/default/199.txt"))
-            await worker.files.round()
+            await worker.files.run_sync_round()
             look()
             assert sums["master"] == sums["worker"] and len(sums["worker"]) == 2
 
     asyncio.run(scene())
 
 
-def test_an_incomplete_version_is_applied_after_a_timeout(tmp_path: Path) -> None:
+def test_worker_applies_a_manifest_update_after_a_timeout_if_its_end_marker_never_arrives(
+    tmp_path: Path,
+) -> None:
     """A master of an older release does not write it."""
 
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
-            master.files.manifest.end_version = _never  # type: ignore[method-assign]
+            master.files.manifest.commit_version = _never  # type: ignore[method-assign]
             master.write("etc/rules/later.xml", "<group/>")
-            await master.files.round()
-            await until(lambda: worker.files.manifest.part_heard_at is not None)
-            await worker.files.round()
+            await master.files.run_sync_round()
+            await until(lambda: worker.files.manifest.last_entry_received_at is not None)
+            await worker.files.run_sync_round()
             assert worker.read("etc/rules/later.xml") is None
             await worker.clock.advance(10.0)
             await until(lambda: worker.read("etc/rules/later.xml"))
@@ -159,14 +163,14 @@ def test_an_incomplete_version_is_applied_after_a_timeout(tmp_path: Path) -> Non
     asyncio.run(scene())
 
 
-def test_a_stopping_master_publishes_pending_edits(tmp_path: Path) -> None:
+def test_a_stopping_master_replicates_file_edits_that_are_still_being_debounced(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):
             master.write("etc/shared/default/agent.conf", "<agent_config>new</agent_config>")
-            await master.files.round()
+            await master.files.run_sync_round()
             assert worker.read("etc/shared/default/agent.conf") == "<agent_config/>\n"
-            await master.files.finish()
+            await master.files.publish_pending_edits()
             await until(
                 lambda: worker.read("etc/shared/default/agent.conf") == "<agent_config>new</agent_config>"
             )
@@ -174,7 +178,9 @@ def test_a_stopping_master_publishes_pending_edits(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_a_file_that_an_operator_placed_is_not_replaced_by_the_template(tmp_path: Path) -> None:
+def test_a_symlinked_agent_conf_from_a_configmap_is_not_replaced_by_the_default_template(
+    tmp_path: Path,
+) -> None:
     """A ConfigMap as Kubernetes mounts it: names are links through a link to the present version."""
 
     async def scene() -> None:
@@ -186,9 +192,9 @@ def test_a_file_that_an_operator_placed_is_not_replaced_by_the_template(tmp_path
         (group / "..data").symlink_to("..2026_12_18")
         (group / "agent.conf").symlink_to("..data/agent.conf")
         stop = Stop()
-        task = start(master.files.run(stop), name="master")
+        task = start_task(master.files.run(stop), name="master")
         await asyncio.wait_for(master.files.settled.wait(), 60)
-        bundle = master.files.bundle(("web",))
+        bundle = master.files.get_bundle(("web",))
         assert bundle is not None and b"mine" in bundle.data
         assert (group / "agent.conf").is_symlink()
         (group / "..2026_12_19").mkdir()
@@ -196,7 +202,7 @@ def test_a_file_that_an_operator_placed_is_not_replaced_by_the_template(tmp_path
         (group / "..new").symlink_to("..2026_12_19")
         (group / "..new").rename(group / "..data")
         await at_rest(master)
-        bundle = master.files.bundle(("web",))
+        bundle = master.files.get_bundle(("web",))
         assert bundle is not None and b"newer" in bundle.data
         stop.set()
         await task

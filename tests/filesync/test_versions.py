@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from garrison.core.errors import PeerError
 from garrison.filesync.manifest import SharedItem
 from garrison.filesync.versions import (
-    MAX_GONE,
-    MAX_KEPT,
+    MAX_DELETED_FILES,
+    MAX_VERSIONS_PER_FILE,
     ChangeStamp,
     FileVersion,
     append_version,
@@ -18,7 +18,7 @@ from garrison.filesync.versions import (
     decode_versions,
     encode_version,
     encode_versions,
-    paths_to_prune,
+    find_deleted_files_to_forget,
 )
 
 MIB = 1 << 20
@@ -33,21 +33,21 @@ def version(number: int, size: int = 1) -> FileVersion:
 
 def test_the_newest_versions_are_kept_within_count_and_size_limits() -> None:
     kept: tuple[FileVersion, ...] = ()
-    for number in range(MAX_KEPT + 5):
+    for number in range(MAX_VERSIONS_PER_FILE + 5):
         kept = append_version(kept, version(number))
-    assert [each.stamp.at for each in kept] == list(range(5, MAX_KEPT + 5))
+    assert [each.stamp.at for each in kept] == list(range(5, MAX_VERSIONS_PER_FILE + 5))
     kept = append_version(kept, version(90, 30 * MIB))
     kept = append_version(kept, version(91, 30 * MIB))
     kept = append_version(kept, version(92, 30 * MIB))
     assert [each.stamp.at for each in kept] == [91, 92]
 
 
-def test_versions_of_the_most_recently_deleted_files_are_kept() -> None:
-    every = {f"etc/rules/{number}.xml": (version(number),) for number in range(MAX_GONE + 3)}
-    assert paths_to_prune(every, ["etc/rules/0.xml"]) == ["etc/rules/2.xml", "etc/rules/1.xml"]
+def test_the_version_history_of_the_oldest_deleted_files_is_pruned_beyond_the_limit() -> None:
+    every = {f"etc/rules/{number}.xml": (version(number),) for number in range(MAX_DELETED_FILES + 3)}
+    assert find_deleted_files_to_forget(every, ["etc/rules/0.xml"]) == ["etc/rules/2.xml", "etc/rules/1.xml"]
 
 
-def test_version_entries_round_trip() -> None:
+def test_encoded_file_version_entries_decode_unchanged() -> None:
     both = (version(1), version(2))
     assert decode_versions(encode_versions(both)) == both
     assert decode_version(encode_version(both[0])) == both[0]
@@ -56,7 +56,7 @@ def test_version_entries_round_trip() -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_entry_is_versions_or_an_error(value: bytes) -> None:
+def test_arbitrary_version_list_entry_is_decoded_or_raises_peer_error(value: bytes) -> None:
     try:
         found = decode_versions(value)
     except PeerError:
@@ -67,6 +67,6 @@ def test_any_entry_is_versions_or_an_error(value: bytes) -> None:
 @pytest.mark.parametrize(
     "more", ['"at": "now"', '"at": true', '"who": 7', '"node": "%s"' % ("n" * 129), '"at": NaN']
 )
-def test_a_malformed_change_stamp_is_refused(more: str) -> None:
+def test_a_file_version_with_a_malformed_author_or_timestamp_raises_peer_error(more: str) -> None:
     with pytest.raises(PeerError):
         decode_version(f'{{"digest": "{"a" * 64}", "size": 3, {more}}}'.encode())

@@ -9,10 +9,10 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.masked import masked_configuration
+from garrison.config.masked import mask_configuration
 from garrison.config.model import RetentionConfig
-from garrison.config.protected import check_protected_settings
-from garrison.config.reader import load_manager
+from garrison.config.protected import find_protected_option_violations
+from garrison.config.reader import load_manager_config
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError
 from tests.history.search.written import NOON
@@ -27,7 +27,9 @@ def home_with(folder: Path, history: str = "") -> Home:
     return home
 
 
-def test_an_import_adds_each_alert_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_importing_the_same_alert_files_twice_creates_no_duplicates_in_the_history(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     home, other, stock = home_with(tmp_path / "home"), home_with(tmp_path / "other"), tmp_path / "stock"
     old = write_alerts(stock, NOON - 86400)
     old.with_suffix(".json.gz").write_bytes(gzip.compress(old.read_bytes()))
@@ -63,26 +65,26 @@ def test_an_import_adds_each_alert_once(tmp_path: Path, capsys: pytest.CaptureFi
         ("search x", "does not run here"),
     ],
 )
-def test_wrong_input_is_named(
+def test_invalid_arguments_exit_with_status_2_and_an_error_message(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], words: str, error: str
 ) -> None:
     assert main([*words.split(), "--home", str(home_with(tmp_path).root)]) == 2
     assert error in capsys.readouterr().err
 
 
-def test_the_documented_configuration_is_read_and_its_keys_are_secret(tmp_path: Path) -> None:
+def test_documented_history_config_is_parsed_and_its_s3_secret_key_is_masked(tmp_path: Path) -> None:
     page = (Path(__file__).parents[2] / "docs/history.md").read_text()
     home = home_with(tmp_path, page.partition("<history>\n")[2].partition("</history>")[0])
-    config = load_manager(home).config.history
+    config = load_manager_config(home).config.history
     assert (config.events, config.copy_from) == (
         RetentionConfig(max_age_s=30 * 86400, max_bytes=50 << 30),
         ("m2",),
     )
-    [refusal] = check_protected_settings(
+    [refusal] = find_protected_option_violations(
         decode_xml(home.conf.read_text(), "").children[0].children, "an upload"
     )
     assert refusal.found == "<s3> of <history> names another bucket"
-    assert config.bucket and config.bucket.secret_key not in repr(config) + masked_configuration(
+    assert config.bucket and config.bucket.secret_key not in repr(config) + mask_configuration(
         home.conf.read_text()
     )
 
@@ -97,6 +99,6 @@ def test_the_documented_configuration_is_read_and_its_keys_are_secret(tmp_path: 
         "<s3><url>s3://one</url><access_key>a</access_key></s3>",
     ],
 )
-def test_wrong_options_name_their_line(tmp_path: Path, text: str) -> None:
+def test_invalid_history_option_raises_config_error_with_its_line_number(tmp_path: Path, text: str) -> None:
     with pytest.raises(ConfigError, match=r"ossec\.conf:2: error"):
-        load_manager(home_with(tmp_path, text))
+        load_manager_config(home_with(tmp_path, text))

@@ -19,7 +19,7 @@ from garrison.coordination.transfer import Transfers
 from garrison.core.clock import SystemClock
 from garrison.core.errors import Refused, StoreError
 from garrison.history.copies import service
-from garrison.history.copies.bucket_client import download, upload
+from garrison.history.copies.bucket_client import download_segments, upload_segments
 from garrison.history.copies.service import HistoryCopies, ReadSegment
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import merge_segments
@@ -35,9 +35,9 @@ class DirectLink:
 
     def __init__(self) -> None:
         self._served: dict[str, Any] = {}
-        self.serve = self._served.__setitem__
+        self.register_handler = self._served.__setitem__
 
-    async def call(self, node: str, name: str, data: bytes, within_s: float) -> Any:
+    async def call(self, node: str, name: str, data: bytes, timeout_s: float) -> Any:
         return await self._served[name](data)
 
 
@@ -51,7 +51,7 @@ def own(tmp_path: Path) -> SegmentFolder:
     return SegmentFolder(tmp_path / "own", "alerts")
 
 
-def test_a_copy_follows_merges_and_survives_its_node(
+def test_history_replica_mirrors_segment_merges_and_survives_deletion_of_the_source_files(
     tmp_path: Path, own: SegmentFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service, "PAGE_NAMES", 1)
@@ -64,12 +64,12 @@ def test_a_copy_follows_merges_and_survives_its_node(
     )
     for change, files in (
         (list, 2),
-        (lambda: merge_segments(own, sorted(own.segments())), 1),
+        (lambda: merge_segments(own, sorted(own.list_segments())), 1),
         (lambda: shutil.rmtree(own.path), 1),
     ):
         change()
-        asyncio.run(holder.round())
-        assert (holder.problems, len(copy.segments()), times_of(tmp_path, owner="..")) == (
+        asyncio.run(holder.copy_new_segments())
+        assert (holder.problems, len(copy.list_segments()), times_of(tmp_path, owner="..")) == (
             [],
             files,
             [NOON, NOON + 1],
@@ -78,7 +78,7 @@ def test_a_copy_follows_merges_and_survives_its_node(
     with pytest.raises(Refused, match="no such segment"):
         asyncio.run(call_node(link, "m2", ReadSegment("alerts", "../../../etc/client.keys", 1)))
     with pytest.raises(StoreError, match="wrong checksum"):
-        copy.receive(copy.segments()[0], b"other bytes")
+        copy.store_segment_copy(copy.list_segments()[0], b"other bytes")
 
 
 @pytest.fixture
@@ -108,7 +108,7 @@ def bucket(tmp_path: Path) -> Iterator[HistoryBucketConfig]:
             server.kill()
 
 
-def test_a_bucket_repairs_and_restores_a_history(
+def test_s3_copy_repairs_a_damaged_segment_and_restores_the_history(
     tmp_path: Path, own: SegmentFolder, bucket: HistoryBucketConfig
 ) -> None:
     link: Any = DirectLink()
@@ -116,17 +116,17 @@ def test_a_bucket_repairs_and_restores_a_history(
     wrong = HistoryCopies(
         link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock()
     )
-    asyncio.run(wrong.round())
+    asyncio.run(wrong.copy_new_segments())
     assert "s3://history/site/: SignatureDoesNotMatch" in wrong.problems[0]
-    upload(own.logs, bucket, "m1")
-    merge_segments(own, sorted(own.segments()))
-    upload(own.logs, bucket, "m1")
-    [segment] = own.segments()
+    upload_segments(own.logs, bucket, "m1")
+    merge_segments(own, sorted(own.list_segments()))
+    upload_segments(own.logs, bucket, "m1")
+    [segment] = own.list_segments()
     assert [each.name for each in (tmp_path / "s3/history/site/m1/alerts").glob("*/*")] == [segment.name]
     (own.path / segment.path).write_bytes(b"damaged")
-    assert not own.verify(segment)
-    upload(own.logs, bucket, "m1")
+    assert not own.verify_checksum(segment)
+    upload_segments(own.logs, bucket, "m1")
     assert times_of(own.logs) == [NOON, NOON + 1]
-    upload(tmp_path, bucket, "m1")  # the same node with an empty disk
-    assert [list(download(tmp_path, bucket, "m1")) for _ in range(2)] == [[segment], []]
+    upload_segments(tmp_path, bucket, "m1")  # the same node with an empty disk
+    assert [list(download_segments(tmp_path, bucket, "m1")) for _ in range(2)] == [[segment], []]
     assert times_of(tmp_path) == [NOON, NOON + 1]

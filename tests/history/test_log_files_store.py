@@ -11,10 +11,10 @@ from pathlib import Path
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, DayFile, OutputStream
 from garrison.config.home import Home
 from garrison.config.model import HistoryConfig
-from garrison.config.parse import parse_manager
+from garrison.config.parse import parse_manager_config
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.log_files_store import delete_old_log_files
-from garrison.history.sealer import seal_due
+from garrison.history.sealer import seal_and_merge_due_files
 from garrison.outputs.service import OutputSet
 from tests.history.written import seal_all, write_alerts
 from tests.support.clock import FakeClock, SeededEntropy
@@ -24,7 +24,7 @@ NOW_MS = int(datetime(2026, 3, 20, 12).timestamp() * 1000)
 
 
 def history_of(text: str) -> HistoryConfig:
-    return parse_manager(f"<ossec_config><history>{text}</history></ossec_config>").config.history
+    return parse_manager_config(f"<ossec_config><history>{text}</history></ossec_config>").config.history
 
 
 def write(logs: Path, stream: OutputStream, days_ago: int, size_bytes: int = 0) -> Path:
@@ -38,7 +38,7 @@ def write(logs: Path, stream: OutputStream, days_ago: int, size_bytes: int = 0) 
     return path
 
 
-def test_old_alert_files_wait_for_the_history_and_then_for_an_output(tmp_path: Path) -> None:
+def test_expired_alert_file_is_deleted_only_after_history_and_outputs_have_read_it(tmp_path: Path) -> None:
     config = history_of("<alert_files><max_age>5d</max_age></alert_files>")
     old, text, young = (
         write(tmp_path, ALERTS_JSON, 6),
@@ -47,7 +47,7 @@ def test_old_alert_files_wait_for_the_history_and_then_for_an_output(tmp_path: P
     )
     archive = write(tmp_path, ARCHIVES_JSON, 6)
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"]
-    assert list(seal_due(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
     assert delete_old_log_files(tmp_path, config, {old.with_suffix(""): "siem"}, NOW_MS) == [
         "the output 'siem'"
     ]
@@ -56,16 +56,16 @@ def test_old_alert_files_wait_for_the_history_and_then_for_an_output(tmp_path: P
     assert [path.exists() for path in (old, text, young, archive)] == [False, False, True, True]
 
 
-def test_an_alert_file_stays_while_its_segment_is_damaged(tmp_path: Path) -> None:
+def test_expired_alert_file_is_not_deleted_while_its_parquet_segment_is_damaged(tmp_path: Path) -> None:
     old = write(tmp_path, ALERTS_JSON, 6)
-    assert list(seal_due(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
     (segment,) = tmp_path.rglob("*.parquet")
     segment.write_bytes(bytes(segment.stat().st_size))
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()
 
 
-def test_without_options_files_live_as_long_as_the_alerts_of_the_history(tmp_path: Path) -> None:
+def test_log_file_retention_defaults_to_the_max_age_of_the_alert_history(tmp_path: Path) -> None:
     delete_old_log_files(tmp_path, HistoryConfig(), {}, NOW_MS - 500 * 86_400_000)
     files = [write(tmp_path, ARCHIVES_JSON, days_ago) for days_ago in range(0, 400, 20)]
     delete_old_log_files(tmp_path, HistoryConfig(), {}, NOW_MS + 3650 * 86_400_000)
@@ -89,15 +89,17 @@ def test_a_size_limit_deletes_the_oldest_days_and_never_today(tmp_path: Path) ->
     assert [path for path in files if path.exists()] == files[:1]
 
 
-def test_an_output_names_the_files_that_it_has_not_delivered(tmp_path: Path) -> None:
+def test_outputs_list_the_alert_files_that_they_have_not_delivered_yet(tmp_path: Path) -> None:
     def output(name: str, more: str) -> str:
         return f"<output><type>webhook</type><output_name>{name}</output_name><hook_url>http://127.0.0.1:1/</hook_url>{more}</output>"
 
     async def undelivered(text: str) -> dict[Path, str]:
         outputs = OutputSet(Home(tmp_path), "m1", "host", FakeClock(), SeededEntropy())
-        await outputs.use(parse_manager(f"<ossec_config>{text}</ossec_config>").config.outputs)
-        names = outputs.undelivered()
-        await outputs.use(())
+        await outputs.apply_config(
+            parse_manager_config(f"<ossec_config>{text}</ossec_config>").config.outputs
+        )
+        names = outputs.find_undelivered_files()
+        await outputs.apply_config(())
         return names
 
     old = write(tmp_path / "logs", ALERTS_JSON, 4000)
@@ -107,7 +109,7 @@ def test_an_output_names_the_files_that_it_has_not_delivered(tmp_path: Path) -> 
     }
 
 
-def test_the_file_of_yesterday_stays_until_it_is_compressed(tmp_path: Path) -> None:
+def test_size_limit_deletes_yesterdays_log_file_only_after_it_is_compressed(tmp_path: Path) -> None:
     config, compressed = (
         history_of("<archive_files><max_size>1M</max_size></archive_files>"),
         write(tmp_path, ARCHIVES_JSON, 1, 2 << 20),
@@ -119,20 +121,22 @@ def test_the_file_of_yesterday_stays_until_it_is_compressed(tmp_path: Path) -> N
     assert not compressed.exists()
 
 
-def test_an_alert_file_stays_while_one_of_its_segments_is_damaged(tmp_path: Path) -> None:
+def test_expired_alert_file_is_not_deleted_while_one_of_several_segments_is_damaged(tmp_path: Path) -> None:
     at = NOW_MS / 1000 - 6 * 86400
     for second in (0, 1):
         old = write_alerts(tmp_path, at + second)
         (segment,) = seal_all(tmp_path)
-    SegmentFolder(tmp_path, "alerts").file_of(segment).write_bytes(b"damaged")
+    SegmentFolder(tmp_path, "alerts").get_segment_path(segment).write_bytes(b"damaged")
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()
 
 
-def test_files_from_before_an_upgrade_or_an_import_go_only_with_an_explicit_limit(tmp_path: Path) -> None:
+def test_log_files_that_predate_an_upgrade_are_deleted_only_if_file_retention_is_configured(
+    tmp_path: Path,
+) -> None:
     short = "<alerts><max_age>2d</max_age></alerts>"
     files = [write(tmp_path, stream, 9) for stream in (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON)]
-    assert list(seal_due(tmp_path, NOW_MS, 1)) == []
+    assert list(seal_and_merge_due_files(tmp_path, NOW_MS, 1)) == []
     assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS) == []
     files.append(write(tmp_path, ALERTS_TEXT, 20))
     assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS + 5 * 86_400_000) == []
@@ -142,9 +146,9 @@ def test_files_from_before_an_upgrade_or_an_import_go_only_with_an_explicit_limi
     assert [path.exists() for path in files] == [False, False, True, False]
 
 
-def test_an_alert_file_stays_when_the_history_cannot_read_its_lines(tmp_path: Path) -> None:
+def test_expired_alert_file_is_not_deleted_when_the_history_cannot_parse_its_lines(tmp_path: Path) -> None:
     old = write(tmp_path, ALERTS_JSON, 6)
     old.write_bytes(gzip.compress(b"an alert in another form\n" * 3))
-    list(seal_due(tmp_path, NOW_MS, 1))
+    list(seal_and_merge_due_files(tmp_path, NOW_MS, 1))
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()

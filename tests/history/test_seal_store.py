@@ -23,7 +23,7 @@ from tests.history.written import arrived, seal_all, spool, times_of, write_aler
 NOW_MS = int(NOON * 1000)
 
 
-def test_events_come_back_as_they_arrived(tmp_path: Path) -> None:
+def test_stored_events_are_read_back_unchanged_and_in_arrival_order(tmp_path: Path) -> None:
     logs = tmp_path / "it's [a] home=1"
     texts = [*HOSTILE, b"two\nlines \x00"]
     events = [arrived(alert(NOON + at // 3, log=log, agent=at % 2)) for at, log in enumerate(texts * 3)]
@@ -31,17 +31,19 @@ def test_events_come_back_as_they_arrived(tmp_path: Path) -> None:
         spool(logs, part)
         seal_all(logs)
     folder = SegmentFolder(logs, "events")
-    merge_segments(folder, sorted(folder.segments()))
+    merge_segments(folder, sorted(folder.list_segments()))
     spool(logs, events[20:])
     arrivals = [arrival for arrival, _ in events]
     with HistoryReader(logs, "events", NOON, NOON + 9) as reader:
         assert [len(part.segments) for part in reader.parts] == [1, 0]
-        assert [each for batch in reader.arrivals() for each in batch] == arrivals[:27]
-        assert [each for batch in reader.arrivals(["001"]) for each in batch] == arrivals[1:27:2]
-        assert (reader.count(), reader.count([]), reader.faults) == (27, 0, [])
+        assert [each for batch in reader.iter_event_batches() for each in batch] == arrivals[:27]
+        assert [each for batch in reader.iter_event_batches(["001"]) for each in batch] == arrivals[1:27:2]
+        assert (reader.count_records(), reader.count_records([]), reader.read_errors) == (27, 0, [])
 
 
-def test_alerts_and_events_have_the_same_columns(tmp_path: Path) -> None:
+def test_the_same_log_stored_as_an_alert_and_as_an_event_has_equal_history_column_values(
+    tmp_path: Path,
+) -> None:
     dynamic = [(b"win.eventdata.targetUserName", b"Bob"), (b"win.eventdata.hashes", b"MD5=" + b"AB" * 16)]
     verdict = alert(NOON, agent=4, static={"srcip": b"::1"}, dynamic=dynamic)
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([verdict]))
@@ -55,7 +57,7 @@ def test_alerts_and_events_have_the_same_columns(tmp_path: Path) -> None:
             ]
 
 
-def test_unusual_fields_change_no_column_and_late_values_are_kept(tmp_path: Path) -> None:
+def test_alerts_with_unusual_fields_are_stored_without_changing_the_parquet_columns(tmp_path: Path) -> None:
     head = b'{"timestamp":"2026-11-25T13:00:00.000+0100"'
     odd = [
         b'"data":' + json.dumps({f"f{number}": number for number in range(10_000)}).encode(),
@@ -87,7 +89,9 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("failure", FAILURES)
-def test_a_failing_sealer_loses_and_doubles_nothing(tmp_path: Path, failure: str) -> None:
+def test_crash_or_write_error_while_writing_a_segment_loses_or_duplicates_no_alert(
+    tmp_path: Path, failure: str
+) -> None:
     write_alerts(tmp_path, NOON)
     seal_all(tmp_path)
     path = write_alerts(tmp_path, NOON + 1)
@@ -95,9 +99,9 @@ def test_a_failing_sealer_loses_and_doubles_nothing(tmp_path: Path, failure: str
 import os, resource, sys
 from pathlib import Path
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.sealer import seal_due
+from garrison.history.sealer import seal_and_merge_due_files
 {FAILURES[failure]}
-print(*seal_due(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
+print(*seal_and_merge_due_files(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
     done = subprocess.run([sys.executable, "-c", program, tmp_path], capture_output=True, timeout=120)
     assert done.returncode == -9 or b"File too large" in done.stdout, done
     assert times_of(tmp_path) == [NOON, NOON + 1]
@@ -105,10 +109,10 @@ print(*seal_due(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     path.unlink()
     assert times_of(tmp_path) == [NOON, NOON + 1]
-    assert sum(each.records for each in SegmentFolder(tmp_path, "alerts").segments()) == 2
+    assert sum(each.records for each in SegmentFolder(tmp_path, "alerts").list_segments()) == 2
 
 
-def test_a_damaged_segment_is_named_and_made_again_and_foreign_files_stay(tmp_path: Path) -> None:
+def test_damaged_segment_is_reported_and_rebuilt_and_unrelated_files_are_not_deleted(tmp_path: Path) -> None:
     for at in (NOON, NOON + 1):
         write_alerts(tmp_path, at)
         [segment] = seal_all(tmp_path)
@@ -118,27 +122,27 @@ def test_a_damaged_segment_is_named_and_made_again_and_foreign_files_stay(tmp_pa
     for each in foreign:
         each.write_text("not ours")
     with HistoryReader(tmp_path, "alerts", NOON, NOON + 9) as reader:
-        assert reader.count() == 1 and segment.name in reader.faults[0]
+        assert reader.count_records() == 1 and segment.name in reader.read_errors[0]
     assert times_of(tmp_path) == [NOON, NOON + 1]
     assert seal_all(tmp_path) == [segment]
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     assert all(each.exists() for each in foreign) and not list(tmp_path.rglob("*.damaged"))
 
 
-def test_a_merge_does_not_disturb_a_reader(tmp_path: Path) -> None:
+def test_open_reader_returns_all_records_after_its_segments_are_merged(tmp_path: Path) -> None:
     for at in (NOON, NOON + 1):
         write_alerts(tmp_path, at)
         seal_all(tmp_path)
     folder = SegmentFolder(tmp_path, "alerts")
     with HistoryReader(tmp_path, "alerts", NOON, NOON + 9) as reader:
-        merge_segments(folder, sorted(folder.segments()))
+        merge_segments(folder, sorted(folder.list_segments()))
         delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
-        assert (reader.count(), reader.faults) == (2, [])
+        assert (reader.count_records(), reader.read_errors) == (2, [])
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
-    assert [each.records for each in folder.segments()] == [2]
+    assert [each.records for each in folder.list_segments()] == [2]
 
 
-def test_a_compressed_file_continues_its_plain_form_even_when_it_is_cut(tmp_path: Path) -> None:
+def test_gzipped_log_file_is_read_from_the_last_offset_and_retried_if_truncated(tmp_path: Path) -> None:
     write_alerts(tmp_path, NOON)
     seal_all(tmp_path)
     path = write_alerts(tmp_path, NOON + 1)

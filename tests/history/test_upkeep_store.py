@@ -17,7 +17,7 @@ from garrison.history.reader import HistoryReader
 from garrison.history.retention import StoredFile, find_expired_files
 from garrison.history.segments import DAY_MS, GONE, Kind
 from garrison.history.source_logs import list_log_paths
-from garrison.history.upkeep_store import delete_obsolete_files, survey_local_folders
+from garrison.history.upkeep_store import delete_obsolete_files, scan_local_history_folders
 from tests.history.search.written import NOON, alert
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
 
@@ -28,7 +28,7 @@ def stored(kind: Kind, days: int) -> StoredFile:
     return StoredFile(NOW_MS - days * DAY_MS, NOW_MS - days * DAY_MS, kind, 100, 1, Path())
 
 
-def test_each_limit_deletes_the_oldest_files() -> None:
+def test_age_size_and_disk_limits_each_expire_the_oldest_files() -> None:
     files = [stored("events", days) for days in (1, 2, 20, 31)] + [
         stored("alerts", days) for days in (1, 25, 40)
     ]
@@ -41,12 +41,12 @@ def test_each_limit_deletes_the_oldest_files() -> None:
 
 
 @pytest.mark.parametrize("days", [365, -365])
-def test_a_clock_that_jumps_by_a_year_deletes_nothing(days: int) -> None:
+def test_no_history_file_expires_when_the_clock_jumps_forward_by_a_year(days: int) -> None:
     files = [stored("events", age) for age in (0, 10, 29, -days)]
     assert not find_expired_files(files, HistoryConfig(), NOW_MS + days * DAY_MS + 1000, 1 << 40)
 
 
-def test_deleted_alerts_are_logged_and_not_sealed_again(
+def test_expired_alerts_are_deleted_with_a_log_line_and_not_written_to_parquet_again(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     old = write_alerts(tmp_path, NOON - 3 * 86400)
@@ -61,12 +61,15 @@ def test_deleted_alerts_are_logged_and_not_sealed_again(
     assert old.exists() and not seal_all(tmp_path) and times_of(tmp_path) == [NOON]
 
 
-def test_the_open_spool_waits_for_its_time_and_is_never_deleted(tmp_path: Path) -> None:
+def test_the_active_event_spool_is_converted_to_parquet_after_the_interval_but_never_deleted(
+    tmp_path: Path,
+) -> None:
     spool(tmp_path, [arrived(alert(NOON))])
     [(_, path)] = list_log_paths(tmp_path, "events")
     (tmp_path / "history/spool/events.json").hardlink_to(path)
     assert [
-        len(survey_local_folders(tmp_path, NOW_MS + ms)[1].due(60)) for ms in (59_000, 60_000, -DAY_MS)
+        len(scan_local_history_folders(tmp_path, NOW_MS + ms)[1].find_files_to_seal(60))
+        for ms in (59_000, 60_000, -DAY_MS)
     ] == [
         0,
         1,
@@ -77,29 +80,35 @@ def test_the_open_spool_waits_for_its_time_and_is_never_deleted(tmp_path: Path) 
     assert path.exists()
 
 
-def test_upkeep_seals_and_deletes_a_closed_spool_and_detects_corruption(tmp_path: Path) -> None:
+def test_maintenance_replaces_a_closed_event_spool_with_parquet_and_reports_a_corrupt_file(
+    tmp_path: Path,
+) -> None:
     at = int(SystemClock().now().timestamp()) - 600
     spool(tmp_path, [arrived(alert(at))])
     [(_, path)] = list_log_paths(tmp_path, "events")
     os.utime(path, (at, at))
     keeper = HistoryKeeper(tmp_path, HistoryConfig(), SystemClock())
-    asyncio.run(keeper.round())
+    asyncio.run(keeper.run_maintenance())
     assert (keeper.problems, keeper.since) == ([], {"alerts": 0, "events": at})
     assert not path.exists() and times_of(tmp_path, "events") == [at]
     [sealed] = tmp_path.rglob("*.parquet")
     sealed.write_bytes(sealed.read_bytes().replace(b"hello", b"jello"))
-    asyncio.run(keeper.round())
+    asyncio.run(keeper.run_maintenance())
     assert f"{sealed.stem}.damaged" in keeper.problems[0]
 
 
-def test_a_long_reader_keeps_only_the_spool_files_that_it_knows(tmp_path: Path) -> None:
+def test_an_open_history_reader_protects_only_preexisting_spool_files_from_deletion(tmp_path: Path) -> None:
     spool(tmp_path, [arrived(alert(NOON - 86400))])
     known = list_log_paths(tmp_path, "events")
     with HistoryReader(tmp_path, "events", 0, NOON) as reader:
         spool(tmp_path, [arrived(alert(NOON))])
         seal_all(tmp_path)
         delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
-        assert (list_log_paths(tmp_path, "events"), reader.count(), reader.faults) == (known, 1, [])
+        assert (list_log_paths(tmp_path, "events"), reader.count_records(), reader.read_errors) == (
+            known,
+            1,
+            [],
+        )
 
 
 def with_every_kind_of_file(logs: Path) -> SegmentFolder:
@@ -108,26 +117,29 @@ def with_every_kind_of_file(logs: Path) -> SegmentFolder:
         write_alerts(logs, NOON - day * 86400)
     seal_all(logs)
     folder = SegmentFolder(logs, "alerts")
-    deleted, damaged, _ = sorted(folder.segments())
-    folder.mark(deleted, GONE)
-    folder.file_of(damaged).write_bytes(b"damaged")
-    assert not folder.verify(damaged)
+    deleted, damaged, _ = sorted(folder.list_segments())
+    folder.set_segment_state(deleted, GONE)
+    folder.get_segment_path(damaged).write_bytes(b"damaged")
+    assert not folder.verify_checksum(damaged)
     return folder
 
 
-def test_only_parquet_files_lie_among_the_segments_also_after_an_upgrade(tmp_path: Path) -> None:
+def test_segment_folder_contains_only_parquet_files_even_after_an_upgrade(tmp_path: Path) -> None:
     def suffixes(top: Path) -> list[str]:
         return sorted(path.suffix for path in top.glob("*/*"))
 
     folder = with_every_kind_of_file(tmp_path)
-    segments = sorted(folder.segments())
-    assert (suffixes(folder.path), suffixes(folder.notes)) == ([".parquet"], [".damaged", ".gone", ".words"])
-    for note in list(folder.notes.glob("*/*")):
-        note.rename(folder.path / note.relative_to(folder.notes))  # the places of version 0.3.0
-    assert sorted(folder.segments()) == segments and folder.words(segments[-1])
+    segments = sorted(folder.list_segments())
+    assert (suffixes(folder.path), suffixes(folder.sidecar_path)) == (
+        [".parquet"],
+        [".damaged", ".gone", ".words"],
+    )
+    for note in list(folder.sidecar_path.glob("*/*")):
+        note.rename(folder.path / note.relative_to(folder.sidecar_path))  # the places of version 0.3.0
+    assert sorted(folder.list_segments()) == segments and folder.read_word_index(segments[-1])
     delete_obsolete_files(tmp_path, HistoryConfig(), round(NOON * 1000))
     assert suffixes(folder.path) == [".parquet"]
-    assert sorted(folder.segments()) == segments and folder.words(segments[-1])
+    assert sorted(folder.list_segments()) == segments and folder.read_word_index(segments[-1])
 
 
 def spanning(first_days: float, last_days: float) -> StoredFile:
@@ -149,7 +161,9 @@ def spanning(first_days: float, last_days: float) -> StoredFile:
         ([(33, 33), (35, 10)], [0]),
     ],
 )
-def test_a_file_expires_with_its_newest_record(ages: list[tuple[float, float]], deleted: list[int]) -> None:
+def test_history_file_expires_only_when_its_newest_record_has_expired(
+    ages: list[tuple[float, float]], deleted: list[int]
+) -> None:
     files = [spanning(*each) for each in ages]
     assert list(find_expired_files(files, HistoryConfig(), NOW_MS, 1 << 40)) == [
         files[number] for number in deleted
@@ -157,7 +171,7 @@ def test_a_file_expires_with_its_newest_record(ages: list[tuple[float, float]], 
 
 
 @pytest.mark.parametrize(("alerts", "events", "kept"), [(1, 12, (1, 9)), (12, 1, (9, 1)), (8, 8, (5, 5))])
-def test_each_kind_gets_half_of_the_disk_and_all_that_the_other_leaves(
+def test_alerts_and_events_each_get_half_the_disk_quota_plus_any_unused_share(
     alerts: int, events: int, kept: tuple[int, int]
 ) -> None:
     files = [stored("alerts", day) for day in range(alerts)] + [
@@ -170,7 +184,7 @@ def test_each_kind_gets_half_of_the_disk_and_all_that_the_other_leaves(
     )
 
 
-def test_a_segment_stays_until_its_last_alert_expires_and_the_log_names_the_span(
+def test_segment_is_deleted_after_its_last_alert_expires_and_the_time_range_is_logged(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     for days in (3, 2, 1):
@@ -189,18 +203,22 @@ def old_spool(logs: Path, at: float) -> Path:
     return path
 
 
-def test_a_sealed_spool_file_stays_while_it_is_fresh_or_one_segment_is_damaged(tmp_path: Path) -> None:
+def test_a_converted_spool_file_is_kept_while_it_is_recent_or_its_parquet_segment_is_corrupt(
+    tmp_path: Path,
+) -> None:
     for at in (NOON - 1, NOON):
         path = old_spool(tmp_path, at)
         newest = seal_all(tmp_path)[0]
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS + 1000)
     assert path.exists()
-    SegmentFolder(tmp_path, "events").file_of(newest).write_bytes(b"damaged")
+    SegmentFolder(tmp_path, "events").get_segment_path(newest).write_bytes(b"damaged")
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
     assert path.exists()
 
 
-def test_unsealed_events_expire_but_unsealed_alerts_do_not(tmp_path: Path) -> None:
+def test_retention_deletes_expired_events_but_not_alerts_before_their_conversion_to_parquet(
+    tmp_path: Path,
+) -> None:
     events, alerts = old_spool(tmp_path, NOON - 2 * 86400), write_alerts(tmp_path, NOON - 2 * 86400)
     os.utime(alerts, (NOON - 2 * 86400,) * 2)
     limit = RetentionConfig(max_age_s=86400)
@@ -217,9 +235,11 @@ def test_the_folder_of_an_export_is_deleted_after_a_day(tmp_path: Path) -> None:
     assert [folder.exists() for folder in folders.values()] == [True, False]
 
 
-def test_the_marker_of_a_deleted_segment_is_removed_with_its_log_file(tmp_path: Path) -> None:
+def test_the_tombstone_of_a_deleted_parquet_file_is_removed_once_its_source_log_is_gone(
+    tmp_path: Path,
+) -> None:
     path, folder = write_alerts(tmp_path, NOON), SegmentFolder(tmp_path, "alerts")
-    folder.mark(*seal_all(tmp_path), GONE)
+    folder.set_segment_state(*seal_all(tmp_path), GONE)
     path.unlink()
     delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
-    assert folder.segments() == []
+    assert folder.list_segments() == []

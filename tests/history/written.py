@@ -7,20 +7,20 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.event_spool import SpoolLines
+from garrison.alerts.event_spool import SpoolLineEncoder
 from garrison.alerts.rotation import EVENT_SPOOL, DayFile
 from garrison.analysis.event import Arrival, Verdict
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.reader import HistoryReader
 from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS, Kind, Segment
-from garrison.history.source_logs import list_log_paths, read_log_info
+from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from tests.history.search.written import CONTEXT, alert, file_of, lines_of
 
 
 def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:
     """Append events to the spool files of their days."""
-    lines = SpoolLines(CONTEXT, sum(path.stat().st_size for _, path in list_log_paths(logs, "events")))
+    lines = SpoolLineEncoder(CONTEXT, sum(path.stat().st_size for _, path in list_log_paths(logs, "events")))
     for event in events:
         path = logs / DayFile(stream=EVENT_SPOOL, day=date.fromtimestamp(event[0].at)).path
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -44,7 +44,7 @@ def write_alerts(logs: Path, *times: float, **more: Any) -> Path:
 def seal_all(logs: Path) -> list[Segment]:
     """Seal every open range, and return the new segments."""
     files = [
-        (SegmentFolder(logs, kind), read_log_info(path))
+        (SegmentFolder(logs, kind), read_log_file_metadata(path))
         for kind in KINDS
         for _, path in list_log_paths(logs, kind)
     ]
@@ -55,5 +55,5 @@ def times_of(logs: Path, kind: Kind = "alerts", owner: str = "") -> list[float]:
     """Return the sorted times of all records; no file may be unreadable."""
     with HistoryReader(logs, kind, 0, 1e11, owner) as reader:
         found = sorted(at_ms / 1000 for (at_ms,) in reader.query("SELECT at_ms FROM records"))
-        assert not reader.faults
+        assert not reader.read_errors
         return found

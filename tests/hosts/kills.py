@@ -42,7 +42,7 @@ async def first_scan(nodes: Cluster, agent: Agent, name: str, victim: str) -> Pl
 async def play(nodes: Cluster, agents: list[Agent]) -> None:
     def stored(name: str) -> list[HostRow]:
         with read_hosts(store_path(nodes[name].home)) as found:
-            return sorted(found.rows(FILES))
+            return sorted(found.iter_rows(FILES))
 
     nodes["m3"].kill()
     hosts = [await first_scan(nodes, agents.pop(), "m1", "m3")]

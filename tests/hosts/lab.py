@@ -74,7 +74,7 @@ class HostLab:
         """Apply a `HostBatch` with these members, such as `erased=[1]`."""
         before = self.writer.position
         moment = to_timestamp_us(at) if at else before.moment or to_timestamp_us(START)
-        outcome = self.writer.apply(HostBatch("lab", before.sequence + 1, moment, **members))
+        outcome = self.writer.apply_batch(HostBatch("lab", before.sequence + 1, moment, **members))
         self.writer.commit("lab", before.sequence + 1)
         return outcome
 
@@ -99,7 +99,7 @@ class HostLab:
     def column(self, agent: int, table: HostTable, name: str) -> list[Any]:
         """Return one column of a host's present rows, in the order of their keys."""
         with self.read() as hosts:
-            return [row.cells[name] for row in sorted(hosts.rows(table, [agent]))]
+            return [row.cells[name] for row in sorted(hosts.iter_rows(table, [agent]))]
 
 
 def damage_table(lab: HostLab, name: str) -> None:

@@ -41,9 +41,9 @@ def play(lab: HostLab, seed: int) -> None:
     synchronize(lab, host)
     assert host.is_stored(lab.path) and deliver(lab, host, host.check()) == [], f"seed {seed}"
     with lab.read() as hosts:
-        replayed = {change.key: change.after for change in hosts.changes(FILES, [seed], 0)}
+        replayed = {change.key: change.after for change in hosts.list_changes(FILES, [seed], 0)}
         assert {key for key, row in replayed.items() if row} == set(host.table.rows), f"seed {seed}"
-        assert hosts.facts(FILES, seed).rows == len(host.table.rows), f"seed {seed}"
+        assert hosts.get_table_metadata(FILES, seed).rows == len(host.table.rows), f"seed {seed}"
 
 
 def deliver(lab: HostLab, host: PlayedHost, message: bytes) -> list[bytes]:

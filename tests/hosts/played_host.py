@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from garrison.agent.inventory.tables import ScannedInventoryTable, keyed_rows
-from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply, sha1_hex
+from garrison.agent.inventory.tables import ScannedInventoryTable, index_rows_by_key
+from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_sync_reply, sha1_hex
 from garrison.hosts.reader import read_hosts
 from garrison.hosts.tables import FILES
 from tests.hosts.lab import START, HostLab, row_event
@@ -36,36 +36,38 @@ class PlayedHost:
     def check(self) -> bytes:
         """Return the next integrity check."""
         self._checks += 1
-        return self.table.check(self._checks)
+        return self.table.start_integrity_check(self._checks)
 
     def answer(self, control: bytes) -> list[bytes]:
         """Return the messages that a manager's answer asks for."""
-        reply = decode_reply(control.removeprefix(b"#!-"))
+        reply = decode_sync_reply(control.removeprefix(b"#!-"))
         assert reply is not None, control
-        messages = list(self.table.serve(reply))
+        messages = list(self.table.encode_requested_rows_or_checksums(reply))
         self.rows_sent += sum(b'"state"' in each for each in messages)
         return messages
 
     def is_stored(self, path: Path) -> bool:
         """Return True when the store at `path` has exactly the host's keys and checksums."""
         with read_hosts(path) as hosts:
-            stored = {row.key: row.checksum for row in hosts.rows(FILES, [self.number])}
+            stored = {row.key: row.checksum for row in hosts.iter_rows(FILES, [self.number])}
         return stored == {key: row.checksum for key, row in self.table.rows.items()}
 
 
 def started_table(name: str, rows: list[dict]) -> ScannedInventoryTable:
     """Return a table of the inventory as an agent has it after its start."""
     table = ScannedInventoryTable(name)
-    assert list(table.apply_scan(keyed_rows(name, rows), START)) == []
+    assert list(table.apply_scan(index_rows_by_key(name, rows), START)) == []
     return table
 
 
 def synchronizing(lab: HostLab, agent: int, table: ScannedTable, *first: bytes) -> Iterator[None]:
     """Play a synchronization from a global check or from the messages `first`. Yield after each message."""
-    waiting = list(first or [table.check(1)])
+    waiting = list(first or [table.start_integrity_check(1)])
     while waiting:
         for _, answer in lab.send(agent, waiting.pop(0)).answers:
-            waiting += table.serve(decode_reply(answer.removeprefix(b"#!-")))
+            waiting += table.encode_requested_rows_or_checksums(
+                decode_sync_reply(answer.removeprefix(b"#!-"))
+            )
         yield
 
 

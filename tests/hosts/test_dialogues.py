@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.agent.states.table import decode_reply
+from garrison.agent.states.table import decode_sync_reply
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
 from garrison.hosts import tables
@@ -45,7 +45,7 @@ def recorded(name: str) -> list[bytes]:
     "name",
     ["fim-sync", "fim-lost-answer", "fim-restart", "fim-node-move", "inventory-sync", "inventory-packages"],
 )
-def test_the_answers_are_those_of_a_stock_manager(lab: HostLab, name: str) -> None:
+def test_state_sync_responses_match_those_recorded_from_a_wazuh_manager(lab: HostLab, name: str) -> None:
     """Each stock node had a database of its own, so each is played as another agent."""
     recording = vectors(f"states/{name}.json")
     nodes, ours, theirs = recording.get("node_of_conn", {}), [], []
@@ -63,24 +63,24 @@ def test_the_answers_are_those_of_a_stock_manager(lab: HostLab, name: str) -> No
     last = {each["component"]: each["data"] for each in checks if each["type"].endswith(("global", "clear"))}
     with lab.read() as hosts:
         for component, check in last.items():
-            joined = "".join(row.checksum for row in sorted(hosts.rows(COMPONENTS[component], [agent])))
+            joined = "".join(row.checksum for row in sorted(hosts.iter_rows(COMPONENTS[component], [agent])))
             assert (hashlib.sha1(joined.encode()).hexdigest() if joined else None) == check.get("checksum")
 
 
-def test_every_member_of_a_recorded_row_is_stored(lab: HostLab) -> None:
+def test_every_field_of_a_recorded_inventory_row_is_stored(lab: HostLab) -> None:
     for agent, text in enumerate(each for each in recorded("inventory-samples") if b'"DELETED"' not in each):
         lab.send(agent, text)
         message = json.loads(text.split(b":", 2)[2])
         table = tables.TABLES[message.get("component", message["type"]).partition("_")[2]]
         sent = message["data"].get("attributes", message["data"])
         with lab.read() as hosts:
-            (row,) = hosts.rows(table, [agent])
+            (row,) = hosts.iter_rows(table, [agent])
         stored = row.cells | {"checksum": row.checksum, "item_id": row.key, "scan_time": sent["scan_time"]}
         assert sent.items() <= stored.items()
         assert row.is_initial == text.startswith(b"5")
 
 
-def test_recorded_assessments_have_the_agents_hash_after_each_dump(lab: HostLab) -> None:
+def test_stored_sca_results_match_the_agents_hash_after_each_full_dump(lab: HostLab) -> None:
     verdicts = [(b"dump_end" in each, lab.send(1, each).policies) for each in recorded("sca")]
     assert verdicts[0] == (False, [(1, "demo_other", False)])
     assert {policies[0][2] for is_dump, policies in verdicts if is_dump} == {True}
@@ -88,14 +88,14 @@ def test_recorded_assessments_have_the_agents_hash_after_each_dump(lab: HostLab)
     assert lab.column(1, tables.SCA_CHECKS, "id") == [90001, 90002]
 
 
-def test_a_recorded_finding_survives_later_scans(lab: HostLab) -> None:
+def test_rootcheck_finding_is_still_stored_after_later_scans(lab: HostLab) -> None:
     lab.send(1, *recorded("rootcheck"))
     with lab.read() as hosts:
-        (finding,), facts = hosts.rows(tables.ROOTCHECK), hosts.facts(tables.ROOTCHECK, 1)
+        (finding,), facts = hosts.iter_rows(tables.ROOTCHECK), hosts.get_table_metadata(tables.ROOTCHECK, 1)
     assert "demo-kit" in finding.key and finding.since < facts.scan_start < facts.scan_end
 
 
-def test_the_analysis_counts_no_valid_message_as_undecoded() -> None:
+def test_analyzer_decodes_all_recorded_fim_and_inventory_messages_without_error() -> None:
     analyzer = Analyzer(full_program(), host_name=b"manager")
     old = line("d:syscollector", type="program_end", ID=1)
     for queue, location, text in map(
@@ -105,12 +105,14 @@ def test_the_analysis_counts_no_valid_message_as_undecoded() -> None:
     assert analyzer.state.modules.refusal == ""
 
 
-def test_states_converge_despite_lost_and_duplicated_messages(lab: HostLab) -> None:
+def test_stored_host_state_converges_to_that_of_the_agent_despite_lost_and_duplicate_messages(
+    lab: HostLab,
+) -> None:
     for seed in range(25):
         lossy.play(lab, seed)
 
 
-def test_an_agent_that_ignores_no_data_is_searched_down_to_its_rows(lab: HostLab) -> None:
+def test_table_sync_completes_even_if_the_agent_ignores_no_data_responses(lab: HostLab) -> None:
     host = PlayedHost(1, 9)
     for _ in range(2):
         assert b" no_data " in lossy.deliver(lab, host, host.check())[0]
@@ -137,32 +139,45 @@ def test_keys_that_are_not_utf8_keep_their_bytes_and_order(lab: HostLab) -> None
     assert lab.column(1, tables.FILES, "path") == ["/\\xff", "/😀"]
 
 
-def test_rows_that_follow_an_event_in_a_first_scan_are_no_changes(lab: HostLab) -> None:
+def test_rows_of_the_first_inventory_scan_count_as_baseline_even_if_a_change_arrives_first(
+    lab: HostLab,
+) -> None:
     table = started_table("groups", [{"group_name": name} for name in "bcd"])
     steps = synchronizing(lab, 1, table)
     next(steps), next(steps)
     lab.put(1, tables.GROUPS, group_name="a")
     list(steps)
     with lab.read() as hosts:
-        assert [row.key for row in hosts.rows(tables.GROUPS) if not row.is_initial] == ["a"]
+        assert [row.key for row in hosts.iter_rows(tables.GROUPS) if not row.is_initial] == ["a"]
 
 
-def test_only_a_global_check_of_the_inventory_counts_as_the_end_of_a_scan(lab: HostLab) -> None:
-    lab.send(1, PlayedHost(1, 1).check(), started_table("groups", [{"group_name": "a"}]).check(1))
+def test_an_integrity_check_message_sets_the_scan_end_time_for_inventory_but_not_for_fim(
+    lab: HostLab,
+) -> None:
+    lab.send(
+        1, PlayedHost(1, 1).check(), started_table("groups", [{"group_name": "a"}]).start_integrity_check(1)
+    )
     with lab.read() as hosts:
-        assert (hosts.facts(tables.FILES, 1).scan_end, hosts.facts(tables.GROUPS, 1).scan_end) == (
+        assert (
+            hosts.get_table_metadata(tables.FILES, 1).scan_end,
+            hosts.get_table_metadata(tables.GROUPS, 1).scan_end,
+        ) == (
             0,
             hosts.moment,
         )
 
 
-def test_an_event_after_the_last_row_ends_a_first_scan_that_lacks_a_row(lab: HostLab) -> None:
+def test_first_inventory_sync_that_lost_a_row_is_ended_by_a_change_event_after_its_last_row(
+    lab: HostLab,
+) -> None:
     table = started_table("groups", [{"group_name": name} for name in "bcd"])
-    ((_, answer),) = lab.send(1, table.check(1)).answers
-    first, lost, last = table.serve(decode_reply(answer.removeprefix(b"#!-")))
+    ((_, answer),) = lab.send(1, table.start_integrity_check(1)).answers
+    first, lost, last = table.encode_requested_rows_or_checksums(
+        decode_sync_reply(answer.removeprefix(b"#!-"))
+    )
     lab.send(1, first, last)
     lab.put(1, tables.GROUPS, group_name="a")
     lab.send(1, lost)
     with lab.read() as hosts:
         assert hosts.running_syncs() == []
-        assert sorted(row.key for row in hosts.rows(tables.GROUPS) if row.is_initial) == ["b", "d"]
+        assert sorted(row.key for row in hosts.iter_rows(tables.GROUPS) if row.is_initial) == ["b", "d"]

@@ -27,7 +27,7 @@ OLD_SCAN = [
 ]
 
 
-def test_an_agent_of_4_1_sends_whole_scans(lab: HostLab) -> None:
+def test_full_inventory_scans_of_a_wazuh_4_1_agent_are_stored(lab: HostLab) -> None:
     lab.send(1, *OLD_SCAN)
     for scan, names in enumerate(("ab", "bc")):
         rows = [
@@ -36,7 +36,8 @@ def test_an_agent_of_4_1_sends_whole_scans(lab: HostLab) -> None:
         lab.send(1, *rows, line("d:s", type="program_end", ID=scan))
     with lab.read() as hosts:
         found = {
-            (row.cells["name"], row.changes, row.is_initial) for row in hosts.rows(PACKAGES, groups="libs")
+            (row.cells["name"], row.changes, row.is_initial)
+            for row in hosts.iter_rows(PACKAGES, groups="libs")
         }
     assert found == {("b", 1, True), ("c", 1, False)}
     assert sorted(lab.column(1, tables.NETWORK_ADDRESS, "address")) == IPV4["address"]
@@ -46,36 +47,38 @@ def test_an_agent_of_4_1_sends_whole_scans(lab: HostLab) -> None:
     assert lab.column(1, tables.HOTFIXES, "hotfix") == ["KB1"]
 
 
-def test_a_partial_change_keeps_the_other_columns_or_asks_for_them(lab: HostLab) -> None:
+def test_a_partial_row_update_keeps_other_columns_and_stores_its_checksum_only_for_known_rows(
+    lab: HostLab,
+) -> None:
     lab.put(1, PROCESSES, pid="1", ppid=0, name="init")
     for pid in "12":
         data = {"pid": pid, "utime": 5, "checksum": "aa"}
         lab.send(1, line("d:s", type="dbsync_processes", operation="MODIFIED", data=data))
     with lab.read() as hosts:
-        assert [(row.cells["name"], row.checksum) for row in sorted(hosts.rows(PROCESSES))] == [
+        assert [(row.cells["name"], row.checksum) for row in sorted(hosts.iter_rows(PROCESSES))] == [
             ("init", "aa"),
             (None, ""),
         ]
 
 
-def test_registry_messages_from_before_and_after_4_6_are_stored(lab: HostLab) -> None:
+def test_windows_registry_messages_of_agents_before_and_after_wazuh_4_6_are_stored(lab: HostLab) -> None:
     entry: dict[str, Any] = {"path": "HKLM\\a:b", "arch": "[x64]"}
     lab.put(1, tables.OLD_REGISTRY, type="registry_value", value_name="v", **entry)
     with lab.read() as hosts:
-        assert [row.key for row in hosts.rows(tables.OLD_REGISTRY)] == ["[x64] HKLM\\\\a\\:b:v"]
+        assert [row.key for row in hosts.iter_rows(tables.OLD_REGISTRY)] == ["[x64] HKLM\\\\a\\:b:v"]
     lab.send(1, PlayedHost(1, 1).check().replace(b"fim_file", b"fim_registry_key"))
     lab.put(1, tables.REGISTRY_KEYS, perm={"S-1": {"name": "x"}}, **entry)
     assert lab.column(1, tables.REGISTRY_KEYS, "perm") == ['{"S-1":{"name":"x"}}']
     assert lab.column(1, tables.OLD_REGISTRY, "path") == []
 
 
-def test_findings_name_their_standards_and_ciscat_its_score(lab: HostLab) -> None:
+def test_cis_reference_of_a_rootcheck_finding_and_ciscat_score_are_parsed(lab: HostLab) -> None:
     lab.put(1, tables.ROOTCHECK, log="System Audit: x {CIS: 1.1 RHEL7} {PCI_DSS: 2.2}.")
     lab.put(1, tables.CISCAT, benchmark="b", profile="p", score="53%")
     assert lab.column(1, tables.ROOTCHECK, "cis") + lab.column(1, tables.CISCAT, "score") == ["1.1 RHEL7", 53]
 
 
-def test_names_times_and_keys_of_an_agent_are_only_its_own_data(lab: HostLab) -> None:
+def test_hostile_row_values_cannot_affect_other_agents_or_the_store_timestamp(lab: HostLab) -> None:
     name = "'); DROP TABLE packages_now; --"
     lab.put(2, PACKAGES, item_id="k", name=name, checksum="aa")
     lab.put(
@@ -83,7 +86,7 @@ def test_names_times_and_keys_of_an_agent_are_only_its_own_data(lab: HostLab) ->
     )
     lab.delete(1, PACKAGES, item_id="k", scan_time="1970/01/01 00:00:00")
     with lab.read() as hosts:
-        assert [(row.agent, row.checksum) for row in hosts.rows(PACKAGES, name=name)] == [(2, "aa")]
+        assert [(row.agent, row.checksum) for row in hosts.iter_rows(PACKAGES, name=name)] == [(2, "aa")]
         assert from_timestamp_us(hosts.moment) - START < timedelta(seconds=1)
 
 
@@ -110,7 +113,7 @@ def mutations(value: Any) -> Iterator[Any]:
             yield from (value | {name: changed} for changed in mutations(value[name]))
 
 
-def test_any_value_in_any_member_is_stored_or_refused_with_a_reason(lab: HostLab) -> None:
+def test_any_value_in_any_message_field_is_stored_or_rejected_with_a_reason(lab: HostLab) -> None:
     host = PlayedHost(1, 2)
     samples = [
         *OLD_SCAN,
@@ -136,7 +139,7 @@ def test_any_value_in_any_member_is_stored_or_refused_with_a_reason(lab: HostLab
             )
 
 
-def test_an_agent_at_its_row_limit_is_not_asked_for_more(
+def test_agent_at_its_row_limit_gets_no_more_sync_requests(
     lab: HostLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(budget, "MAX_ROWS", 5)
@@ -149,7 +152,9 @@ def test_an_agent_at_its_row_limit_is_not_asked_for_more(
     lab.put(1, PACKAGES, name="new")
 
 
-def test_busy_processes_leave_room_for_packages(lab: HostLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_package_rows_are_still_stored_after_process_rows_use_up_their_daily_quota(
+    lab: HostLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(budget, "MAX_DAILY_BYTES", 2000)
     assert (
         "of today" in lab.send(1, *(row_event(PROCESSES, pid="1", name=str(n)) for n in range(50))).faults[1]
@@ -158,7 +163,7 @@ def test_busy_processes_leave_room_for_packages(lab: HostLab, monkeypatch: pytes
     lab.put(1, PROCESSES, START + timedelta(days=1), pid="2")
 
 
-def test_checksums_that_never_match_are_reported_and_bounded(
+def test_repeated_checksum_mismatches_are_reported_and_responses_are_rate_limited(
     lab: HostLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(budget, "MAX_HOURLY_WORK", 30)
@@ -172,20 +177,20 @@ def test_checksums_that_never_match_are_reported_and_bounded(
     assert lab.send(1, host.check(), at=START + timedelta(hours=1)).answers
 
 
-def test_a_repeated_batch_is_applied_once(lab: HostLab) -> None:
+def test_a_duplicate_batch_of_host_state_messages_is_applied_only_once(lab: HostLab) -> None:
     batch = HostBatch("m1", 7, messages=[(1, "5", PlayedHost(1, 1).check().split(b":", 2)[2])])
-    assert [len(lab.writer.apply(batch).answers) for _ in range(2)] == [1, 0]
+    assert [len(lab.writer.apply_batch(batch).answers) for _ in range(2)] == [1, 0]
 
 
-def test_a_node_with_a_clock_in_the_future_does_not_advance_the_store(lab: HostLab) -> None:
-    lab.writer.apply(
-        HostBatch(moment=to_timestamp_us(START.replace(year=2099))), taken=to_timestamp_us(START)
+def test_batch_timestamp_in_the_future_is_capped_at_5_minutes_after_its_arrival(lab: HostLab) -> None:
+    lab.writer.apply_batch(
+        HostBatch(moment=to_timestamp_us(START.replace(year=2099))), logged_at=to_timestamp_us(START)
     )
     lab.writer.commit("lab", 1)
     assert from_timestamp_us(lab.writer.position.moment) == START + timedelta(minutes=5)
 
 
-def test_a_malformed_log_entry_is_refused_as_a_batch() -> None:
+def test_decoding_a_malformed_or_oversized_host_batch_raises_peer_error() -> None:
     lists = [(1, "1", b"")], [(1, "5", bytes(1 << 20))], [(1, "5", bytes(60_000))] * 99, [(-1, "5", b"")]
     for entry in (b"", b"\1x", b"\2", *(encode_host_batch(HostBatch(messages=each)) for each in lists)):
         with pytest.raises(PeerError):

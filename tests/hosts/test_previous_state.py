@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from garrison.analysis.memory import FirstSeenLines
 from garrison.analysis.memory_table import MemoryTable
-from garrison.analysis.modules.assessment_results import Results
+from garrison.analysis.modules.assessment_results import AssessmentResults
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.tables import ROOTCHECK, SCA_CHECKS
 from tests.hosts.lab import START, HostLab
@@ -14,10 +14,10 @@ from tests.hosts.lab import START, HostLab
 STORED_AFTER = timedelta(milliseconds=1)
 
 
-def test_results_follow_an_agent_to_another_node_and_back(lab: HostLab) -> None:
+def test_previous_sca_result_is_known_after_an_agent_moves_to_another_node_and_back(lab: HostLab) -> None:
     a, b, former = (
-        Results(FirstSeenLines(MemoryTable())),
-        Results(FirstSeenLines(MemoryTable())),
+        AssessmentResults(FirstSeenLines(MemoryTable())),
+        AssessmentResults(FirstSeenLines(MemoryTable())),
         StoredStates(lab.path),
     )
     steps = [
@@ -31,13 +31,17 @@ def test_results_follow_an_agent_to_another_node_and_back(lab: HostLab) -> None:
         at = START + timedelta(hours=hours)
         if is_stored:  # even before its analysis
             lab.put(1, SCA_CHECKS, at + STORED_AFTER, policy_id="p", id=7, result=result)
-        node.recall(former, b"001", "p", at.timestamp())
-        assert node.check(b"001", "p", "7", result, "1") == expected
+        node.reload_from_history(former, b"001", "p", at.timestamp())
+        assert node.record_check_result(b"001", "p", "7", result, "1") == expected
 
 
-def test_a_finding_is_known_only_after_its_own_event(lab: HostLab) -> None:
+def test_a_stored_rootcheck_finding_is_reported_as_known_only_for_its_agent_at_later_times(
+    lab: HostLab,
+) -> None:
     lab.put(1, ROOTCHECK, START + STORED_AFTER, log="x")
     former, at = StoredStates(lab.path), START.timestamp()
-    assert former.has_finding(b"001", b"x", at + 1)
-    assert not former.has_finding(b"001", b"x", at) and not former.has_finding(b"002", b"x", at + 1)
-    assert not StoredStates(lab.path.with_name("absent")).has_finding(b"001", b"x", at + 1)
+    assert former.has_rootcheck_finding(b"001", b"x", at + 1)
+    assert not former.has_rootcheck_finding(b"001", b"x", at) and not former.has_rootcheck_finding(
+        b"002", b"x", at + 1
+    )
+    assert not StoredStates(lab.path.with_name("absent")).has_rootcheck_finding(b"001", b"x", at + 1)

@@ -12,18 +12,23 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.states.table import decode_reply
-from garrison.cli.backup.hosts_store import restore_hosts, save_hosts
+from garrison.agent.states.table import decode_sync_reply
+from garrison.cli.backup.hosts_store import restore_host_states, save_host_states
 from garrison.coordination.client import EngineLink
 from garrison.coordination.nats.log_store import LogSpan
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import PeerError, StoreError
-from garrison.core.tasks import Stop, start
-from garrison.hosts.reader import StoreUnderRepair, read_hosts, report_damage
+from garrison.core.tasks import Stop, start_task
+from garrison.hosts.reader import StoreUnderRepair, flag_store_as_possibly_corrupt, read_hosts
 from garrison.hosts.replication import replica_sync, sender_client, service
 from garrison.hosts.replication.replica_sync import rank_snapshot_sources
-from garrison.hosts.replication.replies_client import DUMP_AFTER_S, PROBLEM_S, STALLED_S, HostReplies
+from garrison.hosts.replication.replies_client import (
+    DUMP_REQUEST_DELAY_S,
+    REFUSAL_REPORT_S,
+    SYNC_STALL_TIMEOUT_S,
+    HostReplies,
+)
 from garrison.hosts.replication.service import HostDependencies, HostStates
 from garrison.hosts.schema import store_path, to_timestamp_us
 from garrison.hosts.store.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
@@ -60,7 +65,7 @@ async def running(
     )
     hosts, stop = HostStates(root, 30 * 86400, deps), Stop()
     dependencies(link).dispatcher.add(hosts.replica, hosts.replica.snapshots)
-    task = start(hosts.run(stop), name="hosts")
+    task = start_task(hosts.run(stop), name="hosts")
     try:
         yield hosts
     finally:
@@ -77,21 +82,25 @@ def names(hosts: HostStates) -> list[str]:
     if not hosts.moment:
         return []
     with read_hosts(hosts.path) as found:
-        return [str(row.cells["name"]) for agent in found.agents() for row in found.versions(PACKAGES, agent)]
+        return [
+            str(row.cells["name"])
+            for agent in found.list_agents()
+            for row in found.list_row_versions(PACKAGES, agent)
+        ]
 
 
 @played
-async def test_stores_recover_from_each_other(
+async def test_outdated_or_damaged_host_store_is_recovered_from_another_node(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
-    monkeypatch.setattr(service, "STATUS_WITHIN_S", 0.0)
+    monkeypatch.setattr(service, "AGENT_STATUS_WAIT_S", 0.0)
     lab.put(1, PACKAGES, datetime.now(UTC) - timedelta(days=40), name="expired")
     lab.delete(1, PACKAGES, name="expired")
     lab.put(1, PACKAGES, name="saved")
     lab.put(3, PACKAGES, name="of a removed agent")
-    save_hosts(tmp_path, tmp_path / "backup")
-    assert "are restored" in restore_hosts(tmp_path / "a", tmp_path / "backup", False, is_tried=False)
+    save_host_states(tmp_path, tmp_path / "backup")
+    assert "are restored" in restore_host_states(tmp_path / "a", tmp_path / "backup", False, is_dry_run=False)
     store_path(tmp_path / "b").parent.mkdir(parents=True)
     store_path(tmp_path / "b").write_bytes(b"damaged" * 1000)
     async with (
@@ -101,35 +110,35 @@ async def test_stores_recover_from_each_other(
         running(tmp_path / "a", link, "b") as a,
     ):
         await until(lambda: len(names(a)) == 3)
-        await a.upkeep()
+        await a.purge_removed_agents_and_old_history()
         await until(lambda: names(a) == ["saved"])
 
         async with running(tmp_path / "b", other, "a") as b:
             await until(lambda: b.moment and not b.problems() and names(b) == ["saved"])
             assert b.path.with_suffix(".damaged").exists()
 
-            await link.session().streams.delete_stream("LOG_hosts")
-            a.take("001", "d", package("in a new log"), time.time())
+            await link.require_session().streams.delete_stream("LOG_hosts")
+            a.enqueue_message("001", "d", package("in a new log"), time.time())
             await until(lambda: names(a) == names(b) == ["saved", "in a new log"])
 
         messages = [(1, "d", package("own")), (2, "d", package("foreign"))]
         await a.append_from_restricted_node(
             "w1", encode_host_batch(HostBatch(moment=1 << 56, messages=messages, erased=[1]))
         )
-        await a.clear([1], [PACKAGES])
+        await a.clear_tables([1], [PACKAGES])
         assert names(a) == ["saved", "in a new log", "own"] and a.moment < 1 << 56
 
-        await link.session().streams.purge_stream("LOG_hosts")
+        await link.require_session().streams.purge_stream("LOG_hosts")
         async with running(tmp_path / "b", other, "a") as b:
             await until(lambda: names(b) == names(a) and not b.problems())
             assert b.replica.position == a.replica.position
 
 
-def test_a_backup_does_not_replace_own_states_or_bring_damage(tmp_path: Path) -> None:
+def test_restore_keeps_existing_host_states_and_rejects_a_damaged_backup(tmp_path: Path) -> None:
     (tmp_path / "backup.hosts").write_bytes(b"damaged" * 1000)
-    assert "is not restored" in restore_hosts(tmp_path, tmp_path / "backup", True, is_tried=False)
+    assert "is not restored" in restore_host_states(tmp_path, tmp_path / "backup", True, is_dry_run=False)
     with pytest.raises(StoreError, match="not a database"):
-        restore_hosts(tmp_path, tmp_path / "backup", False, is_tried=False)
+        restore_host_states(tmp_path, tmp_path / "backup", False, is_dry_run=False)
     assert list(store_path(tmp_path).parent.iterdir()) == []
 
 
@@ -144,13 +153,13 @@ def test_a_backup_does_not_replace_own_states_or_bring_damage(tmp_path: Path) ->
         (LogPosition("new", 9, 0, 9), LogPosition("old", 3, 0, 3), 1, True),
     ],
 )
-def test_only_a_store_that_missed_entries_copies_from_another_node(
+def test_a_host_store_fetches_a_snapshot_from_another_node_only_if_it_missed_log_entries(
     own: LogPosition, other: LogPosition, first: int, copies: bool
 ) -> None:
     assert bool(rank_snapshot_sources(own, {"m2": other}, LogSpan("new", first, 9))) == copies
 
 
-def test_a_flood_fills_only_its_part_of_the_queue() -> None:
+def test_flooding_agent_is_limited_to_its_quota_and_other_agents_are_still_queued() -> None:
     queue, row = sender_client.HostIntake(), bytes(60_000)
     with pytest.raises(PeerError, match="more than 65536 bytes"):
         queue.add((1, "5", bytes(1 << 20)), 0, 0)
@@ -160,26 +169,30 @@ def test_a_flood_fills_only_its_part_of_the_queue() -> None:
     for agent in range(2, 1000):
         queue.add((agent, "5", row), 0, 0)
     queue.add((1000, "5", b'"integrity_clear"'), 5, 5)
-    agents = [agent for _ in range(1000) for agent, _, _ in queue.take()[1]]
+    agents = [agent for _ in range(1000) for agent, _, _ in queue.pop_batch()[1]]
     assert {2, 400, 1000} <= set(agents) and 999 not in agents and agents == sorted(agents)
     assert queue.size_bytes == 0
 
 
 @played
-async def test_only_the_sender_answers_and_reports_once(caplog: pytest.LogCaptureFixture) -> None:
+async def test_agent_gets_replies_only_from_the_node_that_sent_its_batch_and_errors_are_logged_once(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     clock, stop, sent = FakeClock(), Stop(), list[bytes]()
 
     async def send(agent: str, message: bytes) -> None:
         sent.append(message)
 
     replies, now = HostReplies("m1", send, clock), to_timestamp_us(clock.now())
-    task = start(replies.run(stop), name="replies")
-    replies.take(BatchOutcome("m1", now, [(1, b"own")], [(1, "lost", False), (1, "late", False)], {1: "a"}))
-    replies.take(BatchOutcome("m2", now, [(1, b"foreign")], [(1, "late", True)]))
-    replies.take(BatchOutcome("m1", 0, [(1, b"old")]))
-    replies.report("001", "b")
-    await clock.advance(DUMP_AFTER_S)
-    replies.request_results()
+    task = start_task(replies.run(stop), name="replies")
+    replies.queue_responses_for_batch(
+        BatchOutcome("m1", now, [(1, b"own")], [(1, "lost", False), (1, "late", False)], {1: "a"})
+    )
+    replies.queue_responses_for_batch(BatchOutcome("m2", now, [(1, b"foreign")], [(1, "late", True)]))
+    replies.queue_responses_for_batch(BatchOutcome("m1", 0, [(1, b"old")]))
+    replies.record_refused_message("001", "b")
+    await clock.advance(DUMP_REQUEST_DELAY_S)
+    replies.request_missing_sca_results()
     await clock.advance(0)
     stop.set()
     await task
@@ -188,7 +201,7 @@ async def test_only_the_sender_answers_and_reports_once(caplog: pytest.LogCaptur
 
 
 @played
-async def test_a_new_master_erases_an_agent_that_was_removed_before_its_election(
+async def test_a_new_master_deletes_the_host_state_of_an_agent_removed_before_its_election(
     lab: HostLab, tmp_path: Path
 ) -> None:
     lab.put(1, PACKAGES, name="registered again")
@@ -200,18 +213,18 @@ async def test_a_new_master_erases_an_agent_that_was_removed_before_its_election
         running(tmp_path, link, "b", elected.is_set) as hosts,
     ):
         await until(lambda: len(names(hosts)) == 2)
-        hosts.remove("001")
-        hosts.remove("003")
+        hosts.schedule_agent_removal("001")
+        hosts.schedule_agent_removal("003")
         elected.set()
         await until(lambda: names(hosts) == ["registered again"])
 
 
 @played
-async def test_a_reader_that_meets_damage_starts_the_repair(
+async def test_reading_a_corrupt_host_store_triggers_its_repair(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
-    monkeypatch.setattr(service, "RESUME_EVERY_S", 0.05)
+    monkeypatch.setattr(service, "RESUME_INTERVAL_S", 0.05)
     lab.put(1, PACKAGES, name="saved")
     with HostLab(tmp_path / "b") as copy:
         copy.put(1, PACKAGES, name="saved")
@@ -223,21 +236,23 @@ async def test_a_reader_that_meets_damage_starts_the_repair(
         running(tmp_path, link, "b") as a,
         running(tmp_path / "b", other, "a") as b,
     ):
-        a.take("001", "d", package("new"), time.time())
+        a.enqueue_message("001", "d", package("new"), time.time())
         await until(lambda: a.replica.position.batches == b.replica.position.batches == 2)
         with pytest.raises(StoreUnderRepair):
             names(b)
         assert "damaged" in b.problems()[0]
         await until(lambda: not b.problems())
         assert names(b) == ["saved", "new"]
-        report_damage(b.path)
+        flag_store_as_possibly_corrupt(b.path)
         b.path.with_suffix(".damaged").unlink()
         await until(lambda: not b.problems())
         assert not b.path.with_suffix(".damaged").exists()
 
 
 @played
-async def test_a_removed_agent_keeps_its_past_until_the_retention_ends(lab: HostLab, tmp_path: Path) -> None:
+async def test_history_of_a_removed_agent_is_readable_until_retention_expires(
+    lab: HostLab, tmp_path: Path
+) -> None:
     lab.put(4, PACKAGES, datetime.now(UTC) - timedelta(days=40), name="old")
     async with (
         engines(tmp_path) as (member,),
@@ -246,27 +261,29 @@ async def test_a_removed_agent_keeps_its_past_until_the_retention_ends(lab: Host
     ):
         await until(lambda: hosts.moment)
         for _ in range(2):
-            await hosts.upkeep()
+            await hosts.purge_removed_agents_and_old_history()
         with read_hosts(hosts.path) as reader:
-            assert list(reader.rows(PACKAGES)) == [] and names(hosts) == ["old"]
+            assert list(reader.iter_rows(PACKAGES)) == [] and names(hosts) == ["old"]
         hosts._max_age_s = 0
-        await hosts.upkeep()
+        await hosts.purge_removed_agents_and_old_history()
         with read_hosts(hosts.path) as reader:
-            assert reader.agents() == []
+            assert reader.list_agents() == []
 
 
 @played
-async def test_the_next_node_asks_for_the_rest_of_a_first_scan(
+async def test_interrupted_first_scan_is_resumed_by_the_agents_next_node(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(service, "RESUME_EVERY_S", 0.05)
+    monkeypatch.setattr(service, "RESUME_INTERVAL_S", 0.05)
     table = started_table("packages", [{"name": name} for name in "abcde"])
     lab.apply(datetime.now(UTC) - timedelta(minutes=1))
     list(islice(synchronizing(lab, 2, table), 3))
 
     async def send(agent: str, message: bytes) -> None:
-        for reply in table.serve(decode_reply(message.removeprefix(b"#!-"))):
-            hosts.take(agent, "5", reply.split(b":", 2)[2], time.time())
+        for reply in table.encode_requested_rows_or_checksums(
+            decode_sync_reply(message.removeprefix(b"#!-"))
+        ):
+            hosts.enqueue_message(agent, "5", reply.split(b":", 2)[2], time.time())
 
     async with (
         engines(tmp_path) as (member,),
@@ -276,28 +293,28 @@ async def test_the_next_node_asks_for_the_rest_of_a_first_scan(
         await until(lambda: sorted(names(hosts)) == list("abcde"))
 
 
-def test_a_store_without_the_table_of_synchronizations_is_read_and_extended(
-    lab: HostLab, tmp_path: Path
-) -> None:
+def test_old_store_without_the_syncs_table_is_readable_and_is_migrated(lab: HostLab, tmp_path: Path) -> None:
     lab.db.execute("DROP TABLE syncs")
     with lab.read() as reader:
-        assert (reader.running_syncs(), reader.settled(1, 5)) == ([], 5)
+        assert (reader.running_syncs(), reader.find_last_time_without_sync(1, 5)) == ([], 5)
     with HostLab(tmp_path) as upgraded:
-        upgraded.send(1, started_table("packages", [{"name": "a"}]).check(1))
+        upgraded.send(1, started_table("packages", [{"name": "a"}]).start_integrity_check(1))
     with lab.read() as reader:
         assert len(reader.running_syncs()) == 1
 
 
 @played
-async def test_requests_for_stalled_rows_slow_down_and_refusals_show_in_the_status() -> None:
+async def test_stalled_sync_is_retried_with_backoff_and_rejected_rows_show_in_the_status() -> None:
     clock = FakeClock()
     replies, asked = HostReplies("m1", lambda agent, message: asyncio.sleep(0), clock), []
     for session in ["first"] * 8 + ["second"]:
-        replies.resume([(1, b"request", session)])
+        replies.resume_stalled_syncs([(1, b"request", session)])
         asked.append(len(replies._waiting))
-        await clock.advance(STALLED_S)
+        await clock.advance(SYNC_STALL_TIMEOUT_S)
     assert asked == [1, 1, 2, 2, 2, 2, 3, 3, 4]
-    replies.report("001", "it has too many rows")
-    assert replies.problem() == "the state of agent 001 may be incomplete: it has too many rows"
-    await clock.advance(PROBLEM_S)
-    assert (replies.problem(), replies.dropped["refused"]) == ("", 1)
+    replies.record_refused_message("001", "it has too many rows")
+    assert (
+        replies.describe_recent_refusals() == "the state of agent 001 may be incomplete: it has too many rows"
+    )
+    await clock.advance(REFUSAL_REPORT_S)
+    assert (replies.describe_recent_refusals(), replies.dropped["refused"]) == ("", 1)

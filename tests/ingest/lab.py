@@ -14,7 +14,7 @@ from typing import Any
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.errors import ClusterUnavailable
 from garrison.core.limits.budget import Budget
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.ingest.ports import AgentEvent, AgentServerDependencies
 from garrison.ingest.server import AgentServer
 from garrison.ingest.wal import WriteAheadLog
@@ -84,24 +84,24 @@ class Node:
         self.server = AgentServer(self.config, options or usual, deps)
 
     async def answer_probe(self, probe: bytes) -> bytes:
-        return node_probe.encode_answer(probe, CLUSTER_KEY, "node01", bytes(node_probe.NONCE_BYTES))
+        return node_probe.encode_probe_response(probe, CLUSTER_KEY, "node01", bytes(node_probe.NONCE_BYTES))
 
-    def agent(self, identity: str) -> Agent | None:
-        return self.known.get(identity)
+    def agent(self, agent_id: str) -> Agent | None:
+        return self.known.get(agent_id)
 
     def by_address(self, ip: str) -> Agent | None:
         return next((agent for agent in self.known.values() if agent.ip == ip), None)
 
-    async def find(self, identity: str) -> Agent | None:
+    async def find(self, agent_id: str) -> Agent | None:
         await asyncio.sleep(0)
         if self.is_cut_off:
             raise ClusterUnavailable("no member is reachable")
-        return self.in_engine.get(identity)
+        return self.in_engine.get(agent_id)
 
     async def find_address(self, ip: str) -> Agent | None:
         return None
 
-    def bundle(self, groups: tuple[str, ...]) -> Bundle | None:
+    def get_bundle(self, groups: tuple[str, ...]) -> Bundle | None:
         return self.bundles.get(groups)
 
     def record_startup(self, *words: Any) -> None:
@@ -110,31 +110,31 @@ class Node:
     def record_refusal(self, *words: Any) -> None:
         self.statuses.append(("refusal", *words))
 
-    def record_keepalive(self, identity: str, session: str, keepalive: Any, *, synced: bool) -> None:
-        self.statuses.append(("keepalive", identity, synced))
+    def record_keepalive(self, agent_id: str, session: str, keepalive: Any, *, synced: bool) -> None:
+        self.statuses.append(("keepalive", agent_id, synced))
 
     def record_seen(self, seen: Sequence[tuple[str, str]]) -> Sequence[str]:
         ids = [identity for identity, _ in seen]
         self.statuses += [("seen", identity) for identity in ids]
         return () if self.knows_what_was_said else ids
 
-    def record_shutdown(self, identity: str, session: str) -> None:
-        self.statuses.append(("shutdown", identity))
+    def record_shutdown(self, agent_id: str, session: str) -> None:
+        self.statuses.append(("shutdown", agent_id))
 
-    def record_sent_away(self, identity: str, session: str) -> None:
-        self.sent_away.append(identity)
+    def record_sent_away(self, agent_id: str, session: str) -> None:
+        self.sent_away.append(agent_id)
 
-    def record_lost(self, identity: str, session: str) -> None:
-        self.lost.append(identity)
+    def record_lost(self, agent_id: str, session: str) -> None:
+        self.lost.append(agent_id)
 
-    async def may_take(self, identity: str) -> bool:
-        self.asked.append(identity)
+    async def can_serve_agent(self, agent_id: str) -> bool:
+        self.asked.append(agent_id)
         return self.may
 
-    async def assign_default_group(self, identity: str) -> None:
-        self.assigned.append(identity)
+    async def assign_default_group(self, agent_id: str) -> None:
+        self.assigned.append(agent_id)
 
-    def offer(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
         self.count += len(batch)
         if self.keep_events:
             self.events += batch
@@ -156,7 +156,7 @@ class Node:
 @asynccontextmanager
 async def running(node: Node) -> AsyncIterator[Node]:
     stop = Stop()
-    task = start(node.server.run(stop), name="server")
+    task = start_task(node.server.run(stop), name="server")
     await asyncio.wait_for(node.server.listening.wait(), 60)
     try:
         yield node
@@ -194,7 +194,7 @@ class UdpAgent:
         return await asyncio.wait_for(loop.sock_recv(self._sock, 70000), within_s)
 
     async def receive(self, within_s: float = 30.0) -> bytes:
-        return agent_message.open_envelope(await self.receive_raw(within_s), self._key).message
+        return agent_message.decrypt_envelope(await self.receive_raw(within_s), self._key).message
 
     def close(self) -> None:
         self._sock.close()

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from garrison.agent.commands import UnpackBundle
-from garrison.agent.connection.orders import ManagerOrders
+from garrison.agent.connection.orders import ManagerMessageHandler
 from garrison.agent.requests import RetryRule
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.ingest import bundle_transfers
 from garrison.ingest.bundle_transfers import BundleTransfers
 from garrison.wire import control
@@ -42,9 +42,9 @@ class Peer:
     def has_room(self) -> bool:
         return len(self.sent) < self.room
 
-    def pace(self, *, is_on: bool) -> None: ...
+    def set_pacing(self, *, is_on: bool) -> None: ...
 
-    def congestion(self) -> asyncio.Future[None] | None:
+    def congestion_waiter(self) -> asyncio.Future[None] | None:
         return None if self.has_room() else self.drained
 
     def take(self, count: int) -> None:
@@ -59,90 +59,94 @@ class Peer:
 
 
 def pushed(peer: Peer) -> bytes:
-    return b"".join(message for message in peer.sent if not control.is_control(message))
+    return b"".join(message for message in peer.sent if not control.is_control_message(message))
 
 
-def test_a_bundle_arrives_complete_and_in_order() -> None:
+def test_a_shared_config_bundle_is_sent_to_the_agent_completely_and_in_order() -> None:
     async def play() -> None:
         peer = Peer(10_000)
-        assert await BundleTransfers(FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
+        assert await BundleTransfers(FakeClock()).push_bundle(peer, "001", BUNDLE)  # type: ignore[arg-type]
         assert pushed(peer) == DATA and peer.sent[-1] == control.FILE_END and peer.transfer is None
 
     asyncio.run(play())
 
 
-def test_a_slow_transfer_goes_on_and_is_not_repeated_by_a_late_keepalive() -> None:
+def test_slow_transfer_completes_and_is_not_repeated_after_a_late_keepalive() -> None:
     async def play() -> None:
         clock, peer = FakeClock(), Peer(20)
         transfers = BundleTransfers(clock)
-        pushing = start(transfers.push(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
+        pushing = start_task(transfers.push_bundle(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
         for room in (20, 40):
             await until(lambda room=room: len(peer.sent) == room)
             await clock.advance(bundle_transfers.MAX_STALL_S - 1)
             peer.take(20)
-        assert await pushing and await transfers.push(peer, "001", BUNDLE)  # type: ignore[arg-type]
+        assert await pushing and await transfers.push_bundle(peer, "001", BUNDLE)  # type: ignore[arg-type]
         assert pushed(peer) == DATA
 
     asyncio.run(play())
 
 
-def test_an_agent_that_lost_the_end_of_a_slow_transfer_gets_it_at_its_first_keepalive() -> None:
+def test_slow_transfer_resumes_immediately_if_the_agent_missed_its_last_chunks() -> None:
     async def play() -> None:
         transfers, lost, returned = BundleTransfers(FakeClock()), Peer(20), Peer(10_000)
-        pushing = start(transfers.push(lost, "001", BUNDLE), name="push")  # type: ignore[arg-type]
+        pushing = start_task(transfers.push_bundle(lost, "001", BUNDLE), name="push")  # type: ignore[arg-type]
         await until(lambda: len(lost.sent) == 20)
         lost.take(10_000)
         assert await pushing
         returned.session.messages.bundle_part = BUNDLE.md5, 9000
-        assert await transfers.push(returned, "001", BUNDLE)  # type: ignore[arg-type]
+        assert await transfers.push_bundle(returned, "001", BUNDLE)  # type: ignore[arg-type]
         assert pushed(returned) == DATA[9000:]
 
     asyncio.run(play())
 
 
-def test_transfers_without_progress_end_and_the_status_names_the_agent(
+def test_stalled_transfers_are_aborted_and_the_status_reports_the_agent(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     async def play() -> None:
         clock = FakeClock()
         transfers = BundleTransfers(clock)
-        for _ in range(bundle_transfers.FAILING_AFTER):
+        for _ in range(bundle_transfers.MIN_ATTEMPTS_TO_REPORT):
             assert not transfers.problems(clock.monotonic())
-            pushing = start(transfers.push(Peer(0), "001", BUNDLE), name="push")  # type: ignore[arg-type]
+            pushing = start_task(transfers.push_bundle(Peer(0), "001", BUNDLE), name="push")  # type: ignore[arg-type]
             await clock.advance(bundle_transfers.MAX_STALL_S + 1)
             assert not await pushing
         assert "(1246)" in caplog.text and "agents 001" in transfers.problems(clock.monotonic())[0]
-        transfers.arrived("001")
+        transfers.confirm_delivery("001")
         assert not transfers.problems(clock.monotonic())
 
     asyncio.run(play())
 
 
-def test_our_agent_gets_only_the_rest_after_a_lost_connection(tmp_path: Path) -> None:
+def test_transfer_to_a_garrison_agent_resumes_at_its_offset_after_a_reconnect(tmp_path: Path) -> None:
     async def play() -> None:
-        orders = ManagerOrders()
-        orders.receive(control.FileBegin(BUNDLE.md5, "merged.mg"))
-        orders.receive_chunk(DATA[:9000])
+        orders = ManagerMessageHandler()
+        orders.handle_control_message(control.FileBegin(BUNDLE.md5, "merged.mg"))
+        orders.receive_pushed_file_chunk(DATA[:9000])
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = BUNDLE
             agent = await StockAgent(WEB).connect(node.port)
-            agent.send(control.encode_startup("v4.14.7", bundle_part=orders.transfer.bundle_part))
+            agent.send(
+                control.encode_startup("v4.14.7", bundle_part=orders.transfer.partial_bundle_md5_and_size)
+            )
             assert await agent.receive() == control.ACK
-            orders.begin(RetryRule(), is_udp=False)
+            orders.reset_for_new_connection(RetryRule(), is_udp=False)
             agent.keepalive()
             rest = b""
             while (message := await agent.receive()) != control.FILE_END:
-                if control.is_control(message):
-                    orders.receive(control.decode_from_manager(message))
+                if control.is_control_message(message):
+                    orders.handle_control_message(control.decode_from_manager(message))
                 else:
                     rest += message
-                    orders.receive_chunk(message)
-            assert rest == DATA[9000:] and orders.receive(control.FileEnd()) == [UnpackBundle(DATA)]
+                    orders.receive_pushed_file_chunk(message)
+            assert rest == DATA[9000:] and orders.handle_control_message(control.FileEnd()) == [
+                UnpackBundle(DATA)
+            ]
 
     scene(play())
 
 
-def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> None:
+def test_keepalive_during_a_transfer_does_not_start_a_second_transfer(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = BUNDLE
@@ -157,7 +161,9 @@ def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> N
             received.append(await agent.receive())
             kinds = [type(control.decode_from_manager(message)) for message in received]
             assert kinds.count(control.FileBegin) == 1 and received.count(control.ACK) == 4
-            assert b"".join(message for message in received if not control.is_control(message)) == DATA
+            assert (
+                b"".join(message for message in received if not control.is_control_message(message)) == DATA
+            )
 
     scene(play())
 
@@ -165,15 +171,15 @@ def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> N
 def test_many_transfers_do_not_block_the_event_loop() -> None:
     async def play() -> None:
         pushes = BundleTransfers(FakeClock())
-        peers = [Peer(10_000) for _ in range(3 * bundle_transfers.MAX_AT_ONCE)]
-        tasks = [start(pushes.push(peer, "001", BUNDLE), name="push") for peer in peers]  # type: ignore[arg-type]
+        peers = [Peer(10_000) for _ in range(3 * bundle_transfers.MAX_CONCURRENT_BURSTS)]
+        tasks = [start_task(pushes.push_bundle(peer, "001", BUNDLE), name="push") for peer in peers]  # type: ignore[arg-type]
         turns, max_in_a_turn, before = 0, 0, 0
         while not all(task.done() for task in tasks):
             await asyncio.sleep(0)
             now = sum(len(peer.sent) for peer in peers)
             max_in_a_turn, before, turns = max(max_in_a_turn, now - before), now, turns + 1
         assert all(pushed(peer) == DATA for peer in peers)
-        chunks = bundle_transfers.BURST * bundle_transfers.MAX_AT_ONCE
+        chunks = bundle_transfers.BURST_CHUNKS * bundle_transfers.MAX_CONCURRENT_BURSTS
         assert max_in_a_turn <= chunks + 2 * len(peers) and turns > 10
 
     asyncio.run(play())

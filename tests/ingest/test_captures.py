@@ -22,7 +22,7 @@ from typing import Any
 import pytest
 
 from garrison.config.model import InternalOptions
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.server import AgentServer
 from garrison.ingest.tcp_peer import PeerHost, TcpPeer
@@ -123,10 +123,10 @@ class Datagrams(UdpPeers):
 class AllAlive:
     """Reports every connection as alive, because recorded agents cannot answer."""
 
-    async def check(self, identity: str, peer: object) -> bool:
+    async def start_liveness_check(self, identity: str, peer: object) -> bool:
         return False
 
-    async def end(self) -> None: ...
+    async def cancel_all(self) -> None: ...
 
 
 class Replay:
@@ -189,7 +189,7 @@ class Replay:
                 open_ += event_bytes(event, self.opening)
         return found
 
-    def bundle(self, groups: tuple[str, ...]) -> Any:
+    def get_bundle(self, groups: tuple[str, ...]) -> Any:
         now_ms = self.node.clock.monotonic() * 1000
         while len(self.offered) > 1 and self.offered[1][0] <= now_ms + 0.5:
             self.offered.popleft()
@@ -213,7 +213,7 @@ class Replay:
         self.datagrams.close()
         for task in self.tasks:
             task.cancel()
-        await self.server._end()
+        await self.server._shut_down()
 
     def _raw_note(self, note: str) -> None:
         """Events that the recording describes in words: two frames of raw-frames, and the end of the manager's process."""
@@ -242,20 +242,20 @@ class Replay:
                     self.datagrams.receive(data, Route(("127.0.0.1", number), []))
                 elif not self.transports[number].closing:
                     self.transports[number].protocol.data_received(data)
-                    self.server.driver.intake.process_received()  # the test's clock does not run
+                    self.server.driver.intake.process_buffered_data()  # the test's clock does not run
 
     async def _order(self, message: bytes) -> None:
         order = control.decode_from_manager(message)
         if isinstance(order, control.AgentRequest):
             ask = self.server.send_request(self.agent.id, order.target, order.payload)
-            self.tasks.append(start(ask, name="replay.ask"))
+            self.tasks.append(start_task(ask, name="replay.ask"))
         else:
-            assert await self.server.order(self.agent.id, message)
+            assert await self.server.send_to_agent(self.agent.id, message)
 
     def open(self, envelope: bytes) -> bytes:
         if envelope == agent_message.PONG:
             return envelope
-        return agent_message.open_envelope(envelope, self.opening).message
+        return agent_message.decrypt_envelope(envelope, self.opening).message
 
 
 @dataclass
@@ -302,7 +302,7 @@ def event_bytes(event: dict[str, Any], key: agent_message.ChannelKey) -> bytes:
         return b"#pong"
     if envelope[:1] not in (b"#", b":"):
         envelope = envelope[4:]
-    return agent_message.open_envelope(envelope, key).message
+    return agent_message.decrypt_envelope(envelope, key).message
 
 
 def expected_of(replay: Replay) -> dict[int, list[tuple[float, bytes]]]:
@@ -330,7 +330,9 @@ def closed_by_manager(replay: Replay) -> set[int]:
 
 
 @pytest.mark.parametrize("name", WHOLE)
-def test_a_recording_gives_the_same_messages_and_closes(name: str, tmp_path: Path) -> None:
+def test_replayed_capture_yields_the_same_responses_and_disconnects_as_wazuh(
+    name: str, tmp_path: Path
+) -> None:
     replay = Replay(vectors(f"captures/{name}.json"), tmp_path)
     asyncio.run(replay.play())
     expected = expected_of(replay)
@@ -343,7 +345,7 @@ def test_a_recording_gives_the_same_messages_and_closes(name: str, tmp_path: Pat
     assert {number for number, log in replay.heard.items() if log.closed} == ended
 
 
-def test_the_pauses_of_a_big_bundle_over_udp_are_the_recorded_ones(tmp_path: Path) -> None:
+def test_large_config_bundle_over_udp_is_paced_as_in_the_wazuh_capture(tmp_path: Path) -> None:
     replay = Replay(vectors("captures/session-udp-big-bundle.json"), tmp_path)
     asyncio.run(replay.play())
     theirs = [at for at, _ in expected_of(replay)[1]]
@@ -360,7 +362,7 @@ error-key-in-use takeover wrong-name-right-key raw-frames session-tcp-start sess
 
 
 @pytest.mark.parametrize("name", SAME_LOG)
-def test_a_recording_gives_the_same_warnings(
+def test_replayed_capture_logs_the_same_warnings_as_wazuh(
     name: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     recording = vectors(f"captures/{name}.json")

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.ingest import intake, listener
-from garrison.ingest.draining_connections import CLOSE_AFTER_S, CLOSE_AT_LAST_S
+from garrison.ingest.draining_connections import CLOSE_AFTER_S, FORCE_CLOSE_AFTER_S
 from garrison.ingest.intake import MAX_FULL_S
 from garrison.wire import control
 from tests.ingest.lab import DB, WEB, Node, UdpAgent, running, scene
@@ -25,7 +25,7 @@ def is_open(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def test_long_backpressure_closes_the_port_until_there_is_room(
+def test_prolonged_backpressure_closes_the_agent_port_until_the_backpressure_ends(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -67,7 +67,7 @@ def numbered(count: int) -> list[bytes]:
     return [b"1:a:%d" % number for number in range(count)]
 
 
-@pytest.mark.parametrize("hang_s", [45, 10 * CLOSE_AT_LAST_S])
+@pytest.mark.parametrize("hang_s", [45, 10 * FORCE_CLOSE_AFTER_S])
 def test_nothing_that_agents_sent_is_lost_while_a_disk_hangs(tmp_path: Path, hang_s: float) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
@@ -86,7 +86,9 @@ def test_nothing_that_agents_sent_is_lost_while_a_disk_hangs(tmp_path: Path, han
     scene(play())
 
 
-def test_a_silent_connection_that_is_replaced_is_read_to_the_end(tmp_path: Path) -> None:
+def test_buffered_events_of_an_idle_connection_are_still_read_after_the_agent_reconnects(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, connection_overtake_time_s=1)) as node:
             old = await StockAgent(WEB).connect(node.port)
@@ -113,7 +115,7 @@ def test_a_stopping_node_notifies_its_agents_and_reads_all_their_data(tmp_path: 
             assert await other.receive() == control.ACK
             agent.send(*numbered(LINES))
             await until(lambda: node.events)
-            leaving = start(_leave(agent), name="agent")
+            leaving = start_task(_leave(agent), name="agent")
         await leaving
         assert await other.receive() == control.FORCE_RECONNECT
         assert len(node.events) == LINES
@@ -128,7 +130,7 @@ async def _leave(agent: StockAgent) -> None:
     agent.close()
 
 
-def test_short_backpressure_only_delays_agents(tmp_path: Path) -> None:
+def test_brief_backpressure_delays_events_without_disconnecting_agents(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -146,7 +148,7 @@ def test_short_backpressure_only_delays_agents(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_data_in_flight_during_a_handover_is_read(tmp_path: Path) -> None:
+def test_in_flight_events_are_still_read_while_agents_are_redirected_to_other_nodes(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent, stubborn = (
@@ -157,20 +159,20 @@ def test_data_in_flight_during_a_handover_is_read(tmp_path: Path) -> None:
             await stubborn.hello()
             stranger = await StockAgent(WEB).connect(node.port)
             await until(lambda: len(node.server.driver.handover.peers) == 3)
-            node.server.hand_over("the disk is almost full")
+            node.server.hand_over_all_agents("the disk is almost full")
             assert await stranger.receive() == b"" and not is_open(node.port)
             assert await agent.receive() == control.FORCE_RECONNECT and await agent.receive() == b""
             agent.send(*[f"1:a:{number}".encode() for number in range(500)])
             agent.close()
             await until(lambda: len(node.events) == 500)
-            await until(lambda: node.server.connected() == 1)
+            await until(lambda: node.server.count_connected_agents() == 1)
             await node.clock.advance(CLOSE_AFTER_S + 1)
-            await until(lambda: node.server.connected() == 0)
+            await until(lambda: node.server.count_connected_agents() == 0)
 
     scene(play())
 
 
-def test_udp_agents_get_a_reconnect_command(tmp_path: Path) -> None:
+def test_udp_agents_get_a_reconnect_command_during_a_handover(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             agent = UdpAgent(WEB, node.port)
@@ -178,9 +180,9 @@ def test_udp_agents_get_a_reconnect_command(tmp_path: Path) -> None:
             await agent.receive()
             for line in numbered(50):
                 agent.send(line)
-            node.server.hand_over("drained by an operator")
+            node.server.hand_over_all_agents("drained by an operator")
             assert await agent.receive() == control.FORCE_RECONNECT
-            assert node.server.connected() == 0
+            assert node.server.count_connected_agents() == 0
             await until(lambda: len(node.events) == 50, what="the datagrams that waited in the kernel")
             agent.close()
 
@@ -210,7 +212,7 @@ def test_udp_events_are_buffered_under_backpressure_up_to_a_limit(
     scene(play())
 
 
-def test_datagrams_that_the_kernel_dropped_are_in_the_log(
+def test_udp_datagrams_dropped_by_the_kernel_are_logged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(listener, "UDP_RECEIVE_BYTES", 4096)
@@ -229,16 +231,16 @@ def test_datagrams_that_the_kernel_dropped_are_in_the_log(
     scene(play())
 
 
-def test_the_port_stays_closed_until_every_reason_is_cleared(tmp_path: Path) -> None:
+def test_the_agent_port_reopens_only_after_every_reason_for_closing_it_is_cleared(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
-            node.server.hand_over("one")
-            node.server.hand_over("two")
-            node.server.take_agents("one")
-            node.server.take_agents("never said")
+            node.server.hand_over_all_agents("one")
+            node.server.hand_over_all_agents("two")
+            node.server.resume_accepting("one")
+            node.server.resume_accepting("never said")
             await node.clock.advance(3)
             assert not is_open(node.port)
-            node.server.take_agents("two")
+            node.server.resume_accepting("two")
             await node.clock.advance(1.5)
             await until(lambda: is_open(node.port))
 
@@ -250,13 +252,13 @@ def test_binding_a_port_taken_by_another_process_is_retried(
 ) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
-            node.server.hand_over("one")
+            node.server.hand_over_all_agents("one")
             with socket.socket() as other:
                 await until(lambda: not is_open(node.port))
                 other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 other.bind(("127.0.0.1", node.port))
                 other.listen()
-                node.server.take_agents("one")
+                node.server.resume_accepting("one")
                 await node.clock.advance(1.5)
                 assert "(1206): Unable to Bind port" in caplog.text
             await node.clock.advance(1.5)

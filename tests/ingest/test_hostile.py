@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.ingest import admission, peer_log_limit
-from garrison.ingest.handover import LINGER_FOR_S
+from garrison.ingest.handover import LINGER_S
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import encode_frame
@@ -36,7 +36,9 @@ async def longest_pause(until_done: asyncio.Task[None]) -> float:
     return longest
 
 
-def test_hostile_peers_disturb_nobody(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_hostile_peers_are_disconnected_without_affecting_a_valid_agent(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             good = await StockAgent(WEB).connect(node.port)
@@ -57,7 +59,7 @@ def test_hostile_peers_disturb_nobody(tmp_path: Path, caplog: pytest.LogCaptureF
                     wrong = agent_message.derive_channel_key(
                         Agent(id="002", name="db01", ip="any", key="wrong").entry
                     )
-                    sealed = agent_message.seal_envelope(
+                    sealed = agent_message.encrypt_envelope(
                         b"1:a:x", wrong, CipherMethod.AES, Counters(0, 1), 1, prefix="002"
                     )
                     hostile.send_raw(encode_frame(sealed))
@@ -70,7 +72,7 @@ def test_hostile_peers_disturb_nobody(tmp_path: Path, caplog: pytest.LogCaptureF
     scene(play())
 
 
-def test_silent_connections_are_bounded_in_number_and_time(
+def test_unauthenticated_idle_connections_are_capped_per_source_and_closed_after_a_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("garrison.ingest.admission.MAX_UNIDENTIFIED_OF_SOURCE", 300)
@@ -107,7 +109,7 @@ def test_partial_frames_of_unknown_peers_share_one_memory_limit(
                 good.send_raw(bytes([byte]))
                 await asyncio.sleep(0)
             assert await good.receive() == control.ACK
-            assert sum(peer.session.held_bytes for peer in node.server.driver.handover.peers) <= 1_000_000
+            assert sum(peer.session.buffered_bytes for peer in node.server.driver.handover.peers) <= 1_000_000
             assert "sends too much data before it is admitted" in caplog.text
             for peer in slow:
                 peer.close()
@@ -133,9 +135,9 @@ def test_a_peer_that_pings_and_never_reads_is_disconnected(tmp_path: Path) -> No
                             await loop.sock_sendall(flood, pings)
 
                 async with asyncio.timeout(90):
-                    pumping = start(pump(), name="pump")
+                    pumping = start_task(pump(), name="pump")
                     await until(lambda: len(node.server.driver.handover._lingering) == 1 or pumping.done())
-                    await node.clock.advance(LINGER_FOR_S + 2)
+                    await node.clock.advance(LINGER_S + 2)
                     await pumping
             await until(lambda: len(node.server.driver.handover.peers) == 1)
             good.send(b"1:a:undisturbed")
@@ -159,7 +161,7 @@ def test_highly_compressed_messages_of_one_agent_do_not_delay_others(tmp_path: P
                     good.keepalive()
                     assert await good.receive() == control.ACK
 
-            talk = start(converse(), name="talk")
+            talk = start_task(converse(), name="talk")
             longest = await longest_pause(talk)
             assert longest < 0.25, "a step takes some milliseconds"
             await until(lambda: node.count == 4000)
@@ -167,7 +169,9 @@ def test_highly_compressed_messages_of_one_agent_do_not_delay_others(tmp_path: P
     scene(play())
 
 
-def test_many_sources_together_do_not_fill_the_log(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_log_lines_about_rejected_peers_are_rate_limited_across_all_sources(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             stranger = Agent(id="888", name="x1", ip="any", key="e" * 64)
@@ -176,9 +180,9 @@ def test_many_sources_together_do_not_fill_the_log(tmp_path: Path, caplog: pytes
                 peer.send(b"1:a:x")
                 assert await peer.receive() == b""
             said = [record for record in caplog.records if "(1408)" in record.getMessage()]
-            assert len(said) == peer_log_limit.MAX_OF_KIND
-            await node.clock.advance(peer_log_limit.SUMMARIZE_EVERY_S + 2)
-            assert f"{400 - peer_log_limit.MAX_OF_KIND} more lines like this" in caplog.text
+            assert len(said) == peer_log_limit.MAX_LINES_PER_KIND
+            await node.clock.advance(peer_log_limit.SUMMARY_INTERVAL_S + 2)
+            assert f"{400 - peer_log_limit.MAX_LINES_PER_KIND} more lines like this" in caplog.text
 
     scene(play())
 
@@ -220,7 +224,9 @@ def test_an_agent_that_pings_and_never_reads_loses_only_its_own_connection(tmp_p
             )
             node.server.driver.send_buffer_bytes = -1
             for _ in range(2):
-                peer.process([b"#ping"] * 60_000, node.server.driver.now(), node.server.driver.at())
+                peer.process_envelopes(
+                    [b"#ping"] * 60_000, node.server.driver.now(), node.server.driver.unix_time()
+                )
             await until(lambda: len(node.server.driver.handover.peers) == 1)
             node.server.driver.send_buffer_bytes = 1 << 17
             good.send(b"1:a:undisturbed")

@@ -21,10 +21,12 @@ from tests.support.wait import until
 
 
 def numbered(number: int, event: bytes) -> bytes:
-    return receipts.NUMBERED + receipts.encode_number(number) + event
+    return receipts.NUMBERED + receipts.encode_sequence_number(number) + event
 
 
-def test_a_stock_agent_is_journaled_and_gets_no_receipt(tmp_path: Path) -> None:
+def test_events_of_a_wazuh_agent_are_written_to_the_wal_without_sending_a_delivery_ack(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -44,7 +46,7 @@ def test_a_stock_agent_is_journaled_and_gets_no_receipt(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_many_waiting_agents_cause_few_checkpoints() -> None:
+def test_the_wal_is_checkpointed_each_time_the_number_of_agents_with_a_backlog_halves() -> None:
     async def play() -> None:
         host, deps = Mock(), Mock()
         intake = EventIntake(
@@ -52,17 +54,21 @@ def test_many_waiting_agents_cause_few_checkpoints() -> None:
         )
         intake.receipts = noted = Mock()
         served: list[int] = []
-        host.perform.side_effect = lambda *_: intake._scheduler.spend(1_000_000)  # one agent in each round
-        noted.checkpoint.side_effect = lambda *_: served.append(host.perform.call_count)
+        host.perform_effects.side_effect = lambda *_: intake._scheduler.count_events(
+            1_000_000
+        )  # one agent in each round
+        noted.checkpoint.side_effect = lambda *_: served.append(host.perform_effects.call_count)
         for _ in range(64):
-            intake.continue_later(Mock(session=Mock(step_messages=1, step_bytes=1)))
-        await until(lambda: host.perform.call_count == 64)
+            intake.schedule_backlog(Mock(session=Mock(step_messages=1, step_bytes=1)))
+        await until(lambda: host.perform_effects.call_count == 64)
         assert served == [32, 48, 56, 60, 62, 63, 64]
 
     scene(play())
 
 
-def test_the_receipt_follows_the_writing_and_covers_invalid_events(tmp_path: Path) -> None:
+def test_a_delivery_ack_is_sent_only_after_events_are_on_disk_and_covers_invalid_events_too(
+    tmp_path: Path,
+) -> None:
     longest = b"1:log:" + random.Random(1).randbytes(MAX_MESSAGE_BYTES - 6)
 
     async def play() -> None:
@@ -84,7 +90,9 @@ def test_the_receipt_follows_the_writing_and_covers_invalid_events(tmp_path: Pat
     scene(play())
 
 
-def test_our_agent_repeats_an_event_with_its_id_until_the_receipt(tmp_path: Path) -> None:
+def test_garrison_agent_resends_an_event_with_the_same_id_until_the_node_acknowledges_it(
+    tmp_path: Path,
+) -> None:
     home, log = tmp_path / "agent", tmp_path / "app.log"
     log.touch()
 
@@ -106,7 +114,7 @@ def test_our_agent_repeats_an_event_with_its_id_until_the_receipt(tmp_path: Path
                 await until(lambda: len(ids(b"first")) == 2)
             async with agent_running(home):
                 await until(lambda: len(ids(b"first")) == 3)
-                node.server.move(WEB.id, 0)
+                node.server.move_agent(WEB.id, 0)
                 connections = len(relay.connections)
                 await until(lambda: node.write() or len(relay.connections) > connections)
                 log.write_text("second\n")
@@ -116,17 +124,17 @@ def test_our_agent_repeats_an_event_with_its_id_until_the_receipt(tmp_path: Path
     scene(play())
 
 
-def test_a_peer_that_is_never_idle_lets_the_journal_release_its_earlier_reads(tmp_path: Path) -> None:
+def test_wal_checkpoints_free_processed_records_even_if_the_agent_sends_continuously(tmp_path: Path) -> None:
     journal, peer = journal_in(tmp_path), Mock(session=Mock(agent=WEB, has_backlog=False, closed=False))
     peer.session.messages.last_number = b""
     kept = EventReceipts(journal, lambda callback: callback(), lambda: None)
     for read in (b"first", b"second", b"third"):
-        kept.keep(peer, [read], 1.0)
+        kept.append_to_journal(peer, [read], 1.0)
         kept.checkpoint({peer}, (), 1.0)
     assert left(tmp_path) == [b"third"]
 
 
-def test_a_full_journal_stops_all_agents_and_every_event_is_in_it(
+def test_a_full_wal_pauses_reading_from_all_agents_and_keeps_every_accepted_event(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(wal, "MAX_UNRELEASED_BYTES", 2000)
@@ -141,10 +149,10 @@ def test_a_full_journal_stops_all_agents_and_every_event_is_in_it(
             peers = node.server.driver.handover.peers
             assert not any(peer._transport and peer._transport.is_reading() for peer in peers)
             await node.clock.advance(MAX_FULL_S)
-            assert node.server.driver.handover.reasons, "nothing was written for too long"
-            assert node.count == len(left(tmp_path)) == 50 and not node.server.report().problems
+            assert node.server.driver.handover.refusal_reasons, "nothing was written for too long"
+            assert node.count == len(left(tmp_path)) == 50 and not node.server.intake_report().problems
             await until(lambda: node.write() or node.count == 51)
-            assert not node.server.driver.handover.reasons
+            assert not node.server.driver.handover.refusal_reasons
             web.close()
             db.close()
 
@@ -152,7 +160,9 @@ def test_a_full_journal_stops_all_agents_and_every_event_is_in_it(
 
 
 @pytest.mark.parametrize("hello", [[control.encode_startup("v4.14.7")], []])
-def test_events_before_the_answer_to_a_hello_are_journaled(tmp_path: Path, hello: list[bytes]) -> None:
+def test_events_sent_before_the_startup_ack_are_written_to_the_wal(
+    tmp_path: Path, hello: list[bytes]
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
             agent = await StockAgent(WEB).connect(node.port)

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from garrison.cluster.status.losses import RecentLosses
 from garrison.config.model import EpsLimit, InternalOptions
-from garrison.config.parse import parse_manager
-from garrison.core.tasks import Stop, start
-from garrison.ingest.sender_budgets import BURST_S, SHOWN_FOR_S, node_budget
+from garrison.config.parse import parse_manager_config
+from garrison.core.tasks import Stop, start_task
+from garrison.ingest.sender_budgets import BURST_S, STATUS_RETENTION_S, make_node_rate_limit
 from garrison.ingest.syslog_server import SyslogServer
 from garrison.wire import control
 from tests.ingest.lab import DB, WEB, Node, running, scene
@@ -37,17 +37,17 @@ async def advance_until(node: Node, count: int) -> float:
     return node.clock.monotonic() - began
 
 
-def test_long_compressible_lines_slow_down_their_agent_alone(tmp_path: Path) -> None:
+def test_agent_sending_long_compressible_lines_is_throttled_without_delaying_others(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, OPTIONS, journal)) as node:
             web, db = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
             assert await web.hello() == await db.hello() == control.ACK
             web.send(*[LONG] * 200)
-            await until(lambda: node.server.report().problems)
+            await until(lambda: node.server.intake_report().problems)
             db.send(b"1:log:ordinary")
             await until(lambda: node.events[-1].text == b"ordinary")
             assert BURST <= node.count <= BURST + 10
-            assert "it slows down agent 001 (web01)" in node.server.report().problems[0]
+            assert "it slows down agent 001 (web01)" in node.server.intake_report().problems[0]
             await until(lambda: node.write() or journal.unreleased_bytes == 0)
             assert len(left(tmp_path)) == 200 - (node.count - 2), (
                 "the waiting lines are kept apart from the others"
@@ -56,8 +56,8 @@ def test_long_compressible_lines_slow_down_their_agent_alone(tmp_path: Path) -> 
             alerts = [event.text for event in node.events if event.location == b"wazuh-remoted"]
             assert alerts == [b"ossec: Sender over budget: 'agent 001 (web01)'."]
             await until(lambda: node.write() or not left(tmp_path))
-            await node.clock.advance(SHOWN_FOR_S + 10)
-            assert not node.server.report().problems and node.server.report().waits
+            await node.clock.advance(STATUS_RETENTION_S + 10)
+            assert not node.server.intake_report().problems and node.server.intake_report().waits
             web.close()
             db.close()
 
@@ -65,32 +65,34 @@ def test_long_compressible_lines_slow_down_their_agent_alone(tmp_path: Path) -> 
     scene(play())
 
 
-def test_a_stopping_node_processes_the_throttled_lines(tmp_path: Path) -> None:
+def test_events_delayed_by_the_rate_limit_are_all_processed_before_the_node_stops(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, OPTIONS)) as node:
             web = await StockAgent(WEB).connect(node.port)
             await web.hello()
             web.send(*[LONG] * 100)
-            await until(lambda: node.server.report().problems)
+            await until(lambda: node.server.intake_report().problems)
             web.close()
         assert node.count == 101
 
     scene(play())
 
 
-def test_the_limit_of_a_stock_configuration_slows_down_all_agents(tmp_path: Path) -> None:
+def test_global_eps_limit_of_a_wazuh_config_throttles_all_agents(tmp_path: Path) -> None:
     limits = "<limits><eps><maximum>50</maximum><timeframe>4</timeframe></eps></limits>"
-    parsed = parse_manager(f"<ossec_config><global>{limits}</global></ossec_config>")
+    parsed = parse_manager_config(f"<ossec_config><global>{limits}</global></ossec_config>")
     assert parsed.config.global_.eps == EpsLimit(maximum=50, timeframe_s=4) and not parsed.warnings
 
     async def play() -> None:
-        async with running(Node(tmp_path, node_budget=node_budget(parsed.config.global_.eps))) as node:
+        async with running(
+            Node(tmp_path, node_budget=make_node_rate_limit(parsed.config.global_.eps))
+        ) as node:
             agents = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
             for agent in agents:
                 await agent.hello()
                 agent.send(*[b"1:log:line"] * 1000)
-            await until(lambda: node.server.report().waits == 2)
-            assert node.count <= 200 + 2 * 128 and "<limits><eps>" in node.server.report().problems[0]
+            await until(lambda: node.server.intake_report().waits == 2)
+            assert node.count <= 200 + 2 * 128 and "<limits><eps>" in node.server.intake_report().problems[0]
             assert await advance_until(node, 2000) >= (2000 - 200 - 2 * 128) / 50
             assert node.count == 2000
             for agent in agents:
@@ -99,11 +101,11 @@ def test_the_limit_of_a_stock_configuration_slows_down_all_agents(tmp_path: Path
     scene(play())
 
 
-def test_syslog_over_budget_waits_over_tcp_and_is_counted_over_udp() -> None:
+def test_syslog_above_the_rate_limit_is_delayed_on_tcp_and_dropped_and_counted_on_udp() -> None:
     async def play() -> None:
         clock, sink, settings, stop = FakeClock(), Sink(), config(), Stop()
         server = SyslogServer(settings, InternalOptions(garrison_syslog_eps=1), sink, clock)
-        serving = start(server.run(stop), name="syslog")
+        serving = start_task(server.run(stop), name="syslog")
         await server.listening.wait()
         writer = await sender("127.0.0.5", settings.port)
         writer.write(b"<13>line\n" * 40 + b"<13>cut in")
@@ -114,8 +116,12 @@ def test_syslog_over_budget_waits_over_tcp_and_is_counted_over_udp() -> None:
         datagram("127.0.0.6", settings.port, b"<13>other")
         await until(lambda: sink.lines[-1][1].endswith(b"other"))
         await clock.advance(5)
-        assert len(sink.lines) == 42 and server.report().dropped["syslog_over_budget"] == 1
-        assert RecentLosses().problems(server.report().dropped, 0)[0].startswith("1 syslog messages over UDP")
+        assert len(sink.lines) == 42 and server.intake_report().dropped["syslog_over_budget"] == 1
+        assert (
+            RecentLosses()
+            .update_and_list_problems(server.intake_report().dropped, 0)[0]
+            .startswith("1 syslog messages over UDP")
+        )
         await clock.advance(5.5)
         await until(lambda: sink.lines[-1][1].endswith(b"cut in two"))
         writer.close()

@@ -15,9 +15,9 @@ import uvloop
 
 from garrison.config.model import InternalOptions
 from garrison.core.errors import ConfigError
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.ingest import admission
-from garrison.ingest.listener import open_socket
+from garrison.ingest.listener import open_listening_socket
 from garrison.registry.model import Agent
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
@@ -38,7 +38,7 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 
-def test_a_session_gets_its_acks_and_the_group_bundle(tmp_path: Path) -> None:
+def test_connected_agent_receives_acks_and_the_merged_config_of_its_group(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = Bundle(
@@ -75,7 +75,7 @@ def test_a_session_gets_its_acks_and_the_group_bundle(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_id_that_only_the_engine_knows_is_let_in_and_an_unknown_one_is_not(tmp_path: Path) -> None:
+def test_agent_id_found_only_by_cluster_lookup_is_accepted_and_unknown_id_is_rejected(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             late = await StockAgent(LATE).connect(node.port)
@@ -94,7 +94,7 @@ def test_a_second_connection_is_refused_until_the_first_is_silent_too_long(
             first = await StockAgent(WEB).connect(node.port)
             assert await first.hello() == control.ACK
             second = await StockAgent(WEB).connect(node.port)
-            asking = start(second.hello(), name="second")
+            asking = start_task(second.hello(), name="second")
             await first.answer()
             assert await asking == b""
             assert "Agent key already in use: agent ID '001'" in caplog.text
@@ -108,7 +108,9 @@ def test_a_second_connection_is_refused_until_the_first_is_silent_too_long(
     scene(play())
 
 
-def test_a_connection_that_ends_is_reported_as_lost(tmp_path: Path) -> None:
+def test_an_agent_is_reported_as_lost_when_its_connection_closes_without_a_shutdown_message(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -123,7 +125,9 @@ def test_a_connection_that_ends_is_reported_as_lost(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_agent_whose_connection_broke_reconnects_within_seconds(tmp_path: Path) -> None:
+def test_a_reconnecting_agent_replaces_its_dead_connection_that_a_load_balancer_keeps_open(
+    tmp_path: Path,
+) -> None:
     """A balancer holds the old connection open, and acknowledges data for a lost agent."""
     header = b"PROXY TCP4 10.9.8.7 10.0.0.1 40000 1514\r\n"
 
@@ -134,7 +138,7 @@ def test_an_agent_whose_connection_broke_reconnects_within_seconds(tmp_path: Pat
             assert await first.hello() == control.ACK
             second = await StockAgent(WEB).connect(node.port)
             second.send_raw(header)
-            asking = start(second.hello(), name="second")
+            asking = start_task(second.hello(), name="second")
             assert isinstance(control.decode_from_manager(await first.receive()), control.AgentRequest)
             await node.clock.advance(5)
             assert await asking == control.ACK
@@ -145,13 +149,13 @@ def test_an_agent_whose_connection_broke_reconnects_within_seconds(tmp_path: Pat
     scene(play())
 
 
-def test_a_copied_key_does_not_take_the_place_of_an_agent_that_hangs(tmp_path: Path) -> None:
+def test_connection_with_a_copied_key_is_rejected_while_the_original_agent_hangs(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             first = await StockAgent(WEB).connect(node.port)
             assert await first.hello() == control.ACK
             second = await StockAgent(WEB).connect(node.port)
-            asking = start(second.hello(), name="second")
+            asking = start_task(second.hello(), name="second")
             assert isinstance(control.decode_from_manager(await first.receive()), control.AgentRequest)
             await node.clock.advance(5)
             assert await asking == b"", "its host has acknowledged the question"
@@ -161,12 +165,12 @@ def test_a_copied_key_does_not_take_the_place_of_an_agent_that_hangs(tmp_path: P
     scene(play())
 
 
-def test_another_live_node_keeps_its_agent(tmp_path: Path) -> None:
+def test_agent_is_rejected_while_it_is_connected_to_another_live_node(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.may = False
             agent = await StockAgent(WEB).connect(node.port)
-            asking = start(agent.hello(), name="hello")
+            asking = start_task(agent.hello(), name="hello")
             await until(lambda: node.asked)
             await node.clock.advance(5)
             assert await asking == b"" and len(node.asked) > 5, (
@@ -184,24 +188,24 @@ def test_another_live_node_keeps_its_agent(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_agent_that_is_removed_or_has_a_new_key_is_cut_off(tmp_path: Path) -> None:
+def test_agent_is_disconnected_when_it_is_removed_or_its_key_changes(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
             await agent.hello()
-            node.server.agent_changed(
+            node.server.on_agent_changed(
                 Agent(id="001", name="web01", ip="any", key="a" * 64, groups=("other",))
             )
             agent.keepalive()
             assert await agent.receive() == control.ACK
-            node.server.agent_changed(Agent(id="001", name="web01", ip="any", key="f" * 64))
+            node.server.on_agent_changed(Agent(id="001", name="web01", ip="any", key="f" * 64))
             assert await agent.receive() == b""
-            assert node.server.connected() == 0
+            assert node.server.count_connected_agents() == 0
 
     scene(play())
 
 
-def test_an_agent_without_a_group_gets_default(tmp_path: Path) -> None:
+def test_agent_without_a_group_is_assigned_to_the_default_group(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("default",)] = Bundle(b"#default\n")
@@ -221,26 +225,28 @@ def test_requests_to_agents_are_answered_or_time_out(tmp_path: Path) -> None:
             assert await node.server.send_request("001", "com", b"getconfig") == b"err Cannot send request"
             agent = await StockAgent(BY_ADDRESS, with_prefix=False).connect(node.port)
             await agent.hello()
-            asking = start(node.server.send_request("003", "agent", b"getstate"), name="ask")
+            asking = start_task(node.server.send_request("003", "agent", b"getstate"), name="ask")
             question = control.decode_from_manager(await agent.receive())
             assert isinstance(question, control.AgentRequest)
             assert (question.target, question.payload) == ("agent", b"getstate")
             agent.send(
-                control.encode_answer("ffffffff", b"ok wrong"),
-                control.encode_answer(question.counter, b"ok yes"),
+                control.encode_agent_response("ffffffff", b"ok wrong"),
+                control.encode_agent_response(question.counter, b"ok yes"),
             )
             assert await asking == b"ok yes"
-            asking = start(node.server.send_request("003", "agent", b"getstate"), name="ask")
+            asking = start_task(node.server.send_request("003", "agent", b"getstate"), name="ask")
             await agent.receive()
             await node.clock.advance(6)
             assert await asking == b"err Response timeout"
-            assert await node.server.order("003", control.FORCE_RECONNECT)
+            assert await node.server.send_to_agent("003", control.FORCE_RECONNECT)
             assert await agent.receive() == control.FORCE_RECONNECT
 
     scene(play())
 
 
-def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
+def test_the_server_stops_reading_from_agents_under_backpressure_and_resumes_without_loss(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -250,7 +256,7 @@ def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
             block = [
                 f"1:a:{peer_log_limit.randbytes(4000).hex()}{number:03}".encode() for number in range(50)
             ]
-            writing = start(send_all(agent, block, 100), name="write")
+            writing = start_task(send_all(agent, block, 100), name="write")
             await until(lambda: node.events)
             seen = len(node.events)
             for _ in range(50):
@@ -270,7 +276,7 @@ async def send_all(agent: StockAgent, block: list[bytes], times: int) -> None:
         await agent.writer.drain()
 
 
-def test_behind_a_balancer_the_agents_own_address_counts(tmp_path: Path) -> None:
+def test_agent_behind_a_balancer_is_identified_by_the_address_in_the_proxy_header(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path, proxy_protocol=True, proxy_trusted=("127.0.0.1",))
         node.known["003"] = Agent(id="003", name="fixed", ip="10.9.8.7", key="c" * 64, groups=("web",))
@@ -285,7 +291,7 @@ def test_behind_a_balancer_the_agents_own_address_counts(tmp_path: Path) -> None
                 agent.send_raw(header)
                 assert await agent.hello() == control.ACK
                 agent.close()
-                await until(lambda: node.server.connected() == 0)
+                await until(lambda: node.server.count_connected_agents() == 0)
             for damaged in (b"GET / HTTP/1.1\r\n", b"PROXY " + b"x" * 200, b"PROXY TCP4 a b c d\r\n"):
                 agent = await StockAgent(node.known["003"], with_prefix=False).connect(node.port)
                 agent.send_raw(damaged)
@@ -322,7 +328,7 @@ def test_a_proxy_header_from_an_untrusted_source_is_refused(tmp_path: Path) -> N
     scene(play())
 
 
-def test_a_port_in_use_gives_a_clear_error(tmp_path: Path) -> None:
+def test_the_server_raises_config_error_1206_if_the_agent_port_is_already_in_use(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path)
         with socket.socket() as other:
@@ -334,13 +340,13 @@ def test_a_port_in_use_gives_a_clear_error(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_counters_go_on_after_a_restart_and_never_repeat(tmp_path: Path) -> None:
-    from garrison.ingest.counter_store import BLOCK, CounterStore
+def test_message_counters_keep_increasing_after_a_restart_and_never_repeat(tmp_path: Path) -> None:
+    from garrison.ingest.counter_store import COUNTER_BLOCK_SIZE, CounterStore
 
     path = tmp_path / "rids/sender_counter"
     first = CounterStore(path)
-    pairs = [first.next() for _ in range(BLOCK + 5)]
-    again = CounterStore(path).next()
+    pairs = [first.next_counters() for _ in range(COUNTER_BLOCK_SIZE + 5)]
+    again = CounterStore(path).next_counters()
     assert pairs == sorted(set(pairs)) and again > pairs[-1]
 
 
@@ -357,7 +363,7 @@ def test_replayed_traffic_is_not_accepted(tmp_path: Path) -> None:
             assert await agent.receive() == control.ACK
             await until(lambda: [event.text for event in node.events] == [b"once"])
             agent.close()
-            await until(lambda: node.server.connected() == 0)
+            await until(lambda: node.server.count_connected_agents() == 0)
             await replay(node, recorded)
         async with running(Node(tmp_path)) as node:
             await replay(node, recorded)
@@ -370,22 +376,22 @@ def test_replayed_traffic_is_not_accepted(tmp_path: Path) -> None:
         assert isinstance(control.decode_from_manager(await thief.receive()), control.AgentRequest)
         true = await StockAgent(WEB).connect(node.port)
         assert await true.hello() == control.ACK, "the agent itself is admitted"
-        await node.clock.advance(admission.UNIDENTIFIED_FOR_S + 1)
+        await node.clock.advance(admission.IDENTIFY_TIMEOUT_S + 1)
         assert await thief.receive() == b""
         assert len(node.events) == heard and len(node.statuses) == said + 1
         true.close()
-        await until(lambda: node.server.connected() == 0)
+        await until(lambda: node.server.count_connected_agents() == 0)
 
     scene(play())
 
 
-def test_a_reinstalled_agent_with_its_old_key_comes_in_once_it_has_answered(tmp_path: Path) -> None:
+def test_reinstalled_agent_with_its_old_key_is_accepted_after_it_answers_a_challenge(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             former = await StockAgent(WEB).connect(node.port)
             assert await former.hello() == control.ACK
             former.close()
-            await until(lambda: node.server.connected() == 0)
+            await until(lambda: node.server.count_connected_agents() == 0)
             agent = await StockAgent(WEB, is_reinstalled=True).connect(node.port)
             assert await agent.hello() == control.ACK
             lines = [f"line {number}".encode() for number in range(300)]
@@ -415,19 +421,21 @@ def test_counters_are_verified_across_connections_and_restarts_when_enabled(tmp_
                     agent.send_raw(replayed)
                     assert await agent.receive() == control.ACK
                     agent.close()
-                    await until(lambda server=node.server: server.connected() == 0)
+                    await until(lambda server=node.server: server.count_connected_agents() == 0)
                 thief = await StockAgent(WEB).connect(node.port)
                 thief.send_raw(replayed)
                 assert await thief.receive() == b""
         async with running(Node(tmp_path, options)) as node:
-            node.server.agent_changed(Agent(id="001", name="web01", ip="any", key="a" * 64, removed=True))
+            node.server.on_agent_changed(Agent(id="001", name="web01", ip="any", key="a" * 64, removed=True))
             anew = await StockAgent(WEB).connect(node.port)
             assert await anew.hello() == control.ACK
 
     scene(play())
 
 
-def test_a_request_waits_for_a_free_slot_with_a_timeout(tmp_path: Path) -> None:
+def test_a_request_to_an_agent_is_queued_while_the_request_pool_is_full_and_can_time_out(
+    tmp_path: Path,
+) -> None:
     options = InternalOptions(
         remoted_request_pool=1, remoted_response_timeout_s=30, remoted_request_timeout_s=10
     )
@@ -437,17 +445,17 @@ def test_a_request_waits_for_a_free_slot_with_a_timeout(tmp_path: Path) -> None:
             agent = await StockAgent(WEB).connect(node.port)
             await agent.hello()
             asking = [
-                start(node.server.send_request("001", "agent", f"{number}".encode()), name="ask")
+                start_task(node.server.send_request("001", "agent", f"{number}".encode()), name="ask")
                 for number in range(3)
             ]
             first = control.decode_from_manager(await agent.receive())
             assert isinstance(first, control.AgentRequest) and first.payload == b"0"
-            agent.send(control.encode_answer(first.counter, b"ok 0"))
+            agent.send(control.encode_agent_response(first.counter, b"ok 0"))
             second = control.decode_from_manager(await agent.receive())
             assert isinstance(second, control.AgentRequest) and second.payload == b"1"
             await node.clock.advance(11)
             assert await asking[0] == b"ok 0" and await asking[2] == b"err Internal error"
-            agent.send(control.encode_answer(second.counter, b"ok 1"))
+            agent.send(control.encode_agent_response(second.counter, b"ok 1"))
             assert await asking[1] == b"ok 1"
 
     scene(play())
@@ -460,15 +468,15 @@ def test_a_message_that_cannot_be_encrypted_is_logged_and_dropped(
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
             await agent.hello()
-            assert not await node.server.order("001", control.encode_execd(b"x" * 70_000))
+            assert not await node.server.send_to_agent("001", control.encode_active_response(b"x" * 70_000))
             assert "(1217): Error creating encrypted message" in caplog.text
             assert await node.server.send_request("001", "com", b"x" * 70_000) == b"err Cannot send request"
-            assert await node.server.order("001", control.SYSCHECK_RESTART)
+            assert await node.server.send_to_agent("001", control.SYSCHECK_RESTART)
 
     scene(play())
 
 
-def test_above_the_limit_of_open_files_newcomers_are_refused_and_the_others_stay(
+def test_at_the_open_file_limit_new_connections_are_rejected_and_existing_ones_are_served(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -485,35 +493,35 @@ def test_above_the_limit_of_open_files_newcomers_are_refused_and_the_others_stay
     scene(play())
 
 
-def test_connections_are_kept_alive_and_the_port_may_be_shared(tmp_path: Path) -> None:
+def test_listening_socket_sets_tcp_keepalive_options_and_allows_port_reuse(tmp_path: Path) -> None:
     node = Node(tmp_path)
     options = InternalOptions(remoted_tcp_keepidle_s=31, remoted_tcp_keepintvl_s=11, remoted_tcp_keepcnt=4)
-    with open_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True) as one:
-        with open_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True):
+    with open_listening_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True) as one:
+        with open_listening_socket(node.config, options, socket.SOCK_STREAM, reuse_port=True):
             pass
         assert one.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
         values = (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT)
         assert [one.getsockopt(socket.IPPROTO_TCP, value) for value in values] == [31, 11, 4]
 
 
-def test_an_internal_error_closes_the_connection_of_the_waiting_agent(tmp_path: Path) -> None:
+def test_an_unexpected_exception_during_the_handshake_closes_the_agent_connection(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
 
             async def broken(identity: str) -> bool:
                 raise ValueError("a bug")
 
-            node.may_take = broken  # type: ignore[method-assign]
+            node.can_serve_agent = broken  # type: ignore[method-assign]
             agent = await StockAgent(WEB).connect(node.port)
             assert await agent.hello() == b""
 
     scene(play())
 
 
-def test_reading_pauses_until_an_agent_has_received_its_ack(
+def test_events_of_an_agent_are_not_read_until_its_handshake_is_acknowledged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admission, "CLAIM_WITHIN_S", 60.0)
+    monkeypatch.setattr(admission, "CLAIM_TIMEOUT_S", 60.0)
 
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
@@ -524,13 +532,13 @@ def test_reading_pauses_until_an_agent_has_received_its_ack(
                 await may.wait()
                 return True
 
-            node.may_take = later  # type: ignore[method-assign]
+            node.can_serve_agent = later  # type: ignore[method-assign]
             agent = await StockAgent(WEB).connect(node.port)
             agent.send(control.encode_startup("v4.14.7"))
             await asked.wait()
             dice = random.Random(4)
             block = [f"1:a:{dice.randbytes(4000).hex()}".encode() for _ in range(50)]
-            writing = start(send_all(agent, block, 60), name="write")
+            writing = start_task(send_all(agent, block, 60), name="write")
             for _ in range(300):
                 await asyncio.sleep(0)
             assert not writing.done() and not node.events
@@ -542,7 +550,7 @@ def test_reading_pauses_until_an_agent_has_received_its_ack(
     scene(play())
 
 
-def test_an_unchanged_keepalive_is_reported_only_as_seen(tmp_path: Path) -> None:
+def test_unchanged_keepalive_updates_only_last_seen_and_not_the_full_agent_status(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = bundle = Bundle(b"#web\n")
@@ -580,14 +588,14 @@ def test_an_invalid_event_is_counted_and_logged(tmp_path: Path, caplog: pytest.L
             await agent.hello()
             agent.send(b"no queue", b"1:keepalive:--MARK--", b"1:log:line")
             await until(lambda: node.events)
-            assert node.server.report().dropped["invalid_events"] == 1
+            assert node.server.intake_report().dropped["invalid_events"] == 1
             assert "Invalid event from agent 'web01' (001): no queue" in caplog.text
             agent.close()
 
     scene(play())
 
 
-def test_an_id_that_could_not_be_looked_up_is_not_called_unknown(
+def test_failed_agent_lookup_is_logged_as_a_lookup_error_and_not_as_an_invalid_id(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -601,7 +609,7 @@ def test_an_id_that_could_not_be_looked_up_is_not_called_unknown(
     assert "client.keys" not in caplog.text and "Invalid ID" not in caplog.text
 
 
-def test_a_health_check_does_not_wait_behind_agents(tmp_path: Path) -> None:
+def test_health_check_ping_bypasses_the_agent_admission_rate_limit(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, InternalOptions(garrison_admit_per_s=1))) as node:
             for _ in range(5):
@@ -609,6 +617,6 @@ def test_a_health_check_does_not_wait_behind_agents(tmp_path: Path) -> None:
                 writer.write(FRAMED_PING)
                 assert await asyncio.wait_for(reader.read(100), 60) == FRAMED_PONG
                 writer.close()
-            assert node.server.delayed() == 0
+            assert node.server.count_delayed_connections() == 0
 
     scene(play())

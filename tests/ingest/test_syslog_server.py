@@ -14,8 +14,13 @@ import uvloop
 
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.clock import SystemClock
-from garrison.core.tasks import Stop, start
-from garrison.ingest.syslog_server import MAX_OF_SOURCE, Access, SyslogServer, normalize_address
+from garrison.core.tasks import Stop, start_task
+from garrison.ingest.syslog_server import (
+    MAX_CONNECTIONS_PER_SOURCE,
+    SyslogAccessList,
+    SyslogServer,
+    normalize_address,
+)
 from tests.support.ports import free_port
 from tests.support.wait import until
 
@@ -32,7 +37,7 @@ class Sink:
         self.maximum = maximum
         self.has_room = asyncio.Event()
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
         self.lines += [(sender, line) for line in lines]
         return len(self.lines) < self.maximum
 
@@ -125,7 +130,7 @@ def test_messages_of_the_python_syslog_handler_are_received(caplog: pytest.LogCa
     assert caplog.text.count("delimits its messages over TCP by NUL bytes") == 1
 
 
-def test_records_without_delimiters_arrive_while_the_sender_stays_connected() -> None:
+def test_tcp_syslog_messages_without_a_delimiter_are_delivered_before_the_connection_closes() -> None:
     sink, settings = Sink(), config()
 
     async def script(server: SyslogServer) -> None:
@@ -177,7 +182,7 @@ def test_unknown_senders_are_refused_and_logged_with_a_rate_limit(caplog: pytest
     assert told[0].startswith("(1213): Message from '127.0.0.9' not allowed.")
 
 
-def test_senders_wait_when_there_is_no_room() -> None:
+def test_reading_pauses_without_loss_while_the_event_queue_is_full() -> None:
     sink, settings = Sink(maximum=10), config()
 
     async def script(server: SyslogServer) -> None:
@@ -203,11 +208,11 @@ def test_connections_from_one_source_are_bounded() -> None:
     sink, settings = Sink(), config()
 
     async def script(server: SyslogServer) -> None:
-        crowd = [await sender("127.0.0.8", settings.port) for _ in range(MAX_OF_SOURCE + 20)]
+        crowd = [await sender("127.0.0.8", settings.port) for _ in range(MAX_CONNECTIONS_PER_SOURCE + 20)]
         other = await sender("127.0.0.9", settings.port)
         other.write(b"<1>still served\n")
         await until(lambda: sink.lines == [("127.0.0.9", b"still served")])
-        assert len(server._peers) == MAX_OF_SOURCE + 1
+        assert len(server._peers) == MAX_CONNECTIONS_PER_SOURCE + 1
         for writer in [*crowd, other]:
             writer.close()
         await until(lambda: not server._peers)
@@ -230,14 +235,14 @@ def test_datagrams_dropped_by_the_kernel_are_logged(caplog: pytest.LogCaptureFix
 
         def all_are_known() -> bool:
             """Losses are counted even when no datagram follows."""
-            server._count_losses()
+            server._update_lost_datagram_count()
             return server.lost_datagrams + len(sink.lines) == 3_001
 
         await until(all_are_known)
         assert server.lost_datagrams > 0
-        server._report()
+        server._log_lost_and_truncated_messages()
         assert f"{server.lost_datagrams} datagrams of syslog senders were lost" in caplog.text
-        server._report()
+        server._log_lost_and_truncated_messages()
         assert caplog.text.count("were lost") == 1
 
     played(sink, settings, script)
@@ -260,7 +265,9 @@ def test_the_port_stays_closed_if_no_sender_is_allowed(caplog: pytest.LogCapture
 def test_addresses_are_normalized_and_checked_against_the_access_lists() -> None:
     assert normalize_address("::ffff:192.0.2.7") == "192.0.2.7"
     assert normalize_address("fe80::1%eth0") == "fe80::1"
-    access = Access(RemoteConfig(allowed_ips=("10.0.0.0/8", "2001:db8::/32"), denied_ips=("10.1.0.0/16",)))
+    access = SyslogAccessList(
+        RemoteConfig(allowed_ips=("10.0.0.0/8", "2001:db8::/32"), denied_ips=("10.1.0.0/16",))
+    )
     wanted = {"10.0.0.1": True, "10.1.2.3": False, "192.0.2.1": False, "2001:db8::5": True, "::1": False}
     assert {address: access.allows(address) for address in wanted} == wanted
 
@@ -281,16 +288,16 @@ def test_messages_of_ipv6_senders_are_received() -> None:
     played(sink, settings, script)
 
 
-def test_a_taken_default_protocol_is_a_problem_and_the_other_one_is_read() -> None:
+def test_udp_syslog_is_still_received_and_a_problem_is_reported_if_the_tcp_port_is_in_use() -> None:
     async def play() -> None:
         remote, sink, stop = config(has_default_protocols=True), Sink(), Stop()
         server = SyslogServer(remote, InternalOptions(), sink, SystemClock())
         with socket.create_server((NODE, remote.port)), socket.socket(type=socket.SOCK_DGRAM) as sender:
-            serving = start(server.run(stop), name="syslog")
+            serving = start_task(server.run(stop), name="syslog")
             await until(server.listening.is_set)
             sender.sendto(b"<13>line", (NODE, remote.port))
             await until(lambda: sink.lines)
-            assert f"cannot open the syslog port {remote.port}/tcp" in server.report().problems[0]
+            assert f"cannot open the syslog port {remote.port}/tcp" in server.intake_report().problems[0]
             stop.set()
             await serving
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.ingest import udp_peer
 from garrison.ingest.draining_connections import CLOSE_AFTER_S
 from garrison.registry.model import Agent
@@ -31,11 +31,11 @@ def test_udp_agents_get_pongs_acks_and_requests_like_tcp_agents(tmp_path: Path) 
             assert await agent.receive() == control.ACK
             agent.send(b"1:a:over udp")
             await until(lambda: [event.text for event in node.events] == [b"over udp"])
-            asking = start(node.server.send_request("001", "com", b"getconfig"), name="ask")
+            asking = start_task(node.server.send_request("001", "com", b"getconfig"), name="ask")
             question = control.decode_from_manager(await agent.receive())
             assert isinstance(question, control.AgentRequest)
-            agent.send(control.encode_answer(question.counter, b"ack"))
-            agent.send(control.encode_answer(question.counter, b"ok x"))
+            agent.send(control.encode_agent_response(question.counter, b"ack"))
+            agent.send(control.encode_agent_response(question.counter, b"ok x"))
             assert await asking == b"ok x"
             assert control.decode_from_manager(await agent.receive()) == control.RequestAck(question.counter)
             agent.close()
@@ -43,23 +43,23 @@ def test_udp_agents_get_pongs_acks_and_requests_like_tcp_agents(tmp_path: Path) 
     scene(play())
 
 
-def test_an_agent_that_starts_anew_is_served_from_its_new_port_at_once(tmp_path: Path) -> None:
+def test_restarted_agent_is_served_immediately_at_its_new_source_port(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             for _ in range(3):
                 agent = UdpAgent(WEB, node.port)
                 agent.send(STARTUP)
                 assert await agent.receive() == control.ACK
-                assert await node.server.order("001", control.SYSCHECK_RESTART)
+                assert await node.server.send_to_agent("001", control.SYSCHECK_RESTART)
                 assert await agent.receive() == control.SYSCHECK_RESTART
                 agent.close()
-            assert node.server.connected() == 1
-            assert await node.server.release_agent("001") and node.server.connected() == 0
+            assert node.server.count_connected_agents() == 1
+            assert await node.server.release_agent("001") and node.server.count_connected_agents() == 0
 
     scene(play())
 
 
-def test_an_agent_that_did_not_notice_a_restart_of_its_node_can_be_reached_again(tmp_path: Path) -> None:
+def test_keepalive_restores_the_session_of_an_agent_after_a_node_restart(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             node.bundles[("web",)] = Bundle(b"#web\n")
@@ -67,7 +67,7 @@ def test_an_agent_that_did_not_notice_a_restart_of_its_node_can_be_reached_again
             agent.send(KEEPALIVE)
             assert await agent.receive() == control.ACK
             assert isinstance(control.decode_from_manager(await agent.receive()), control.FileBegin)
-            assert await node.server.order("001", control.SYSCHECK_RESTART)
+            assert await node.server.send_to_agent("001", control.SYSCHECK_RESTART)
             assert [row[0] for row in node.statuses] == ["keepalive"]
             agent.close()
 
@@ -94,7 +94,7 @@ def test_a_live_tcp_connection_is_not_taken_over_by_a_datagram(tmp_path: Path) -
     scene(play())
 
 
-def test_an_agent_that_another_node_holds_is_refused_and_can_ask_again(tmp_path: Path) -> None:
+def test_agent_connected_to_another_node_is_rejected_and_can_retry(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             node.may = False
@@ -102,7 +102,7 @@ def test_an_agent_that_another_node_holds_is_refused_and_can_ask_again(tmp_path:
             agent.send(STARTUP)
             await until(lambda: node.asked == ["001"])
             await node.clock.advance(5)
-            await until(lambda: node.server.connected() == 0)
+            await until(lambda: node.server.count_connected_agents() == 0)
             node.may = True
             agent.send(STARTUP)
             assert await agent.receive() == control.ACK
@@ -132,7 +132,7 @@ def test_only_authenticated_udp_peers_are_tracked_and_they_expire(tmp_path: Path
             await node.clock.advance(2)
             assert len(table) == 1
             await node.clock.advance(udp_peer.UDP_IDLE_S + 2)
-            assert len(table) == 0 and node.server.connected() == 0
+            assert len(table) == 0 and node.server.count_connected_agents() == 0
             good.close()
 
     scene(play())
@@ -150,13 +150,13 @@ def test_datagrams_of_one_agent_from_several_ports_share_its_session(tmp_path: P
             ports[2].send(KEEPALIVE)
             assert await ports[2].receive() == control.ACK
             assert node.asked == ["777"] and node.lost == []
-            assert not any(node.server.report().dropped.values())
+            assert not any(node.server.intake_report().dropped.values())
 
     scene(play())
 
 
 @pytest.mark.parametrize("local_ip", ["0.0.0.0", "::"])
-def test_an_answer_leaves_from_the_address_that_the_agent_used(tmp_path: Path, local_ip: str) -> None:
+def test_response_is_sent_from_the_address_that_the_agent_sent_to(tmp_path: Path, local_ip: str) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH, local_ip=local_ip)) as node:
             agent = UdpAgent(WEB, node.port, "127.0.0.77")
@@ -166,7 +166,7 @@ def test_an_answer_leaves_from_the_address_that_the_agent_used(tmp_path: Path, l
     scene(play())
 
 
-def test_the_proxy_header_of_the_first_datagram_counts_for_the_later_ones(tmp_path: Path) -> None:
+def test_proxy_header_of_the_first_datagram_also_applies_to_later_datagrams(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path, protocols=BOTH, proxy_protocol=True, proxy_trusted=("127.0.0.1",))
         node.known["009"] = Agent(id="009", name="far", ip="10.1.2.3", key="9" * 64)
@@ -180,7 +180,7 @@ def test_the_proxy_header_of_the_first_datagram_counts_for_the_later_ones(tmp_pa
     scene(play())
 
 
-def test_a_proxy_header_that_is_not_expected_is_named(
+def test_proxy_header_is_logged_when_the_proxy_protocol_is_disabled(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -191,7 +191,7 @@ def test_a_proxy_header_that_is_not_expected_is_named(
     scene(play())
 
 
-def test_a_node_that_takes_no_agents_counts_their_datagrams_and_closes_after_the_last_one(
+def test_draining_node_drops_datagrams_of_new_agents_and_closes_the_port_when_drained(
     tmp_path: Path,
 ) -> None:
     async def play() -> None:
@@ -201,11 +201,11 @@ def test_a_node_that_takes_no_agents_counts_their_datagrams_and_closes_after_the
             await served.receive()
             node.server.refuse_new_agents("drained")
             refused.send(STARTUP, *[b"1:a:lost"] * 9)
-            await until(lambda: node.server.report().dropped["refused_datagrams"] == 10)
+            await until(lambda: node.server.intake_report().dropped["refused_datagrams"] == 10)
             await node.clock.advance(2)
             served.send(KEEPALIVE)
             assert await served.receive() == control.ACK
-            assert node.server.move("001", 0) and await served.receive() == control.FORCE_RECONNECT
+            assert node.server.move_agent("001", 0) and await served.receive() == control.FORCE_RECONNECT
             assert await node.server.release_agent("001") and node.sent_away == ["001"]
             await node.clock.advance(CLOSE_AFTER_S + 2)
             with pytest.raises(ConnectionRefusedError):

@@ -10,11 +10,15 @@ from pathlib import Path
 import pytest
 
 from garrison.config.home import Home
-from garrison.config.memory_names_store import MemoryPaths, memory_paths, renew_memory_names
+from garrison.config.memory_names_store import (
+    MemoryPaths,
+    derive_shared_memory_paths,
+    randomize_shared_memory_file_names,
+)
 from garrison.config.model import WalMode
 from garrison.core.entropy import SystemEntropy
 from garrison.ingest import wal
-from garrison.ingest.wal import LeftSegment, WriteAheadLog, journal_folder
+from garrison.ingest.wal import LeftoverSegment, WriteAheadLog, journal_folder
 from tests.support.clock import FakeClock
 from tests.support.wait import until
 
@@ -28,7 +32,9 @@ def files(root: Path) -> list[Path]:
 
 
 def left(root: Path) -> list[bytes]:
-    return [text for path in files(root) for record in LeftSegment(path).records for text in record.messages]
+    return [
+        text for path in files(root) for record in LeftoverSegment(path).records for text in record.messages
+    ]
 
 
 def add(journal: WriteAheadLog, line: bytes) -> int:
@@ -36,19 +42,19 @@ def add(journal: WriteAheadLog, line: bytes) -> int:
     return journal.position
 
 
-def test_exactly_the_unreleased_records_are_left(tmp_path: Path) -> None:
+def test_wal_recovery_returns_exactly_the_records_that_were_not_released(tmp_path: Path) -> None:
     journal, lines = journal_in(tmp_path), [bytes([number]) * 60_000 for number in range(12)]
     ends = [add(journal, line) for line in lines]
     assert len(files(tmp_path)) == 3
     for done, end in enumerate(ends):
         assert left(tmp_path) == lines[done:]
-        journal.release(end)
+        journal.release_up_to(end)
     assert len(files(tmp_path)) == 1 and not left(tmp_path)
     journal.close()
     assert not files(tmp_path)
 
 
-def test_a_file_that_is_cut_anywhere_gives_its_whole_records(tmp_path: Path) -> None:
+def test_wal_file_truncated_at_any_offset_yields_only_its_complete_records(tmp_path: Path) -> None:
     journal = journal_in(tmp_path)
     first, second = add(journal, b"one"), add(journal, b"two")
     journal.close()
@@ -78,19 +84,21 @@ def test_a_full_disk_is_reported_and_the_wal_recovers(tmp_path: Path) -> None:
     assert left(tmp_path) == [b"before", b"after"] and not journal.problem
 
 
-def test_a_wal_above_its_limit_still_keeps_each_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wal_above_its_size_limit_reports_full_but_still_stores_every_record(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 1)
     monkeypatch.setattr(wal, "MAX_UNRELEASED_BYTES", 1000)
     journal = journal_in(tmp_path)
     for _ in range(200):
         add(journal, b"line")
     assert len(left(tmp_path)) == 200 and not journal.has_room() and not journal.problem
-    journal.release(journal.position)
+    journal.release_up_to(journal.position)
     journal.close()
     assert journal.has_room() and not files(tmp_path)
 
 
-def test_a_planted_link_in_shared_memory_gets_nothing(
+def test_wal_ignores_a_planted_symlink_in_shared_memory_and_falls_back_to_disk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(wal, "SHARED_MEMORY", tmp_path)
@@ -102,7 +110,9 @@ def test_a_planted_link_in_shared_memory_gets_nothing(
     assert left(tmp_path) == [b"line"] and journal.has_room(), "the disk stands in"
 
 
-def test_one_sync_covers_many_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_wal_appends_are_flushed_by_one_fdatasync(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     sizes: list[int] = []
     monkeypatch.setattr(os, "fdatasync", lambda descriptor: sizes.append(os.fstat(descriptor).st_size))
 
@@ -128,13 +138,15 @@ def test_a_deleted_wal_is_created_again(tmp_path: Path) -> None:
     assert left(tmp_path) == [b"after"]
 
 
-def test_names_in_shared_memory_return_only_after_a_kill(tmp_path: Path) -> None:
+def test_the_wal_keeps_its_shared_memory_path_after_a_crash_but_not_after_a_clean_stop(
+    tmp_path: Path,
+) -> None:
     home = Home(tmp_path / "home")
 
     def start() -> MemoryPaths:
         home.root.mkdir(exist_ok=True)
-        renew_memory_names(home, SystemEntropy(), tmp_path)
-        return memory_paths(home, tmp_path)
+        randomize_shared_memory_file_names(home, SystemEntropy(), tmp_path)
+        return derive_shared_memory_paths(home, tmp_path)
 
     stopped, killed = start(), start()
     killed.journal.mkdir()

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import send_raw_command
 from garrison.core.errors import GarrisonError
 from tests.chaos.stage import GARRISON, KEY, Machine, end_engine
 from tests.losses.disk import LoopDisk
@@ -187,7 +187,7 @@ class Site:
     def ask(self, command: str, node: Machine | None = None) -> dict[str, Any] | None:
         """The node's answer; None while it gives none."""
         try:
-            return dict(exchange((node or self.node).home, command, {}, timeout_s=30.0))
+            return dict(send_raw_command((node or self.node).home, command, {}, timeout_s=30.0))
         except GarrisonError:
             return None
 

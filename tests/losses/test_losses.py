@@ -12,7 +12,7 @@ from tests.losses.play import Row, as_text, play, unexpected
 @pytest.mark.long
 @pytest.mark.engine
 @pytest.mark.timeout(600)
-def test_no_line_is_lost(tmp_path: Path) -> None:
+def test_no_log_line_is_lost_when_a_disk_returns_io_errors_until_a_restart(tmp_path: Path) -> None:
     told: list[str] = []
     rows = play("several", ["I/O errors until a restart"], folder=tmp_path, say=told.append)
     print("\n".join(told), as_text("several", rows), sep="\n")
@@ -22,7 +22,7 @@ def test_no_line_is_lost(tmp_path: Path) -> None:
     assert not unexpected("several", rows), as_text("several", rows)
 
 
-def test_the_loss_table_is_formatted_and_flags_unexpected_losses() -> None:
+def test_the_event_loss_report_renders_as_a_table_and_flags_scenarios_with_unexpected_loss() -> None:
     rows = [
         Row("restart", 1000, 1000, 999, 1, 2, 0),
         Row("kill -9 of the node", 1000, 900, 900, 100, 0, 90),

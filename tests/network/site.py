@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import send_raw_command
 from garrison.core.errors import GarrisonError
 from tests.network.hosts import Namespaces, must
 from tests.support.wait import passes
@@ -134,7 +134,7 @@ class Host:
 
     def ask(self, command: str, **arguments: Any) -> Any:
         """The data of the node's answer, as tools get it."""
-        return exchange(self.home, command, arguments, timeout_s=30.0)
+        return send_raw_command(self.home, command, arguments, timeout_s=30.0)
 
     def is_ready(self) -> bool:
         """True once the node serves agents and tools. Fails if the node has ended."""

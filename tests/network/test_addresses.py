@@ -41,7 +41,7 @@ def behind_nat(site: Site, *, has_hairpin: bool) -> None:
     must(*site.network.words(router.name, "nft", "; ".join(rules)))
 
 
-def test_a_cluster_forms_when_each_host_has_its_own_name_on_loopback(site: Site) -> None:
+def test_a_cluster_forms_even_if_each_host_resolves_its_own_hostname_to_loopback(site: Site) -> None:
     names = ("mgr1", "mgr2", "mgr3")
     hosts = [site.host(name) for name in names]
     for host in hosts:
@@ -58,7 +58,7 @@ def test_a_cluster_forms_when_each_host_has_its_own_name_on_loopback(site: Site)
     )
 
 
-def test_a_cluster_forms_on_hosts_that_may_bind_any_address(site: Site) -> None:
+def test_a_cluster_forms_with_correct_node_addresses_when_ip_nonlocal_bind_is_enabled(site: Site) -> None:
     hosts = [site.host(name) for name in ("m1", "m2", "m3")]
     for host in hosts:
         must(*site.network.words(host.name, "sysctl", "net.ipv4.ip_nonlocal_bind=1"))
@@ -71,7 +71,7 @@ def test_a_cluster_forms_on_hosts_that_may_bind_any_address(site: Site) -> None:
     site.wait_until_healthy(hosts[2])
 
 
-def test_a_master_with_a_name_under_nodes_and_an_address_to_bind_is_the_member(site: Site) -> None:
+def test_a_master_bound_to_an_ip_recognizes_its_own_hostname_in_the_cluster_node_list(site: Site) -> None:
     master, worker = site.host("m"), site.host("w")
     site.network.set_names("m", "192.0.2.1 master.example.org")
     site.manager("m", "--bind", "192.0.2.1", "--nodes", "master.example.org")
@@ -84,7 +84,7 @@ def test_a_master_with_a_name_under_nodes_and_an_address_to_bind_is_the_member(s
     site.wait_until_healthy(master, worker)
 
 
-def test_after_a_change_of_address_the_start_and_the_status_name_the_line(site: Site) -> None:
+def test_start_and_status_report_the_outdated_config_line_after_the_host_ip_changes(site: Site) -> None:
     master = site.manager("m")
     site.start(master)
     master.ask("add_agent", name="known")
@@ -112,7 +112,7 @@ def test_after_a_change_of_address_the_start_and_the_status_name_the_line(site: 
     assert "known" in (master.home / "etc/client.keys").read_text()
 
 
-def test_a_member_whose_name_appears_after_its_start_joins_by_itself(site: Site) -> None:
+def test_member_joins_automatically_when_its_hostname_resolves_only_after_startup(site: Site) -> None:
     master = site.manager("m", "--nodes", "m.example.org")
     master.start()
     site.wait(lambda: master.ask("status")["refusal"])
@@ -122,7 +122,9 @@ def test_a_member_whose_name_appears_after_its_start_joins_by_itself(site: Site)
 
 
 @pytest.mark.parametrize("bind", ["::", "0.0.0.0"])
-def test_a_site_with_ipv6_only_works_on_every_port(site: Site, bind: str) -> None:
+def test_an_ipv6_only_cluster_forms_enrolls_agents_and_accepts_connections_on_every_port(
+    site: Site, bind: str
+) -> None:
     master, worker = site.host("m", "2001:db8::1"), site.host("w", "2001:db8::2")
     site.host("a1", "2001:db8::11")
     site.manager("m", "--bind", bind, *(("--nodes", "2001:db8::1") if bind == "::" else ()))
@@ -140,7 +142,7 @@ def test_a_site_with_ipv6_only_works_on_every_port(site: Site, bind: str) -> Non
     assert worker.garrison("cluster", "doctor").returncode == 0
 
 
-def test_a_node_with_an_ipv6_address_says_that_its_ports_take_ipv4_only(site: Site) -> None:
+def test_status_and_doctor_warn_when_an_ipv6_node_listens_on_ipv4_only(site: Site) -> None:
     master = site.host("m", "2001:db8::1")
     site.manager("m")
     master.configure("remote", ipv6="no")
@@ -149,7 +151,7 @@ def test_a_node_with_an_ipv6_address_says_that_its_ports_take_ipv4_only(site: Si
         assert "port 1514 listens on IPv4 only" in master.garrison("cluster", command).stdout
 
 
-def test_a_dual_stack_node_binds_agents_of_both_families_to_their_addresses(site: Site) -> None:
+def test_dual_stack_node_registers_ipv4_and_ipv6_agents_with_their_source_addresses(site: Site) -> None:
     master = site.host("m", "192.0.2.1", "2001:db8::1")
     site.manager("m")
     master.configure("auth", use_source_ip="yes")
@@ -173,7 +175,7 @@ def test_a_dual_stack_node_binds_agents_of_both_families_to_their_addresses(site
     assert "::ffff" not in (master.log() + (master.home / "logs/alerts/alerts.json").read_text()).lower()
 
 
-def test_a_worker_that_starts_before_the_name_of_its_master_announces_the_address_of_that_route(
+def test_a_multihomed_worker_advertises_the_ip_that_routes_to_the_master_once_dns_resolves(
     site: Site,
 ) -> None:
     master, worker = site.host("m", "192.0.2.1"), site.host("w", "198.51.100.2", "192.0.2.2")
@@ -190,7 +192,7 @@ def test_a_worker_that_starts_before_the_name_of_its_master_announces_the_addres
     assert "server 192.0.2.2:1514" in master.garrison("balancer-config", "nginx").stdout
 
 
-def test_a_killed_worker_returns_at_a_new_address_and_a_second_one_of_its_name_is_refused(site: Site) -> None:
+def test_killed_worker_rejoins_from_a_new_ip_and_a_duplicate_node_name_is_rejected(site: Site) -> None:
     master = site.manager("m")
     worker, twin = (
         site.manager(name, "--node-type", "worker", "--nodes", master.address) for name in ("w", "twin")
@@ -207,7 +209,9 @@ def test_a_killed_worker_returns_at_a_new_address_and_a_second_one_of_its_name_i
     assert worker.is_ready()
 
 
-def test_a_master_behind_nat_finds_its_entry_by_asking_who_answers_there(site: Site) -> None:
+def test_a_master_behind_hairpin_nat_recognizes_its_public_ip_in_the_node_list_by_probing_it(
+    site: Site,
+) -> None:
     behind_nat(site, has_hairpin=True)
     master = site.manager("m1", "--nodes", PUBLIC)
     worker = site.manager("w1", "--node-type", "worker", "--nodes", PUBLIC)
@@ -218,7 +222,7 @@ def test_a_master_behind_nat_finds_its_entry_by_asking_who_answers_there(site: S
         assert (doctor := host.garrison("cluster", "doctor")).returncode == 0, doctor.stdout
 
 
-def test_a_master_that_cannot_reach_its_public_address_needs_the_advertised_address(site: Site) -> None:
+def test_a_master_behind_nat_without_hairpinning_starts_only_if_advertised_addr_is_set(site: Site) -> None:
     behind_nat(site, has_hairpin=False)
     master = site.manager("m1", "--nodes", PUBLIC)
     worker = site.manager("w1", "--node-type", "worker", "--nodes", PUBLIC)

@@ -41,7 +41,9 @@ def wait_until_on(site: Site, node: Host, *agents: Host, within_s: float = 60) -
 
 
 @pytest.mark.parametrize("fault", ["switch_off", "freeze"])
-def test_a_line_is_an_alert_on_the_next_node_within_15_s(site: Site, fault: str) -> None:
+def test_agents_fail_over_and_produce_alerts_within_15_s_after_their_node_fails(
+    site: Site, fault: str
+) -> None:
     master, worker = cluster(site)
     silent = site.host("silent")
     site.network.drop("silent", "tcp dport 1514")
@@ -71,7 +73,9 @@ def test_a_line_is_an_alert_on_the_next_node_within_15_s(site: Site, fault: str)
         assert [host.log().count(CONNECTED) for host in agents] == connections
 
 
-def test_an_unknown_agent_does_not_delay_the_agents_of_a_dark_master(site: Site) -> None:
+def test_failover_from_a_powered_off_master_is_not_delayed_by_an_agent_with_an_unknown_key(
+    site: Site,
+) -> None:
     master, worker = cluster(site)
     known = agent(site, "known", master.address, worker.address)
     wait_until_on(site, master, known)
@@ -87,7 +91,7 @@ def test_an_unknown_agent_does_not_delay_the_agents_of_a_dark_master(site: Site)
     site.wait(lambda: "could not be looked up" in worker.log(), what="the stranger has reached the worker")
 
 
-def test_agents_stay_under_backpressure_and_on_a_congested_link_and_return_after_a_restart(
+def test_agents_fail_over_when_their_node_stops_but_not_on_backpressure_or_congestion(
     site: Site,
 ) -> None:
     master, worker = cluster(site, "garrison.agent_eps=10\n")

@@ -8,7 +8,7 @@ import time
 from tests.network.site import Site
 
 
-def test_an_agent_enrolls_and_connects_past_a_silent_address_and_gets_3_mb_at_1_mbit(site: Site) -> None:
+def test_agent_skips_an_unresponsive_manager_ip_and_downloads_3_mb_over_a_1_mbit_link(site: Site) -> None:
     node = site.manager("m1", "--nodes", "192.0.2.1")
     silent = site.host("silent")
     site.network.drop("silent", "meta l4proto tcp")

@@ -103,7 +103,7 @@ def cut_from_master(site: Site, worker: Host, master: Host) -> None:
     site.network.drop(master.name, f"ip saddr {worker.address}")
 
 
-def test_new_agents_with_default_settings_avoid_an_isolated_worker(site: Site) -> None:
+def test_new_agents_behind_nginx_connect_to_healthy_nodes_when_a_worker_is_partitioned(site: Site) -> None:
     master, cut_off, _ = nodes = start_nodes(site, workers=2)
     site.generated_balancer(master, "nginx")
     known = make_agents(site, ["a1", "a2", "a3"])
@@ -124,7 +124,9 @@ def test_new_agents_with_default_settings_avoid_an_isolated_worker(site: Site) -
 
 
 @pytest.mark.parametrize("balancer", ["haproxy", "hand-written hash"])
-def test_new_agents_avoid_an_isolated_worker_and_its_own_agents_stay(site: Site, balancer: str) -> None:
+def test_a_partitioned_worker_keeps_its_agents_while_new_agents_connect_to_other_nodes(
+    site: Site, balancer: str
+) -> None:
     master, worker = start_nodes(site, internal="" if balancer == "haproxy" else "garrison.acceptors=2\n")
     if balancer == "hand-written hash":
         start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
@@ -156,7 +158,7 @@ def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one
     wait_for_lines(site, [served], [master], within_s=20)
 
 
-def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off_and_still_moves_them_later(
+def test_haproxy_routes_agents_to_the_surviving_node_if_the_master_or_the_worker_fails(
     site: Site,
 ) -> None:
     master, worker = start_nodes(site)
@@ -171,7 +173,7 @@ def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off_and_still_moves
     wait_for_lines(site, agents, [master], within_s=20)
 
 
-def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
+def test_agents_behind_nginx_fail_over_to_other_nodes_when_their_node_freezes(site: Site) -> None:
     master, *workers = start_nodes(site, workers=2)
     site.generated_balancer(master, "nginx")
     agents = make_agents(site, ["a1", "a2", "a3"])
@@ -180,7 +182,9 @@ def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
     wait_for_lines(site, agents, [master, workers[1]], within_s=60)
 
 
-def test_stock_agents_leave_a_dark_node_when_the_host_of_nginx_retransmits_less(site: Site) -> None:
+def test_wazuh_agents_behind_nginx_fail_over_from_a_dead_node_if_the_recommended_sysctl_is_set(
+    site: Site,
+) -> None:
     master, worker = start_nodes(site)
     balancer = site.generated_balancer(master, "nginx")
     (advice,) = re.findall(r"sysctl \S+", (balancer.home / "balancer.conf").read_text())
@@ -191,7 +195,7 @@ def test_stock_agents_leave_a_dark_node_when_the_host_of_nginx_retransmits_less(
     wait_for_lines(site, agents, [master], within_s=35)
 
 
-def test_rebalance_stops_at_a_hash_and_a_drain_names_the_agent_without_a_node(site: Site) -> None:
+def test_rebalance_aborts_behind_an_ip_hash_balancer_and_drain_lists_agents_left_offline(site: Site) -> None:
     master, worker = start_nodes(site)
     start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
     direct = [site.agent(name, worker.address) for name in ("d1", "d2", "d3")]
@@ -216,7 +220,7 @@ def make_udp_agents(site: Site, names: Iterable[str]) -> list[Host]:
     return agents
 
 
-def test_udp_agents_behind_the_generated_nginx_leave_a_drained_node(site: Site) -> None:
+def test_udp_agents_behind_nginx_move_to_another_node_when_their_node_is_drained(site: Site) -> None:
     master, worker = nodes = start_nodes(site, protocol="tcp,udp", proxy="lb")
     site.generated_balancer(master, "nginx", "--send-proxy")
     agents = make_udp_agents(site, ["a1", "a2"])
@@ -227,7 +231,9 @@ def test_udp_agents_behind_the_generated_nginx_leave_a_drained_node(site: Site) 
     assert "Invalid ID" not in worker.log() + master.log()
 
 
-def test_no_line_of_a_udp_agent_is_lost_when_nginx_spreads_it_over_workers(site: Site) -> None:
+def test_no_event_of_a_udp_agent_is_lost_when_several_nginx_processes_forward_its_datagrams(
+    site: Site,
+) -> None:
     master, worker = start_nodes(site, protocol="tcp,udp", internal="garrison.acceptors=2\n")
     block = f"server {{ listen 1514 udp; proxy_pass {worker.address}:1514; }}"
     block += f"server {{ listen 1515; proxy_pass {master.address}:1515; }}"
@@ -243,7 +249,7 @@ def test_no_line_of_a_udp_agent_is_lost_when_nginx_spreads_it_over_workers(site:
     ("first", "floating", "agents_own"),
     [("192.0.2.1", "192.0.2.100", "192.0.2.2"), ("2001:db8::1", "2001:db8::100", "2001:db8::2")],
 )
-def test_udp_answers_leave_from_an_address_that_came_after_the_start(
+def test_udp_responses_are_sent_from_a_floating_ip_added_after_startup(
     site: Site, first: str, floating: str, agents_own: str
 ) -> None:
     site.host("m1", first)

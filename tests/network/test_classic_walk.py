@@ -20,7 +20,7 @@ def replace_block(host: Host, name: str, block: str) -> None:
 
 
 @pytest.mark.slow  # so that it runs first
-def test_three_managers_are_joined_and_an_agent_fails_over_without_and_with_nginx(site: Site) -> None:
+def test_tutorial_forms_a_three_node_cluster_with_agent_failover_with_and_without_nginx(site: Site) -> None:
     names = ("master", "worker1", "worker2")
     managers = master, first, second = [
         site.manager(name, "--key", name[-1] * 32, "--password", f"secret-of-{name}") for name in names

@@ -16,7 +16,9 @@ def findings_of(host: Host, *options: str) -> list[str]:
     return [f"{row['severity']} {row['node']}: {row['what']}" for row in json.loads(done.stdout)["findings"]]
 
 
-def test_a_closed_port_is_named_with_its_direction_before_a_cluster_exists(site: Site) -> None:
+def test_cluster_doctor_reports_which_node_cannot_reach_which_port_before_the_cluster_forms(
+    site: Site,
+) -> None:
     first, second, third = (site.manager(name, "--nodes", MEMBERS) for name in ("m1", "m2", "m3"))
     assert findings_of(first)[:2] == [
         "critical m1: nothing listens at 192.0.2.2 port 1516, 1517",
@@ -38,7 +40,7 @@ def test_a_closed_port_is_named_with_its_direction_before_a_cluster_exists(site:
     ]
 
 
-def test_a_wrong_key_lost_large_packets_and_a_frozen_node_are_distinguished(site: Site) -> None:
+def test_doctor_distinguishes_a_wrong_key_dropped_large_packets_and_a_frozen_node(site: Site) -> None:
     master = site.manager("m1")
     worker = site.manager("w1", "--node-type", "worker", "--nodes", master.address)
     stranger = site.manager("w2", "--node-type", "worker", "--nodes", master.address, "--key", "f" * 32)
@@ -62,7 +64,7 @@ def test_a_wrong_key_lost_large_packets_and_a_frozen_node_are_distinguished(site
     )
 
 
-def test_a_balancer_shows_its_nodes_its_hash_and_its_silent_address(site: Site) -> None:
+def test_cluster_doctor_detects_ip_hashing_and_an_unresponsive_address_of_a_load_balancer(site: Site) -> None:
     master = site.manager("m1")
     worker = site.manager("w1", "--node-type", "worker", "--nodes", master.address)
     site.start(master, worker)
@@ -89,7 +91,7 @@ def test_a_balancer_shows_its_nodes_its_hash_and_its_silent_address(site: Site) 
     ]
 
 
-def test_a_cut_off_worker_and_a_closed_port_for_agents_are_named(site: Site) -> None:
+def test_doctor_reports_an_isolated_worker_and_a_blocked_agent_port(site: Site) -> None:
     master = site.manager("m1")
     worker = site.manager("w1", "--node-type", "worker", "--nodes", master.address)
     site.start(master, worker)
@@ -103,7 +105,7 @@ def test_a_cut_off_worker_and_a_closed_port_for_agents_are_named(site: Site) -> 
     ]
 
 
-def test_a_wrong_port_a_copied_advertised_address_and_a_rejecting_firewall_are_named(site: Site) -> None:
+def test_doctor_reports_a_wrong_port_a_duplicate_advertised_address_and_a_firewall_reject(site: Site) -> None:
     master = site.manager("m1")
     other = site.manager("m2", "--nodes", master.address)
     site.start(master)

@@ -67,7 +67,7 @@ def assert_joined(site: Site, master: Host, others: list[Host], before: dict[str
         assert data_of(Host(site.network, host.name, host.address, folder)) == before[host.name]
 
 
-def test_workers_that_ran_alone_take_the_data_of_the_master_in_any_order(site: Site) -> None:
+def test_standalone_managers_joining_as_workers_adopt_the_masters_data_in_any_order(site: Site) -> None:
     master, early = run_alone(site, "m", "early")
     (late,) = run_alone(site, "late", is_disabled=True)
     early.ask("add_agent", name="second")
@@ -86,7 +86,7 @@ def test_workers_that_ran_alone_take_the_data_of_the_master_in_any_order(site: S
     assert "1 agents added" in done.stdout and "enroll again" in done.stdout
 
 
-def test_the_first_of_three_candidates_keeps_its_data_and_a_renamed_member_its_place(
+def test_three_standalone_masters_form_a_cluster_from_first_node_data_and_survive_a_node_rename(
     site: Site,
 ) -> None:
     first, second, third = hosts = run_alone(site, "n1", "n2", "n3")
@@ -104,7 +104,7 @@ def test_the_first_of_three_candidates_keeps_its_data_and_a_renamed_member_its_p
     site.wait(lambda: third.ask("add_agent", name="after"), what="the renamed member makes a majority")
 
 
-def test_a_worker_keeps_its_data_for_an_empty_master_and_sets_it_aside_for_another_cluster(
+def test_worker_keeps_its_data_on_joining_an_empty_master_but_archives_it_if_master_has_data(
     site: Site,
 ) -> None:
     former, other = run_alone(site, "former", "other")
@@ -127,7 +127,7 @@ def test_a_worker_keeps_its_data_for_an_empty_master_and_sets_it_aside_for_anoth
     assert_joined(site, other, [worker], before)
 
 
-def test_a_master_gets_its_engine_back_after_a_false_start_and_then_grows_without_an_alarm(
+def test_master_keeps_its_data_when_cluster_expansion_is_reverted_and_then_repeated(
     site: Site,
 ) -> None:
     (master,) = run_alone(site, "m")

@@ -42,7 +42,7 @@ def hide_behind_silence(site: Site, client: Host, names: dict[str, Host]) -> Non
         assert client.run("getent", "ahostsv4", name).stdout.splitlines()[-1].split()[0] == host.address
 
 
-def test_outputs_feeds_and_the_bucket_reach_the_last_address_of_a_name(site: Site) -> None:
+def test_outputs_feeds_and_s3_fall_back_to_the_last_ip_of_a_hostname_if_others_time_out(site: Site) -> None:
     node = site.manager("m1", "--nodes", "192.0.2.1")
     sink, mail = site.host("sink", "192.0.2.21"), site.host("mail", "192.0.2.22")
     sink.command = (sys.executable, str(Path(__file__).with_name("receiver.py")), *map(str, PORTS))
@@ -74,7 +74,7 @@ def test_outputs_feeds_and_the_bucket_reach_the_last_address_of_a_name(site: Sit
         site.wait(lambda sign=sign: sign in sink.log(), what=sign)
 
 
-def test_a_worker_joins_at_the_last_address_of_its_masters_name(site: Site) -> None:
+def test_worker_joins_via_the_last_ip_of_the_master_hostname_if_other_ips_time_out(site: Site) -> None:
     worker = site.host("w1")
     master = site.host("m1", "192.0.2.21")
     site.network.set_names("m1", f"{master.address} master.example")

@@ -68,7 +68,7 @@ def assert_arrives(
     site.wait(lambda: not (distant.home / LARGE).exists())
 
 
-def test_a_distant_worker_gets_large_files_at_any_rate_and_resumes_after_a_cut(site: Site) -> None:
+def test_worker_on_a_slow_link_receives_large_files_and_resumes_after_an_outage(site: Site) -> None:
     master = site.manager("m", "--nodes", "192.0.2.1")
     worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
     site.start(master, worker)
@@ -89,7 +89,7 @@ def test_a_distant_worker_gets_large_files_at_any_rate_and_resumes_after_a_cut(s
     assert site.network.received_bytes("w") < received + 4_000_000
 
 
-def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(site: Site) -> None:
+def test_large_file_reaches_a_member_and_a_restricted_node_over_high_latency_links(site: Site) -> None:
     addresses = [site.host(name).address for name in ("m", "near", "far")]
     nodes = ("--nodes", ",".join(addresses))
     master = site.manager("m", *nodes)
@@ -116,7 +116,7 @@ def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(
     assert_arrives(site, master, restricted, 5_100_000, 2_000_000, RELAYED_FACTOR)
 
 
-def test_a_worker_without_a_member_connects_to_a_member_of_its_own_site(site: Site) -> None:
+def test_worker_without_a_local_nats_server_connects_to_a_nearby_cluster_member(site: Site) -> None:
     nodes = ("--nodes", ",".join(site.host(name).address for name in ("m", "near", "far")))
     master = site.manager("m", *nodes)
     near, far, worker = (site.manager(name, "--node-type", "worker", *nodes) for name in ("near", "far", "w"))
@@ -130,7 +130,7 @@ def test_a_worker_without_a_member_connects_to_a_member_of_its_own_site(site: Si
     assert "not a node" not in near.log() + far.log()
 
 
-def test_a_new_distant_worker_stays_in_the_cluster_while_it_reads_many_agents(site: Site) -> None:
+def test_new_worker_on_a_slow_link_remains_in_the_cluster_while_loading_12000_agents(site: Site) -> None:
     master = site.manager("m", "--nodes", "192.0.2.1")
     worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
     site.start(master)

@@ -26,7 +26,7 @@ class Agents:
     async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes:
         return self._answer
 
-    def served_elsewhere(self, identity: str, node: str) -> None:
+    def close_superseded_connection(self, identity: str, node: str) -> None:
         self.ended.append(identity)
 
 
@@ -40,11 +40,11 @@ class Agents:
         (CANNOT_SEND, True, "m2"),
     ],
 )
-def test_a_late_report_leaves_the_agent_on_the_node_where_it_answers(
+def test_late_status_from_another_node_does_not_disconnect_an_agent_that_responds_locally(
     answer: bytes, is_released: bool, holder: str, epochs_ahead: int
 ) -> None:
     class Coordinator(AgentCoordinator):
-        async def may_take(self, identity: str) -> bool:
+        async def can_serve_agent(self, agent_id: str) -> bool:
             return is_released
 
     async def play() -> None:
@@ -55,11 +55,11 @@ def test_a_late_report_leaves_the_agent_on_the_node_where_it_answers(
         )
         agents: Any = Agents(answer)
         coordinator.agents = agents
-        table.on_change(coordinator.status_changed)
+        table.add_change_listener(coordinator.detect_duplicate_connection)
         table.record_startup("001", "new", "v4.14.7")
         own = table.by_id["001"]
         late = replace(own, node="m2", session="old", epoch=own.epoch + epochs_ahead)
-        table.accept(late, 0.0)
+        table.apply_cluster_status(late, 0.0)
         await until(lambda: agents.ended or table.by_id["001"].node == "w1")
         assert table.by_id["001"].node == holder and agents.ended == ["001"] * (holder == "m2")
         assert table.by_id["001"].epoch == late.epoch + (holder == "w1")

@@ -109,7 +109,9 @@ def log_in_badly(port: int, user: str) -> None:
 
 
 @pytest.mark.timeout(600)
-def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, dict[str, int]]) -> None:
+def test_rule_dry_run_counts_matches_in_the_stored_events_of_all_nodes(
+    three: tuple[Cluster, dict[str, int]],
+) -> None:
     nodes, ports = three
     api = client_of(nodes, "m1", first_password(nodes["m1"].home))
     nodes.wait(lambda: len(api.get("/cluster/nodes")["data"]["affected_items"]) == 3, what="all nodes")
@@ -137,7 +139,7 @@ def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, di
 
 
 @pytest.mark.timeout(600)
-def test_a_sigma_set_is_rehearsed_shared_and_undone(
+def test_sigma_rules_are_dry_run_deployed_to_all_nodes_and_rolled_back(
     three: tuple[Cluster, dict[str, int]], tmp_path: Path
 ) -> None:
     nodes, ports = three
@@ -175,7 +177,9 @@ def test_a_sigma_set_is_rehearsed_shared_and_undone(
 
 
 @pytest.mark.timeout(600)
-def test_alerts_of_all_nodes_are_watched_and_found_at_one(three: tuple[Cluster, dict[str, int]]) -> None:
+def test_alerts_of_all_nodes_can_be_streamed_and_searched_through_a_single_node(
+    three: tuple[Cluster, dict[str, int]],
+) -> None:
     nodes, ports = three
     api = client_of(nodes, "m1", first_password(nodes["m1"].home))
     nodes.wait(lambda: len(api.get("/cluster/nodes")["data"]["affected_items"]) == 3, what="all nodes")
@@ -212,7 +216,7 @@ def test_alerts_of_all_nodes_are_watched_and_found_at_one(three: tuple[Cluster, 
     assert reader.has_ended.wait(60), "the stream ends with its token"
 
 
-def test_an_event_is_found_and_exported_after_its_node_has_ended(
+def test_event_of_a_stopped_node_is_found_and_exported_from_a_replica(
     three: tuple[Cluster, dict[str, int]],
 ) -> None:
     """This test stops a node, so it is the last one here."""
@@ -222,7 +226,9 @@ def test_an_event_is_found_and_exported_after_its_node_has_ended(
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.sendto(b"<38>Dec 10 06:55:46 gate shop[7]: a visit of 198.51.100.4", ("127.0.0.1", port))
     copy = SegmentFolder(nodes["m1"].home / "logs", "events", "w2")
-    nodes.wait(lambda: any(each.last_ms >= sent_ms for each in copy.segments()), what="the copy of the event")
+    nodes.wait(
+        lambda: any(each.last_ms >= sent_ms for each in copy.list_segments()), what="the copy of the event"
+    )
     counted = api.get("/x/v1/events/count", address="198.51.100.4", by="process.name")["data"]
     assert [(each["values"], each["count"]) for each in counted["groups"]] == [(["shop"], 1)]
     nodes["w2"].stop()

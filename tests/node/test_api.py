@@ -14,7 +14,7 @@ from typing import Any
 import httpx2
 import pytest
 
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
 from tests.support.wait import NOT_REACHED
@@ -54,7 +54,9 @@ def items(answer: Any) -> list[Any]:
 
 
 @pytest.mark.long
-def test_any_node_answers_for_the_whole_cluster(tmp_path: Path) -> None:
+def test_the_api_of_any_node_returns_cluster_wide_data_and_forwards_requests_to_other_nodes(
+    tmp_path: Path,
+) -> None:
     with served(tmp_path, 3) as (nodes, api, word):
         master = nodes.wait(nodes.master)
         workers = [name for name in api if name != master]
@@ -155,7 +157,7 @@ def _a_new_master_takes_over(nodes: Cluster, api: dict[str, ApiClient], word: st
 
 
 @pytest.mark.long
-def test_one_node_answers_every_read_and_shows_no_secret(tmp_path: Path) -> None:
+def test_single_node_serves_every_read_endpoint_without_leaking_secrets(tmp_path: Path) -> None:
     with served(tmp_path, 1) as (nodes, clients, word):
         api, home = clients["m1"], nodes["m1"].home
         policy = {
@@ -172,7 +174,7 @@ def test_one_node_answers_every_read_and_shows_no_secret(tmp_path: Path) -> None
         api.ask("POST", f"/security/users/{user['id']}/roles", role_ids=role["id"])
         reader = ApiClient(nodes["m1"].address, int(nodes.api_port), "reader", "Another.Passw0rd")
         texts: dict[str, list[str]] = {"wazuh": [], "reader": []}
-        for found in all_routes():
+        for found in build_all_routes():
             path = found.path
             for name, value in {
                 "agent_id": "000",

@@ -21,7 +21,9 @@ def login(outcome: str, address: str) -> bytes:
     return f"Dec 10 10:00:00 gate sshd[9]: {outcome} password for u{address} from {address} port 1 ssh2\n".encode()
 
 
-def test_a_flood_hides_no_attack_and_the_status_names_every_gap(tmp_path: Path) -> None:
+def test_attack_is_detected_during_a_flood_and_status_lists_lost_events_and_skipped_rules(
+    tmp_path: Path,
+) -> None:
     port, port_6 = free_ports(2)
     with cluster(tmp_path, start=False, options=OPTIONS, has_api=True) as nodes:
         home = nodes["m1"].home

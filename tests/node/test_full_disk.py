@@ -66,7 +66,7 @@ async def served(nodes: Cluster) -> StockAgent:
     return found
 
 
-def test_a_node_whose_disk_fills(tmp_path: Path) -> None:
+def test_node_with_a_full_disk_hands_over_its_agents_and_loses_no_accepted_alert(tmp_path: Path) -> None:
     with cluster(tmp_path, start=False) as nodes:
         home = nodes["m1"].home
         (home / "etc/local_internal_options.conf").write_text("garrison.low_disk_mb=2\n")

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from garrison.cluster import answers
-from garrison.cluster.control.delivery_client import Delivery
+from garrison.cluster.control.delivery_client import AgentMessageSender
 from garrison.cluster.keys.worker_claims import may_claim_agent
 from garrison.cluster.rpc.agents import AskOwnAgent
 from garrison.cluster.rpc.failover import DrainProgress
 from garrison.cluster.rpc.nodes import FileHealth
-from garrison.cluster.status.report import NodeReport, OutputStatus, truncate_report
+from garrison.cluster.status.report import NodeReport, OutputStatus, truncate_and_sanitize_node_report
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, PeerError
-from garrison.core.rpc import convert, decode, encode
+from garrison.core.rpc import decode, encode, validate_and_convert
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
@@ -42,7 +42,9 @@ WORKER = NodeInfo(
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_a_command_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> None:
+def test_command_reaches_agents_on_healthy_nodes_when_one_node_sends_an_invalid_response(
+    nonsense: bytes,
+) -> None:
     @played
     async def scene() -> None:
         hub = Hub(FakeClock())
@@ -54,7 +56,7 @@ def test_a_command_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> Non
             )
             status = other.get(identity)
             assert status is not None
-            status_table.accept(status, 0.0)
+            status_table.apply_cluster_status(status, 0.0)
 
         async def nothing(data: bytes) -> bytes:
             return nonsense
@@ -62,16 +64,18 @@ def test_a_command_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> Non
         async def sent(data: bytes) -> bytes:
             return b'{"sent": ["002", "777"]}'
 
-        hub.link("w1").serve("send_controls", nothing)
-        hub.link("m2").serve("send_controls", sent)
-        delivery = Delivery(hub.link("m1"), status_table, None)  # type: ignore[arg-type]
+        hub.link("w1").register_handler("send_controls", nothing)
+        hub.link("m2").register_handler("send_controls", sent)
+        delivery = AgentMessageSender(hub.link("m1"), status_table, None)  # type: ignore[arg-type]
         assert await delivery.send(["001", "002"], b"#!-force_reconnect") == {"002"}
 
     scene()
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_an_invalid_response_blocks_no_agent_and_counts_as_no_reply(nonsense: bytes) -> None:
+def test_a_malformed_response_from_an_agents_previous_node_does_not_block_its_reconnect(
+    nonsense: bytes,
+) -> None:
     async def answer(data: bytes) -> bytes:
         return nonsense
 
@@ -79,7 +83,7 @@ def test_an_invalid_response_blocks_no_agent_and_counts_as_no_reply(nonsense: by
     async def scene() -> None:
         hub = Hub()
         for name in ("release", "send_request"):
-            hub.link("w1").serve(name, answer)
+            hub.link("w1").register_handler(name, answer)
         statuses: Any = {"001": AgentStatus(id="001", state="active", node="w1")}
         trusted: Any = SimpleNamespace(is_restricted=lambda node: False)
         assert await may_claim_agent("001", statuses, hub.link("m1"), trusted, lambda node: True)
@@ -89,7 +93,7 @@ def test_an_invalid_response_blocks_no_agent_and_counts_as_no_reply(nonsense: by
     scene()
 
 
-def test_a_health_report_can_describe_only_its_own_node() -> None:
+def test_a_node_cannot_spoof_its_name_address_or_agent_count_in_a_health_report() -> None:
     told = b'{"name": "m1", "address": "203.0.113.9", "active_agents": 9999, "integrity_check": null}'
     report = answers.build_node_health(WORKER, "m1", decode(told, FileHealth), 3)
     assert (report.name, report.address, report.active_agents) == ("w1", "192.0.2.1", 3)
@@ -106,16 +110,16 @@ def test_a_health_report_can_describe_only_its_own_node() -> None:
 def test_a_node_entry_with_a_number_out_of_range_is_refused(member: str, number: int) -> None:
     """Other nodes compute dates, loads and balancer configurations from these numbers."""
     with pytest.raises(PeerError, match=member):
-        convert({"name": "w1", "address": "192.0.2.1", member: number}, NodeInfo)
+        validate_and_convert({"name": "w1", "address": "192.0.2.1", member: number}, NodeInfo)
 
 
-def test_answers_bring_no_control_characters_to_the_terminal() -> None:
+def test_control_characters_in_node_responses_are_sanitized_or_rejected() -> None:
     code = "\x1b[2J\n"
     output = OutputStatus(name=code, kind=code, target=code, state="ok", problem=code)
     report = NodeReport(name="w1", at=1.0, version=code, closed=code, problems=(code,), outputs=(output,))
-    assert b"\\u001b" not in encode(truncate_report(report))
+    assert b"\\u001b" not in encode(truncate_and_sanitize_node_report(report))
     with pytest.raises(PeerError, match="start"):
-        convert({"integrity_check": {"start": code, "end": ""}}, FileHealth)
+        validate_and_convert({"integrity_check": {"start": code, "end": ""}}, FileHealth)
     progress = dict.fromkeys(("agents", "moved", "under_way", "strayed_count"), 1)
     with pytest.raises(PeerError, match="strayed"):
-        convert({**progress, "state": "drained", "strayed": [code]}, DrainProgress)
+        validate_and_convert({**progress, "state": "drained", "strayed": [code]}, DrainProgress)

@@ -62,7 +62,9 @@ def export_log(url: str, certificate: Path, password: str, line: str) -> None:
 
 
 @pytest.mark.long
-def test_each_output_works_by_itself(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_wazuh_output_type_delivers_alerts_independently_on_a_running_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):  # they override the exporter's certificate file
         monkeypatch.delenv(name, raising=False)
     smtp, port = MailServer(tmp_path), free_port()

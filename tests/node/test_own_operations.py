@@ -12,7 +12,7 @@ import pytest
 
 from garrison.agent.enroll import EnrollmentRequest
 from garrison.agent.enroll_client import request_key
-from garrison.enrollment.tls_store import make_certificate
+from garrison.enrollment.tls_store import make_self_signed_certificate
 from garrison.wire.client_keys import KeyEntry
 from tests.node.test_api import items, served
 from tests.support.api.client import ApiClient
@@ -82,7 +82,7 @@ def _enrollments_by_certificate(nodes: Cluster, api: ApiClient, file: Path) -> N
 
     file.write_text(known["certificates"])
     assert all(map(enroll, addresses))
-    file.write_bytes(make_certificate(datetime.now(UTC), addresses)[0])
+    file.write_bytes(make_self_signed_certificate(datetime.now(UTC), addresses)[0])
     assert not any(map(enroll, addresses))
 
 
@@ -118,7 +118,9 @@ RULES = (
 )
 
 
-def test_file_checks_draft_trials_and_install_commands_work_on_real_nodes(tmp_path: Path) -> None:
+def test_a_real_node_validates_rule_files_tests_draft_rules_and_generates_install_commands(
+    tmp_path: Path,
+) -> None:
     with served(tmp_path, 1) as (_, clients, _):
         api = clients["m1"]
 

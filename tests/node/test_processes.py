@@ -83,7 +83,7 @@ def counted(nodes: Cluster) -> tuple[int, int]:
     return sum(map(int, levels)), int(written[0])
 
 
-def test_a_killed_acceptor_affects_only_its_own_agents(node: Cluster) -> None:
+def test_killed_acceptor_process_loses_no_events_of_agents_on_other_acceptors(node: Cluster) -> None:
     agents = enroll(node, 16)
     named: list[str] = []
 
@@ -132,7 +132,7 @@ def test_a_killed_analyzer_pauses_all_agents_until_it_restarts(node: Cluster) ->
     assert "events that it held are analyzed again, 0 are lost" in node["m1"].log()
 
 
-def test_children_end_with_a_killed_hub_and_the_next_one_takes_over(node: Cluster) -> None:
+def test_child_processes_exit_when_main_process_is_killed_and_node_restarts_cleanly(node: Cluster) -> None:
     pids = [each["pid"] for each in node.ask("m1", "status")["processes"]]
     assert len(pids) == 3
     node["m1"].kill()
@@ -176,7 +176,7 @@ def test_a_multi_process_node_serves_agents_and_writes_alerts(node: Cluster) -> 
         asked = control.decode_from_manager(await stock.receive())
         assert isinstance(asked, control.AgentRequest)
         recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
-        stock.send(control.encode_answer(asked.counter, recorded["agent getstate"].encode()))
+        stock.send(control.encode_agent_response(asked.counter, recorded["agent getstate"].encode()))
         assert (await asking)["answer"] == recorded["agent getstate"]
 
         (home / "etc/rules/own.xml").write_text(RULE)

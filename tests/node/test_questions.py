@@ -13,14 +13,14 @@ from typing import get_origin
 import pytest
 from msgspec import inspect
 
-from garrison.api.backend.rpc_server import answer_node
+from garrison.api.backend.rpc_server import execute_forwarded_api_request
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.rpc.agents import AddAgent, ShowKeyLine
 from garrison.cluster.rpc.status import ClockReading
 from garrison.coordination.dispatcher import HANDLERS, ApiEnvelope, call_node
 from garrison.coordination.gateway import rights
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import TABLE, Via, decode, encode
+from garrison.core.rpc import RPC_METHODS, Via, decode, encode
 from tests.support.idle_node import idle_node
 from tests.support.memory_coordination import Hub
 from tests.support.played import played
@@ -31,7 +31,7 @@ TEXTS = {path: path.read_text("utf-8") for path in SOURCE.rglob("*.py")}
 for path, text in TEXTS.items():
     if "\n@rpc(" in text:
         import_module(".".join(path.relative_to(SOURCE).with_suffix("").parts))
-ROWS = {kind: each for kind, each in TABLE.items() if kind.__module__.startswith("garrison.")}
+ROWS = {kind: each for kind, each in RPC_METHODS.items() if kind.__module__.startswith("garrison.")}
 PINNED = json.loads(Path(__file__).with_name("node_protocol.json").read_text())
 """`WAY name` -> the members that nodes of this protocol version send to each other."""
 
@@ -41,14 +41,18 @@ async def test_a_node_has_one_uniquely_named_handler_for_every_rpc(tmp_path: Pat
     node = idle_node(tmp_path)
     assert node.data.gateway is not None
     for via in Via:
-        served = node.data.gateway.served if via is Via.GATEWAY else node.data.dispatcher.served(via)
+        served = (
+            node.data.gateway.request_types
+            if via is Via.GATEWAY
+            else node.data.dispatcher.list_served_requests(via)
+        )
         assert set(served.values()) == {kind for kind, each in ROWS.items() if via in each.via}
     handlers = Counter(kind for method, kind in HANDLERS.items() if method.__module__.startswith("garrison."))
     calls = Counter(each.call_name for each in ROWS.values() if Via.CALL in each.via)
     assert {*handlers.values(), *calls.values()} == {1}
 
 
-def test_every_rpc_is_used_by_the_product() -> None:
+def test_every_declared_rpc_has_a_caller_in_the_source_code() -> None:
     """A question is asked where it is built, or where its class is passed on."""
     code = re.sub(
         r"^(from \S+ import (\([^)]*\)|.*)|class .*| *case .*)",
@@ -90,7 +94,7 @@ def wire_forms() -> dict[str, dict[str, bool]]:
     }
 
 
-def test_nodes_of_one_protocol_version_understand_each_other() -> None:
+def test_rpc_message_schemas_stay_backward_compatible_within_a_protocol_version() -> None:
     """A member keeps its name, and a new one has a default. Any other change needs a new `NODE_PROTOCOL`."""
     forms = wire_forms()
     for name, line in PINNED.items():
@@ -100,27 +104,27 @@ def test_nodes_of_one_protocol_version_understand_each_other() -> None:
         assert [place for place in new if place.rpartition(".")[0] in {"q", "a", *known}] == [], name
 
 
-def test_a_restricted_node_may_call_no_command_of_the_tools() -> None:
-    assert {TABLE[kind_named(name, Via.CALL)].via for name in rights.CALLABLE} == {Via.CALL}
+def test_rpc_allowlist_of_restricted_nodes_contains_no_cli_admin_command() -> None:
+    assert {RPC_METHODS[kind_named(name, Via.CALL)].via for name in rights.CALLABLE_COMMANDS} == {Via.CALL}
 
 
 @played
-async def test_another_node_cannot_send_a_command_of_the_tools() -> None:
+async def test_cli_admin_command_is_rejected_when_sent_by_another_node() -> None:
     hub = Hub()
     deps = dependencies(hub.link("m1"))
     deps.dispatcher.add(AgentCommands(deps))
     with pytest.raises(Refused, match="Unknown command"):
         await call_node(hub.link("w1"), "m1", ShowKeyLine("001"))
     with pytest.raises(Refused, match="not known"):
-        await answer_node(deps.dispatcher, encode(ApiEnvelope("agent_line", {"id": "001"})))
+        await execute_forwarded_api_request(deps.dispatcher, encode(ApiEnvelope("agent_line", {"id": "001"})))
 
 
 @played
-async def test_the_limits_also_apply_to_a_local_request() -> None:
+async def test_local_rpc_request_is_rejected_when_a_field_exceeds_its_length_limit() -> None:
     deps = dependencies(Hub().link("m1"))
     deps.dispatcher.add(AgentCommands(deps))
     with pytest.raises(Refused, match="'name': Expected str of length <= 256"):
-        await deps.dispatcher.run(AddAgent("x" * 257))
+        await deps.dispatcher.execute_command(AddAgent("x" * 257))
 
 
 @pytest.mark.parametrize(
@@ -128,6 +132,6 @@ async def test_the_limits_also_apply_to_a_local_request() -> None:
     [b"NaN", b"1e999", b"9" * 400, b"9" * 5000, b"true", b'"1"', b"[" * 100_000, b'"\xff"'],
     ids=lambda at: repr(at[:8]),
 )
-def test_non_finite_numbers_are_refused(at: bytes) -> None:
+def test_an_rpc_timestamp_that_is_not_a_finite_number_raises_peer_error(at: bytes) -> None:
     with pytest.raises(PeerError):
         decode(b'{"at": %s}' % at, ClockReading)

@@ -69,7 +69,7 @@ async def our_agent(nodes: Cluster, node: str, agent: Agent, home: Path) -> Asyn
         subprocess.run, [*garrison, "init", "agent", "--home", str(home), "--manager", server, "--no-log"], check=True,
         capture_output=True,
     )  # fmt: skip
-    (home / "etc/client.keys").write_text(agent.entry.line() + "\n")
+    (home / "etc/client.keys").write_text(agent.entry.format_line() + "\n")
     said = program(home)
     process = await asyncio.create_subprocess_exec(
         *garrison, "agent", "--home", str(home), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL

@@ -10,7 +10,7 @@ from typing import Any
 import httpx2
 import pytest
 
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.console.page_table import all_page_routes
 from tests.cli.diagnose.test_command import archive_texts
 from tests.support.api.client import ApiClient, first_password
@@ -146,7 +146,7 @@ def provoke(nodes: Cluster, api: ApiClient) -> None:
 
 def answers(who: ApiClient) -> Iterator[tuple[str, str]]:
     """Return every read request of the API."""
-    for route in all_routes():
+    for route in build_all_routes():
         path = re.sub(r"\{(\w+)\}", lambda found: NAMES[found.group(1)], route.path)
         if route.method != "GET" or "authenticate" in path or path.endswith("/stream"):
             continue

@@ -12,11 +12,11 @@ import orjson
 import uvloop
 
 from garrison.alerts.rotation import ALERTS_JSON, Rotation
-from garrison.alerts.store import StreamStore, SystemDisk
+from garrison.alerts.store import OutputStreamWriter, SystemDisk
 from garrison.cluster.status.report import OutputStatus
 from garrison.config.home import Home
 from garrison.config.outputs.model import OutputConfig
-from garrison.config.parse import parse_manager
+from garrison.config.parse import parse_manager_config
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import MakeDestination
 from garrison.outputs.delivery import OutputDelivery
@@ -44,18 +44,18 @@ def alert(number: int, *, level: int = 5, title: str = "sshd: Invalid user.", **
 
 
 def outputs_of(sections: str) -> tuple[OutputConfig, ...]:
-    return parse_manager(f"<ossec_config>{sections}</ossec_config>").config.outputs
+    return parse_manager_config(f"<ossec_config>{sections}</ossec_config>").config.outputs
 
 
 def write_alerts(home: Home, day: date, *alerts: Alert | bytes) -> None:
     """Append alerts as a node does. Bytes are written as they are."""
-    store = StreamStore(home.logs, ALERTS_JSON, Rotation(), SystemDisk())
-    store.rotate(day, 0)
+    store = OutputStreamWriter(home.logs, ALERTS_JSON, Rotation(), SystemDisk())
+    store.rotate_if_due(day, 0)
     for each in alerts:
-        store.accept(each if isinstance(each, bytes) else orjson.dumps(each) + b"\n")
-    store.take()
+        store.buffer_records(each if isinstance(each, bytes) else orjson.dumps(each) + b"\n")
+    store.stage_for_flush()
     store.flush()
-    store.end()
+    store.close()
 
 
 class OutputLab:
@@ -88,7 +88,7 @@ class OutputLab:
             write_alerts(self.home, self.clock.now().date(), *alerts)
         self.run(self.clock.advance(after_s))
         for _ in range(10_000):
-            self.wait_s = self.run(self.delivery.step())
+            self.wait_s = self.run(self.delivery.attempt_delivery())
             if self.wait_s:
                 return self.delivery.status()
         raise AssertionError("the output never pauses")

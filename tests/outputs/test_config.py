@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.config.masked import masked_configuration
-from garrison.config.parse import parse_manager
-from garrison.config.protected import check_protected_settings
+from garrison.config.masked import mask_configuration
+from garrison.config.parse import parse_manager_config
+from garrison.config.protected import find_protected_option_violations
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError
 from tests.outputs.lab import indexer_section, outputs_of
@@ -23,13 +23,13 @@ def test_the_examples_of_the_manual_are_valid_and_their_secrets_are_masked() -> 
     page = (Path(__file__).parents[2] / "docs/outputs.md").read_text("utf-8")
     examples = "".join(re.findall(r"```xml\n(?!<ssl>)(.*?)```", page, re.DOTALL))
     text = f"<ossec_config>{examples}</ossec_config>"
-    parsed = parse_manager(text)
+    parsed = parse_manager_config(text)
     assert not parsed.warnings and len({each.kind for each in parsed.config.outputs}) == 9
     targets = [each.destination.target for each in parsed.config.outputs]
-    assert "SECRET" in text and "SECRET" not in f"{parsed}{targets}{masked_configuration(text)}"
+    assert "SECRET" in text and "SECRET" not in f"{parsed}{targets}{mask_configuration(text)}"
 
 
-def test_each_output_has_a_name_of_its_own() -> None:
+def test_outputs_of_the_same_type_get_unique_names() -> None:
     block = "<email_alerts><email_to>b@x</email_to><email_to>root</email_to><do_not_delay/><do_not_group/></email_alerts>"
     found = outputs_of(
         SCRIPT.format("") * 2 + SCRIPT.format("<output_name>slack-2</output_name>") + MAIL + block
@@ -49,7 +49,7 @@ def test_mail_and_indexer_outputs_must_be_enabled_explicitly() -> None:
         MAIL.replace("yes", "no")
         + "<email_alerts><email_to>a</email_to></email_alerts><indexer><hosts/></indexer>"
     )
-    parsed = parse_manager(f"<ossec_config>{sections}</ossec_config>")
+    parsed = parse_manager_config(f"<ossec_config>{sections}</ossec_config>")
     assert not parsed.config.outputs
     assert [each.expected for each in parsed.warnings] == [
         "add <enabled>yes</enabled>",
@@ -57,9 +57,9 @@ def test_mail_and_indexer_outputs_must_be_enabled_explicitly() -> None:
     ]
 
 
-def test_the_api_may_name_a_mail_server_but_no_program() -> None:
-    assert not check_protected_settings(decode_xml(MAIL, "x").children, "x")
-    assert check_protected_settings(decode_xml(MAIL.replace("mx", "/bin/sh"), "x").children, "x")
+def test_config_upload_via_api_may_set_smtp_server_to_a_host_but_not_to_an_executable() -> None:
+    assert not find_protected_option_violations(decode_xml(MAIL, "x").children, "x")
+    assert find_protected_option_violations(decode_xml(MAIL.replace("mx", "/bin/sh"), "x").children, "x")
 
 
 @pytest.mark.parametrize(
@@ -86,13 +86,13 @@ def test_the_api_may_name_a_mail_server_but_no_program() -> None:
         (OUTPUT.format("nats", "<server>a:SECRET@b:1</server><subject>a</subject>"), "HOST:PORT"),
     ],
 )
-def test_an_error_names_its_line_and_no_secret(sections: str, text: str) -> None:
+def test_config_error_includes_the_line_number_and_leaks_no_secret(sections: str, text: str) -> None:
     with pytest.raises(ConfigError, match=r"^etc/ossec\.conf:2: error") as raised:
         outputs_of(f"\n{sections}")
     assert text in str(raised.value) and "SECRET" not in str(raised.value)
 
 
-def test_the_parts_of_a_secret_are_secrets() -> None:
+def test_tokens_inside_api_key_and_options_values_are_also_treated_as_secrets() -> None:
     options = (
         """<api_key>ana:first-key</api_key><options>{"a": "Bearer second-key", "b": "p@ss w/rd"}</options>"""
     )

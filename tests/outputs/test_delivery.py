@@ -11,7 +11,7 @@ from pathlib import Path
 import orjson
 import pytest
 
-from garrison.alerts.closing_store import close_days
+from garrison.alerts.closing_store import sign_and_compress_past_days
 from garrison.alerts.rotation import ALERTS_JSON
 from garrison.config.home import Home
 from garrison.outputs import delivery
@@ -41,7 +41,7 @@ class Recorder(Destination):
 
     @property
     def numbers(self) -> list[int]:
-        return [int(each.text("id")) for each in self.alerts]
+        return [int(each.field_text("id")) for each in self.alerts]
 
     def lab(self, options: str = "") -> OutputLab:
         section = (
@@ -56,7 +56,7 @@ def peer(tmp_path: Path) -> Recorder:
 
 
 @pytest.mark.parametrize(("start", "numbers"), [("end", [3]), ("beginning", [1, 2, 3])])
-def test_a_new_output_starts_at_the_configured_position(
+def test_start_at_controls_whether_a_new_output_also_delivers_existing_alerts(
     peer: Recorder, start: str, numbers: list[int]
 ) -> None:
     write_alerts(Home(peer.root), TODAY - 40 * DAY, alert(1))
@@ -79,7 +79,9 @@ def test_outages_restarts_rotation_and_compression_lose_nothing(
                 count, peer.room = chance.randrange(9), chance.randrange(8)
                 write_alerts(lab.home, day, *map(alert, range(written, written + count)))
                 written += count
-                close_days(lab.home.logs, [ALERTS_JSON], day, sign=False, compress=chance.random() < 0.5)
+                sign_and_compress_past_days(
+                    lab.home.logs, [ALERTS_JSON], day, sign=False, compress=chance.random() < 0.5
+                )
                 lab.deliver()
     peer.room = written
     with peer.lab() as lab:
@@ -88,7 +90,7 @@ def test_outages_restarts_rotation_and_compression_lose_nothing(
     assert len({each.id for each in peer.alerts}) == written
 
 
-def test_a_clock_that_is_set_back_loses_nothing(peer: Recorder) -> None:
+def test_all_alerts_are_delivered_in_order_when_the_clock_jumps_backwards(peer: Recorder) -> None:
     with peer.lab() as lab:
         for number, days in enumerate((0, 400, 0, -1, 0, 1, -900, 1)):
             write_alerts(lab.home, TODAY + days * DAY, alert(number))
@@ -96,7 +98,9 @@ def test_a_clock_that_is_set_back_loses_nothing(peer: Recorder) -> None:
     assert peer.numbers == list(range(8))
 
 
-def test_an_outage_shows_its_lag_and_is_logged_once(peer: Recorder, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_destination_outage_is_logged_once_and_the_output_status_shows_the_delivery_lag(
+    peer: Recorder, caplog: pytest.LogCaptureFixture
+) -> None:
     peer.room, peer.failure = 0, ValueError("no /planted-token\nhere")
     with peer.lab() as lab:
         for number in range(8):
@@ -110,32 +114,34 @@ def test_an_outage_shows_its_lag_and_is_logged_once(peer: Recorder, caplog: pyte
         assert (status.state, status.delivered, status.lag_s, status.problem) == ("ok", 8, 0, "")
 
 
-def test_the_lag_stays_between_two_batches(peer: Recorder, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_output_status_reports_a_backlog_between_batches_until_all_alerts_are_delivered(
+    peer: Recorder, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(delivery, "READ_BYTES", 1)
     peer.max_batch = 1
     with peer.lab() as lab:
         lab.deliver(after_s=400)
         write_alerts(lab.home, TODAY, alert(1), alert(2))
-        lab.run(lab.delivery.step())
+        lab.run(lab.delivery.attempt_delivery())
         assert (lab.delivery.status().state, lab.deliver().lag_s) == ("behind", 0)
 
 
-def test_a_pause_of_the_destination_does_not_end_its_failure(
+def test_output_status_stays_failing_while_the_next_attempt_waits_for_the_batch_delay(
     peer: Recorder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     peer.room = 0
     with peer.lab() as lab:
         lab.deliver(alert(1))
-        monkeypatch.setattr(peer, "delay_s", lambda oldest: 3.0)
+        monkeypatch.setattr(peer, "batch_delay_s", lambda oldest: 3.0)
         assert lab.deliver().state == "failing"
 
 
 @pytest.mark.parametrize("damage", [b"", bytes(40), b'{"since":"\xff"}', None])
-def test_a_damaged_cursor_keeps_the_backlog_of_earlier_days(
+def test_undelivered_alerts_of_earlier_days_are_delivered_when_the_cursor_file_is_corrupt(
     peer: Recorder, damage: bytes | None, caplog: pytest.LogCaptureFixture
 ) -> None:
     with peer.lab() as lab:
-        lab.deliver(alert(1), after_s=delivery.CHECKPOINT_EVERY_S)
+        lab.deliver(alert(1), after_s=delivery.CHECKPOINT_INTERVAL_S)
         lab.deliver(alert(2))
     write_alerts(lab.home, TODAY, alert(3))
     write_alerts(lab.home, TODAY + DAY, alert(4))
@@ -148,7 +154,9 @@ def test_a_damaged_cursor_keeps_the_backlog_of_earlier_days(
     assert peer.numbers == [1, 2, 2, 3, 4] and "cursor.json is damaged" in caplog.text
 
 
-def test_an_output_waits_if_its_checkpoint_is_damaged_too(peer: Recorder) -> None:
+def test_delivery_stops_with_an_error_when_cursor_and_checkpoint_files_are_both_corrupt(
+    peer: Recorder,
+) -> None:
     with peer.lab() as lab:
         lab.deliver(alert(1))
     for path in (lab.home.output_state / "webhook").iterdir():
@@ -160,7 +168,7 @@ def test_an_output_waits_if_its_checkpoint_is_damaged_too(peer: Recorder) -> Non
         assert lab.deliver(alert(3)).state == "ok" and peer.numbers == [1, 3]
 
 
-def test_a_dead_letter_that_cannot_be_written_holds_the_cursor(peer: Recorder) -> None:
+def test_cursor_does_not_advance_when_writing_a_dead_letter_fails(peer: Recorder) -> None:
     with peer.lab() as lab:
         lab.deliver(alert(1))
         lab.home.dead_letters.touch()
@@ -184,7 +192,9 @@ def test_only_refused_alerts_and_damaged_lines_become_dead_letters(peer: Recorde
     assert peer.numbers == [1, 2, 3, 4, 5, 6, 8, 9]
 
 
-def test_an_incomplete_line_waits_and_non_utf8_bytes_are_replaced(peer: Recorder) -> None:
+def test_a_partly_written_alert_is_delivered_once_complete_with_non_utf8_bytes_replaced(
+    peer: Recorder,
+) -> None:
     line = orjson.dumps(alert(1, full_log="X")).replace(b"X", b"a\xff") + b"\n"
     with peer.lab() as lab:
         assert lab.deliver(line[:30]).refused == 0
@@ -194,7 +204,9 @@ def test_an_incomplete_line_waits_and_non_utf8_bytes_are_replaced(peer: Recorder
     assert [orjson.loads(each.line)["full_log"] for each in peer.alerts] == ["a\ufffd"]
 
 
-def test_a_replaced_file_is_read_from_its_start(peer: Recorder) -> None:
+def test_delivery_restarts_at_the_beginning_of_alerts_json_after_the_file_is_truncated(
+    peer: Recorder,
+) -> None:
     with peer.lab() as lab:
         lab.deliver(alert(1))
         lab.home.alerts_json.write_bytes(b"")
@@ -202,11 +214,11 @@ def test_a_replaced_file_is_read_from_its_start(peer: Recorder) -> None:
     assert peer.numbers == [1, 2, 3]
 
 
-def test_a_damaged_archive_is_named_and_not_skipped(peer: Recorder) -> None:
+def test_corrupt_alert_archive_is_reported_and_not_skipped(peer: Recorder) -> None:
     with peer.lab() as lab:
         write_alerts(lab.home, TODAY, alert(1))
         write_alerts(lab.home, TODAY + DAY, alert(2))
-        close_days(lab.home.logs, [ALERTS_JSON], TODAY + DAY, sign=False, compress=True)
+        sign_and_compress_past_days(lab.home.logs, [ALERTS_JSON], TODAY + DAY, sign=False, compress=True)
         (archive,) = lab.home.logs.rglob("*.gz")
         whole = archive.read_bytes()
         archive.write_bytes(whole[:60])
@@ -266,7 +278,7 @@ def test_dead_letters_are_sent_again_with_their_ids_also_after_a_restart(peer: R
         ),
     ],
 )
-def test_a_query_selects_alerts_and_an_absent_field_gives_a_hint(
+def test_an_output_query_filters_alerts_and_shows_a_hint_if_no_alert_has_the_queried_field(
     peer: Recorder, query: str, numbers: list[int], hint: str
 ) -> None:
     write_alerts(
@@ -277,13 +289,13 @@ def test_a_query_selects_alerts_and_an_absent_field_gives_a_hint(
     assert peer.numbers == numbers
 
 
-def test_an_invalid_query_of_the_former_release_keeps_its_meaning_and_is_a_problem(peer: Recorder) -> None:
+def test_filter_query_in_legacy_syntax_still_selects_alerts_and_reports_a_warning(peer: Recorder) -> None:
     with peer.lab("<query>id=2,full_log~uid=0 gid=0</query>") as lab:
         status = lab.deliver(alert(1), alert(2))
     assert peer.numbers == [2] and "read as in release 0.3.0" in status.problem
 
 
-def test_alerts_wait_behind_an_unusable_query_until_it_is_corrected(peer: Recorder) -> None:
+def test_alerts_stay_queued_until_an_invalid_filter_query_is_corrected(peer: Recorder) -> None:
     with peer.lab("<query>rule.level==10</query>") as lab:
         status = lab.deliver(alert(1, level=3), alert(2, level=10))
     assert not peer.numbers and status.state == "failing" and "at character 11" in status.problem
@@ -293,7 +305,7 @@ def test_alerts_wait_behind_an_unusable_query_until_it_is_corrected(peer: Record
 
 
 @pytest.mark.parametrize(("query", "is_named"), [("id=1*", True), ("id='1'", True), ("id=1;id!=2", False)])
-def test_a_query_with_a_new_meaning_is_named_after_the_upgrade_only(
+def test_hint_is_shown_once_after_an_upgrade_that_changes_the_meaning_of_a_filter_query(
     peer: Recorder, query: str, is_named: bool
 ) -> None:
     def hint() -> str:
@@ -302,5 +314,5 @@ def test_a_query_with_a_new_meaning_is_named_after_the_upgrade_only(
 
     assert not hint()
     next(peer.root.rglob("query-language")).unlink()  # the folder is now that of 0.3.0
-    assert hint() == delivery.NEW_MEANING * is_named
+    assert hint() == delivery.QUERY_MEANING_CHANGED_WARNING * is_named
     assert not hint()

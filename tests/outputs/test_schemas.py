@@ -21,7 +21,7 @@ def converted(fields: Alert, schema: str) -> Any:
     return orjson.loads(convert_to_schema([found], schema)[0].line)
 
 
-def test_ecs_has_only_valid_addresses_and_ports() -> None:
+def test_ecs_conversion_omits_invalid_ip_addresses_and_out_of_range_ports() -> None:
     fields = alert(1, data={"srcip": "::1", "srcport": "99999", "srcuser": "a", "dstip": "db.example"})
     event = converted(fields, "ecs")
     assert event["source"] == {"ip": "::1", "address": "::1", "user": {"name": "a"}}
@@ -67,7 +67,7 @@ def real_alerts() -> dict[str, Alert]:
     return alerts
 
 
-def test_ecs_names_process_user_cve_and_category() -> None:
+def test_ecs_conversion_fills_process_user_cve_and_category_fields() -> None:
     events = {name: converted(fields, "ecs") for name, fields in real_alerts().items()}
     assert events["sysmon"]["process"] == {
         "name": "wevtutil.exe",
@@ -93,7 +93,7 @@ def test_ecs_names_process_user_cve_and_category() -> None:
     assert events["finding"]["event"]["category"] == ["vulnerability"]
 
 
-def test_ocsf_names_process_user_and_cve() -> None:
+def test_ocsf_conversion_fills_process_user_and_cve_fields() -> None:
     findings = {name: converted(fields, "ocsf") for name, fields in real_alerts().items()}
     [evidence] = findings["sysmon"]["evidences"]
     assert (evidence["process"]["cmd_line"], evidence["user"]["name"]) == (

@@ -23,7 +23,9 @@ def files(package: Path) -> set[Path]:
     }
 
 
-def test_two_wheels_have_all_files_and_the_server_names_the_other(tmp_path: Path) -> None:
+def test_server_and_tools_wheels_together_hold_all_files_and_a_missing_tools_wheel_is_reported(
+    tmp_path: Path,
+) -> None:
     def garrison(*words: str) -> tuple[int, str]:
         command = [sys.executable, "-m", "garrison.cli.main", *words]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
@@ -40,7 +42,7 @@ def test_two_wheels_have_all_files_and_the_server_names_the_other(tmp_path: Path
     assert files(tmp_path / "garrison") == files(ROOT / "src/garrison")
 
 
-def test_a_server_gets_indirect_libraries_but_none_for_development() -> None:
+def test_server_requirements_include_transitive_but_no_development_dependencies() -> None:
     entries = locked(ROOT, server_libraries(ROOT))
     assert {"pycparser", *MANAGER_ONLY} <= entries.keys()
     assert not {"pytest", "playwright", "greenlet"} & entries.keys()
@@ -49,7 +51,7 @@ def test_a_server_gets_indirect_libraries_but_none_for_development() -> None:
         locked(ROOT, ["unknown"])
 
 
-def test_an_agent_needs_no_library_of_the_managers_package() -> None:
+def test_agent_modules_import_no_manager_only_dependency() -> None:
     modules = ", ".join(
         f"garrison.cli.{name}" for name in ("main", "setup.init", "run.agent", "control", "agent_auth")
     )

@@ -18,7 +18,7 @@ FAILED = b"Dec 10 06:55:46 rtr sudo: eve : user NOT in sudoers ; PWD=/ ; USER=ro
 QUIET = b"Dec 10 06:55:46 rtr nothing[1]: nothing that a rule knows"
 
 
-def test_written_alerts_are_copied_only_while_the_tap_is_open(tmp_path: Path) -> None:
+def test_written_alerts_are_copied_to_the_live_stream_only_while_it_has_a_subscriber(tmp_path: Path) -> None:
     async def play() -> None:
         clock, handed = FakeClock(), list[AlertBatch]()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
@@ -28,7 +28,7 @@ def test_written_alerts_are_copied_only_while_the_tap_is_open(tmp_path: Path) ->
 
         async def offer(*lines: bytes) -> list[AlertBatch]:
             handed.clear()
-            pipeline.offer_lines("192.0.2.7", lines)
+            pipeline.submit_syslog_lines("192.0.2.7", lines)
             await clock.advance(1)
             return list(handed)
 

@@ -27,7 +27,7 @@ def test_a_syslog_line_gets_its_sender_as_location(tmp_path: Path) -> None:
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
         analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
-        assert pipeline.offer_lines("192.0.2.7", [LINE, LINE.replace(b".9 ", b".8 ")])
+        assert pipeline.submit_syslog_lines("192.0.2.7", [LINE, LINE.replace(b".9 ", b".8 ")])
         await sink.flush()
         alerts = [json.loads(line) for line in (tmp_path / "alerts/alerts.json").read_bytes().splitlines()]
         assert [alert["location"] for alert in alerts] == ["192.0.2.7"] * 2
@@ -48,10 +48,10 @@ def test_events_that_timed_out_are_logged_once_a_minute(
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         for expected in (1, 1, 1):
             analyzer.state.unfinished += 1
-            pipeline.offer_lines("192.0.2.7", [LINE])
+            pipeline.submit_syslog_lines("192.0.2.7", [LINE])
             assert caplog.text.count("took too long") == expected
         await clock.advance(61)
-        pipeline.offer_lines("192.0.2.7", [LINE])
+        pipeline.submit_syslog_lines("192.0.2.7", [LINE])
         assert "2 events took too long" in caplog.text
         assert pipeline.timed_out == 3
 
@@ -68,7 +68,7 @@ def test_alerts_keep_the_arrival_order_of_their_events(tmp_path: Path) -> None:
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
         analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
-        pipeline.offer_lines("192.0.2.7", lines)
+        pipeline.submit_syslog_lines("192.0.2.7", lines)
         await sink.flush()
         alerts = [json.loads(line) for line in (tmp_path / "alerts/alerts.json").read_bytes().splitlines()]
         assert [alert["full_log"].encode() for alert in alerts] == lines
@@ -76,7 +76,7 @@ def test_alerts_keep_the_arrival_order_of_their_events(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_decoding_keeps_module_events_in_order_and_groups_logs_by_program() -> None:
+def test_a_batch_is_decoded_with_fim_events_first_and_then_logs_grouped_by_program() -> None:
     texts = [
         ("1", LINE),
         ("8", b"z first"),
@@ -97,7 +97,7 @@ def test_undecodable_events_are_logged_with_their_source(
         analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         agent = Agent(id="001", name="pc\n1", ip="any", key="k")
-        pipeline.offer([AgentEvent(agent, "f", b"EventChannel", b"{}", 1.0)] * 2)
+        pipeline.submit_events([AgentEvent(agent, "f", b"EventChannel", b"{}", 1.0)] * 2)
         assert "2 events could not be decoded" in caplog.text
         assert r"(pc\x0a1) any->EventChannel: no Event" in caplog.text
 

@@ -20,7 +20,7 @@ from garrison.pipeline.logtest import (
     Process,
     Remove,
     broken_ruleset_reply,
-    read_request,
+    parse_request,
 )
 
 RULES = b"""<group name="t,">
@@ -63,39 +63,39 @@ def test_an_invalid_request_is_refused_with_its_code_and_message(
     text: bytes, code: int, message: str
 ) -> None:
     with pytest.raises(BadRequest) as caught:
-        read_request(text)
+        parse_request(text)
     assert (caught.value.code, caught.value.message) == (code, message)
 
 
-def test_an_object_is_printed_compactly_and_used_as_the_log() -> None:
+def test_event_given_as_a_json_object_is_serialized_compactly_as_the_log_line() -> None:
     event = {"a": [1, 2.5, None, True], "b": {"c": 'x"\n'}}
-    asked = read_request(request(**{**LOG, "event": event}))
+    asked = parse_request(request(**{**LOG, "event": event}))
     assert isinstance(asked, Process)
     assert asked.log == b'{"a":[1,2.5,null,true],"b":{"c":"x\\"\\n"}}'
 
 
-def test_odd_options_are_tolerated_with_a_warning() -> None:
-    asked = read_request(request(**LOG, token="short", options=[]))
+def test_invalid_token_and_options_are_ignored_with_a_warning() -> None:
+    asked = parse_request(request(**LOG, token="short", options=[]))
     assert isinstance(asked, Process) and asked.token is None
     assert asked.token_warnings == ("WARNING: (7309): 'short' is not a valid token",)
     assert asked.warnings == (
         "WARNING: (7005): 'options' field must be a JSON object. The parameter will be ignored",
     )
-    asked = read_request(request(**LOG, options={"rules_debug": 1}))
+    asked = parse_request(request(**LOG, options={"rules_debug": 1}))
     assert isinstance(asked, Process) and not asked.wants_debug
     assert asked.warnings == (
         "WARNING: (7006): 'rules_debug' field must be a boolean. The parameter will be ignored",
     )
 
 
-def test_a_remove_session_request_is_parsed() -> None:
-    assert read_request(request("remove_session", token="04babc2b")) == Remove(token="04babc2b")
+def test_a_remove_session_request_is_parsed_into_a_command_with_its_session_token() -> None:
+    assert parse_request(request("remove_session", token="04babc2b")) == Remove(token="04babc2b")
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_are_a_request_or_a_refusal(text: bytes) -> None:
+def test_arbitrary_bytes_parse_as_a_request_or_raise_bad_request(text: bytes) -> None:
     try:
-        read_request(text)
+        parse_request(text)
     except BadRequest as error:
         assert error.code in range(1, 5)
 
@@ -105,13 +105,13 @@ def sessions(maximum: int = 64) -> LogTestSessions:
 
 
 def process(book: LogTestSessions, token: str, now: float = 0.0, **parameters: Any) -> dict[str, Any]:
-    asked = read_request(request(**{**LOG, **parameters}))
-    session = book.find(token) or book.open(token, PROGRAM, asked.token_warnings, now)  # type: ignore[union-attr]
+    asked = parse_request(request(**{**LOG, **parameters}))
+    session = book.find_session(token) or book.open_session(token, PROGRAM, asked.token_warnings, now)  # type: ignore[union-attr]
     assert isinstance(asked, Process)
-    return book.process(session, asked, now, 1e9 + now)
+    return book.process_log(session, asked, now, 1e9 + now)
 
 
-def test_a_reply_has_its_members_in_the_known_order() -> None:
+def test_response_json_keys_are_in_the_wazuh_order() -> None:
     reply = process(sessions(), "00000001", options={"rules_debug": True})
     assert list(reply) == ["error", "data"]
     assert list(reply["data"]) == ["messages", "token", "output", "rules_debug", "alert", "codemsg"]
@@ -124,14 +124,14 @@ def test_a_reply_has_its_members_in_the_known_order() -> None:
     ]
 
 
-def test_later_warnings_come_after_the_output() -> None:
+def test_response_for_an_existing_logtest_session_lists_the_output_key_before_messages() -> None:
     book = sessions()
     process(book, "00000001")
     data = process(book, "00000001", options=[])["data"]
     assert list(data) == ["token", "output", "messages", "alert", "codemsg"] and data["codemsg"] == 1
 
 
-def test_sessions_have_separate_state() -> None:
+def test_frequency_rule_counts_are_not_shared_between_logtest_sessions() -> None:
     book = sessions()
     ids = [process(book, token, now)["data"]["output"]["rule"]["id"] for now, token in enumerate(["0000000a"] * 2 + ["0000000b"] * 2 + ["0000000a"])]  # fmt: skip
     assert ids == ["100", "100", "100", "100", "101"]
@@ -141,7 +141,7 @@ def test_the_longest_idle_session_is_evicted_at_the_limit() -> None:
     book = sessions(maximum=2)
     for now, token in enumerate(["0000000a", "0000000b", "0000000a", "0000000c"]):
         process(book, token, now)
-    assert [book.find(token) is not None for token in ("0000000a", "0000000b", "0000000c")] == [
+    assert [book.find_session(token) is not None for token in ("0000000a", "0000000b", "0000000c")] == [
         True,
         False,
         True,
@@ -152,27 +152,27 @@ def test_idle_sessions_are_removed() -> None:
     book = sessions()
     process(book, "0000000a", 0.0)
     process(book, "0000000b", 30.0)
-    assert book.sweep(60.0) == 1 and len(book) == 1
-    assert book.remove("0000000a")["data"] == {
+    assert book.remove_idle_sessions(60.0) == 1 and len(book) == 1
+    assert book.close_session("0000000a")["data"] == {
         "messages": ["ERROR: (7004): No session found for token '0000000a'"], "codemsg": -1,
     }  # fmt: skip
-    assert book.remove("0000000b")["data"] == {
+    assert book.close_session("0000000b")["data"] == {
         "messages": ["INFO: (7206): The session '0000000b' was closed successfully"], "codemsg": 0,
     }  # fmt: skip
 
 
-def test_an_unterminated_location_is_an_error_of_the_event() -> None:
+def test_location_with_an_unclosed_bracket_returns_an_event_processing_error() -> None:
     data = process(sessions(), "0000000a", location="[001")["data"]
     assert data["codemsg"] == -1 and data["messages"][-1] == "ERROR: (7312): Failed to process the event"
     assert "output" not in data and "token" not in data
 
 
-def test_the_messages_for_a_refused_event_are_limited_to_50() -> None:
+def test_a_logtest_error_response_contains_at_most_50_messages() -> None:
     kept = sessions()
-    session = kept.open("0000000a", PROGRAM, [f"WARNING: {n}" for n in range(80)], 0.0)
-    asked = read_request(request(**{**LOG, "location": "[001"}))
+    session = kept.open_session("0000000a", PROGRAM, [f"WARNING: {n}" for n in range(80)], 0.0)
+    asked = parse_request(request(**{**LOG, "location": "[001"}))
     assert isinstance(asked, Process)
-    messages = kept.process(session, asked, 0.0, 1e9)["data"]["messages"]
+    messages = kept.process_log(session, asked, 0.0, 1e9)["data"]["messages"]
     assert len(messages) == 50 and messages[-1] == "ERROR: (7312): Failed to process the event"
 
 
@@ -183,6 +183,6 @@ def test_a_ruleset_that_does_not_load_reports_its_errors() -> None:
     assert data["messages"] == [f"ERROR: {faults[0]}", "ERROR: (7311): Failure to initializing session"]
 
 
-def test_an_explanation_is_given_when_asked() -> None:
+def test_response_explains_the_rule_match_when_the_explain_option_is_set() -> None:
     data = process(sessions(), "0000000a", options={"explain": True})["data"]
     assert data["explain"][0].startswith("Rule 100 (level 5) matches: Bad.")

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.alerts.record import Context
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.config.model import RuleTestConfig
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
@@ -28,7 +28,9 @@ def played(folder: Path, script: Callable[[Path], Awaitable[None]], ruleset: Pat
     async def play() -> None:
         path = folder / "queue/sockets/logtest"
         sessions = LogTestSessions(RuleTestConfig(), b"gate", Context(manager_name="gate"))
-        server = LogTestServer(path, sessions, lambda: load_folder(ruleset), SystemClock(), SystemEntropy())
+        server = LogTestServer(
+            path, sessions, lambda: load_ruleset_from_folder(ruleset), SystemClock(), SystemEntropy()
+        )
         stop = Stop()
         async with asyncio.TaskGroup() as group:
             running = group.create_task(server.run(stop, 900.0))
@@ -81,7 +83,7 @@ def test_a_session_keeps_its_state_from_the_first_log_until_removal(tmp_path: Pa
     played(tmp_path, script)
 
 
-def test_hostile_peers_get_an_answer_or_nothing(tmp_path: Path) -> None:
+def test_malformed_requests_get_an_error_or_a_disconnect_and_the_server_keeps_serving(tmp_path: Path) -> None:
     async def script(path: Path) -> None:
         assert await exchange(path, bytes(4)) == b""
         too_long = await exchange(path, (70_000).to_bytes(4, "little"))
@@ -99,7 +101,7 @@ def test_hostile_peers_get_an_answer_or_nothing(tmp_path: Path) -> None:
     played(tmp_path, script)
 
 
-def test_an_edited_ruleset_shows_in_the_next_session(tmp_path: Path) -> None:
+def test_ruleset_edits_take_effect_in_the_next_session(tmp_path: Path) -> None:
     rules = tmp_path / "rs/rules"
     rules.mkdir(parents=True)
     root = '<rule id="1" level="0" noalert="1"><category>syslog</category><description>R</description></rule>'
@@ -125,7 +127,7 @@ def test_an_edited_ruleset_shows_in_the_next_session(tmp_path: Path) -> None:
     played(tmp_path, script, tmp_path / "rs")
 
 
-def test_a_published_client_works_against_the_socket(tmp_path: Path) -> None:
+def test_third_party_wazuhtester_client_gets_correct_results_from_the_logtest_socket(tmp_path: Path) -> None:
     async def script(path: Path) -> None:
         client = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "wazuhtester", "--socket", str(path), "--json",

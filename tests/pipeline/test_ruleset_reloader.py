@@ -15,8 +15,8 @@ from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.config.parse import parse_manager
-from garrison.core.tasks import Stop, start
+from garrison.config.parse import parse_manager_config
+from garrison.core.tasks import Stop, start_task
 from garrison.pipeline.ruleset_reloader import RulesetReloader
 from tests.analysis.lab import AT, DECODERS, child, rule
 from tests.analysis.test_memory import SEEN
@@ -72,7 +72,7 @@ async def test_a_frequency_count_survives_a_reload(home: Home) -> None:
 
 
 @in_loop
-async def test_events_that_come_while_a_ruleset_is_compiled_are_counted(home: Home) -> None:
+async def test_events_received_during_a_reload_count_towards_frequency_rules(home: Home) -> None:
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
     write_rules(home.root, BURST + child(103, "<match>z</match>"))
     load, begun, may_end = ruleset_reloader._ruleset.load, threading.Event(), threading.Event()
@@ -83,7 +83,7 @@ async def test_events_that_come_while_a_ruleset_is_compiled_are_counted(home: Ho
         return load(config)
 
     ruleset_reloader._ruleset.load = held  # type: ignore[method-assign]
-    reload = start(ruleset_reloader.reload(CONFIG), name="reload")
+    reload = start_task(ruleset_reloader.reload(CONFIG), name="reload")
     await until(begun.is_set)
     assert [judged(ruleset_reloader.analyzer) for _ in range(3)] == [100, 100, 100]
     may_end.set()
@@ -92,45 +92,45 @@ async def test_events_that_come_while_a_ruleset_is_compiled_are_counted(home: Ho
 
 
 @in_loop
-async def test_a_broken_file_leaves_the_analyzer_in_place(home: Home) -> None:
+async def test_reload_with_an_invalid_rule_file_fails_and_keeps_the_current_analyzer(home: Home) -> None:
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
     before = ruleset_reloader.analyzer
     write_rules(home.root, "<rule>")
     assert not await ruleset_reloader.reload(CONFIG)
     assert (
         ruleset_reloader.analyzer is before
-        and ruleset_reloader.is_judging
-        and "etc/rules/my.xml" in ruleset_reloader.fault
+        and ruleset_reloader.has_usable_rules
+        and "etc/rules/my.xml" in ruleset_reloader.error_message
     )
-    assert ruleset_reloader.faults == (
+    assert ruleset_reloader.ruleset_errors == (
         "etc/rules/my.xml:1: error: </group> while <rule> is open; expected </rule>",
     )
     write_rules(home.root, BURST)
     assert await ruleset_reloader.reload(CONFIG)
-    assert ruleset_reloader.fault == "" and not ruleset_reloader.faults
+    assert ruleset_reloader.error_message == "" and not ruleset_reloader.ruleset_errors
 
 
 @in_loop
-async def test_changed_files_are_followed_with_the_latest_configuration(home: Home) -> None:
+async def test_rule_file_change_triggers_a_reload_with_the_latest_configuration(home: Home) -> None:
     ruleset_reloader, stop = RulesetReloader(home, CONFIG, "manager"), Stop()
     other = ManagerConfig(ruleset=CONFIG.ruleset, alerts=CONFIG.alerts, global_=CONFIG.global_)
     swapped = asyncio.Event()
     ruleset_reloader.swap = lambda analyzer: swapped.set()
     assert await ruleset_reloader.reload(other)
     swapped.clear()
-    task = start(ruleset_reloader.follow(stop), name="follow")
+    task = start_task(ruleset_reloader.reload_on_changes(stop), name="follow")
     write_rules(home.root, BURST + child(103, "<match>z</match>"))
-    ruleset_reloader.files_changed()
+    ruleset_reloader.notify_files_changed()
     await asyncio.wait_for(swapped.wait(), 60)
     assert judged(ruleset_reloader.analyzer, "z") == 103
     task.cancel()
 
 
 @in_loop
-async def test_first_seen_lines_and_stored_logs_survive_a_restart(home: Home) -> None:
+async def test_first_time_seen_and_check_diff_state_survives_a_restart(home: Home) -> None:
     write_rules(home.root, child(104, "<check_diff /><match>kept</match>"))
     ruleset_reloader, clock, stop = RulesetReloader(home, CONFIG, "manager"), FakeClock(), Stop()
-    keeping = start(ruleset_reloader.keep(clock, stop), name="keep")
+    keeping = start_task(ruleset_reloader.save_memory_periodically(clock, stop), name="keep")
     assert judged(ruleset_reloader.analyzer, "user bob from 1.1.1.1") == 101
     assert judged(ruleset_reloader.analyzer, "kept 1") == 100
     stop.set()
@@ -141,28 +141,28 @@ async def test_first_seen_lines_and_stored_logs_survive_a_restart(home: Home) ->
 
 
 @in_loop
-async def test_a_failure_to_save_the_state_is_reported(home: Home) -> None:
+async def test_a_failure_to_write_fts_state_to_disk_is_reported_until_a_write_succeeds(home: Home) -> None:
     home.queue.mkdir()
     (home.queue / "fts").write_text("no folder")
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
     assert judged(ruleset_reloader.analyzer, "user bob from 1.1.1.1") == 101
-    await ruleset_reloader.save()
-    assert ruleset_reloader.fault.startswith("the memory of the analysis cannot be written")
+    await ruleset_reloader.save_detection_memory()
+    assert ruleset_reloader.error_message.startswith("the memory of the analysis cannot be written")
     (home.queue / "fts").unlink()
     assert judged(ruleset_reloader.analyzer, "user eve from 1.1.1.1") == 101
-    await ruleset_reloader.save()
-    assert ruleset_reloader.fault == ""
+    await ruleset_reloader.save_detection_memory()
+    assert ruleset_reloader.error_message == ""
 
 
 @in_loop
-async def test_rules_that_are_left_out_are_a_problem_until_they_load(home: Home) -> None:
+async def test_rules_skipped_for_a_missing_parent_are_reported_until_the_file_is_fixed(home: Home) -> None:
     write_rules(home.root, child(103, "", parent="777") + child(104, "", parent="103"))
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
-    (problem,) = ruleset_reloader.problems(AT)
+    (problem,) = ruleset_reloader.list_detection_gaps(AT)
     assert problem.startswith("2 rules are left out of the ruleset, the first at etc/rules/my.xml line 1: ")
     write_rules(home.root, BURST)
     assert await ruleset_reloader.reload(CONFIG)
-    assert ruleset_reloader.problems(AT) == ()
+    assert ruleset_reloader.list_detection_gaps(AT) == ()
 
 
 @pytest.mark.parametrize(
@@ -175,9 +175,11 @@ async def test_rules_that_are_left_out_are_a_problem_until_they_load(home: Home)
         ("<level>10</level>", False),
     ],
 )
-def test_a_response_that_names_no_loaded_rule_is_a_problem(home: Home, option: str, is_problem: bool) -> None:
+def test_active_response_that_refers_to_no_loaded_rule_is_reported(
+    home: Home, option: str, is_problem: bool
+) -> None:
     text = f"""<ossec_config><command><name>block</name><executable>block</executable></command>
       <active-response><command>block</command><location>local</location>{option}</active-response></ossec_config>"""
-    config = replace(CONFIG, responding=parse_manager(text).config.responding)
-    problems = RulesetReloader(home, config, "manager").problems(AT)
+    config = replace(CONFIG, responding=parse_manager_config(text).config.responding)
+    problems = RulesetReloader(home, config, "manager").list_detection_gaps(AT)
     assert ["names no loaded rule" in problem for problem in problems] == [True] * is_problem

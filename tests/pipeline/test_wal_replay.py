@@ -13,13 +13,13 @@ from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
 from garrison.config.model import WalMode
-from garrison.core.tasks import Stop, start
-from garrison.ingest.protocol.message_reader import read_event
+from garrison.core.tasks import Stop, start_task
+from garrison.ingest.protocol.message_reader import parse_agent_event
 from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
-from garrison.pipeline.wal_replay import NodeWals
-from garrison.wire.receipts import split_number
+from garrison.pipeline.wal_replay import EventJournals
+from garrison.wire.receipts import split_sequence_number
 from tests.ingest.lab import DB, WEB
 from tests.ingest.test_receipts import numbered
 from tests.support.clock import FakeClock
@@ -43,24 +43,26 @@ class NodeRun(EventPipeline):
         home, clock, self.fatal = Home(root), FakeClock(), fatal
         self.sink = AlertSink(home.logs, SinkPlan(), Context(manager_name="m1"), clock)
         super().__init__(Analyzer(starter_program(), host_name=b"m1"), self.sink, lambda: 1.0)
-        self.journals = NodeWals(home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock)
-        self.left = self.journals.recover()
+        self.journals = EventJournals(
+            home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock
+        )
+        self.left = self.journals.schedule_replay()
 
-    def offer_agentless(self, events: Sequence[Event]) -> bool:
+    def submit_agentless_events(self, events: Sequence[Event]) -> bool:
         if any(event[2] == self.fatal for event in events):
             raise Killed
-        return super().offer_agentless(events)
+        return super().submit_agentless_events(events)
 
     def read(self, *messages: bytes) -> None:
         self.journals.agents.append(WEB.id, 1e9, list(map(StockAgent(WEB).seal, messages)), is_sealed=True)
 
     async def receive(self, *messages: bytes) -> None:
-        self.offer([read_event(WEB, *split_number(each), 2e9) for each in messages])
+        self.submit_events([parse_agent_event(WEB, *split_sequence_number(each), 2e9) for each in messages])
         await self.sink.flush()
 
     async def replay(self) -> None:
         stop = Stop()
-        task = start(self.journals.run(stop), name="replay")
+        task = start_task(self.journals.run(stop), name="replay")
         while not (task.done() or self.journals.replayed.is_set()):
             await self.sink.flush()
         stop.set()
@@ -74,22 +76,24 @@ def alerted(root: Path) -> list[bytes]:
 def test_unwritten_events_are_replayed_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async def play() -> None:
         killed, own = NodeRun(tmp_path), numbered(5, b"1:log:" + line(3))
-        killed.journals.offer_lines("192.0.2.7", [line(0)])
+        killed.journals.submit_syslog_lines("192.0.2.7", [line(0)])
         await killed.sink.flush()
-        killed.journals.offer_lines("192.0.2.7", [line(1)])
+        killed.journals.submit_syslog_lines("192.0.2.7", [line(1)])
         killed.read(b"1:log:" + line(2), b"#!-agent shutdown ", own)
         killed.journals.agents.append(DB.id, 1.0, [StockAgent(DB).seal(b"1:log:removed")], is_sealed=True)
         second = NodeRun(tmp_path)
         await second.replay()
         await second.receive(own, numbered(5, b"1:log:" + line(4)))  # a repeat, and a reused number
-        second.journals.end(has_all_events=True)
+        second.journals.close(are_acceptors_drained=True)
 
     asyncio.run(play())
     assert sorted(alerted(tmp_path)) == [line(number) for number in range(5)]
     assert "no key of agent '002'" in caplog.text and not Home(tmp_path).event_journal.exists()
 
 
-def test_an_event_that_crashes_the_node_is_quarantined_alone_and_stays_banned(tmp_path: Path) -> None:
+def test_an_event_that_repeatedly_crashes_the_node_is_quarantined_and_all_others_are_replayed(
+    tmp_path: Path,
+) -> None:
     messages = [numbered(number, b"1:log:" + line(number)) for number in range(100)]
 
     async def play() -> None:
@@ -109,7 +113,7 @@ def test_an_event_that_crashes_the_node_is_quarantined_alone_and_stays_banned(tm
 
 def test_a_kill_during_the_replay_loses_nothing(tmp_path: Path) -> None:
     async def play() -> None:
-        NodeRun(tmp_path).journals.offer_lines("192.0.2.7", [line(0), line(1)])
+        NodeRun(tmp_path).journals.submit_syslog_lines("192.0.2.7", [line(0), line(1)])
         with pytest.raises(Killed):
             await NodeRun(tmp_path, line(0)).replay()
         await NodeRun(tmp_path).replay()
@@ -127,13 +131,15 @@ def test_two_nodes_give_the_alert_of_one_event_the_same_id(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("is_written", [True, False])
-def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: bool) -> None:
+def test_event_resent_after_a_restart_is_deduplicated_only_if_its_alert_was_written(
+    tmp_path: Path, is_written: bool
+) -> None:
     async def play() -> None:
         first, message = NodeRun(tmp_path), numbered(5, b"1:log:" + line(0))
-        first.offer([read_event(WEB, *split_number(message), 1e9)])
+        first.submit_events([parse_agent_event(WEB, *split_sequence_number(message), 1e9)])
         if is_written:
             await first.sink.flush()
-        first.save_recent(tmp_path / "ids")
+        first.save_recent_event_ids(tmp_path / "ids")
         second = NodeRun(tmp_path)
         second.recent.load(tmp_path / "ids")
         await second.receive(message)
@@ -142,21 +148,21 @@ def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: boo
     assert alerted(tmp_path) == [line(0)]
 
 
-def test_an_upload_that_crashes_the_node_is_quarantined(tmp_path: Path) -> None:
+def test_an_event_submitted_through_the_api_is_quarantined_if_it_crashes_the_node(tmp_path: Path) -> None:
     upload = [("1", b"API-Webhook", line(number), 1e9, b"") for number in range(2)]
     Home(tmp_path).logs.mkdir()
 
     async def play() -> None:
         with pytest.raises(Killed):
-            NodeRun(tmp_path, line(0)).journals.offer_agentless(upload)
+            NodeRun(tmp_path, line(0)).journals.submit_agentless_events(upload)
         for _ in range(2):
             with pytest.raises(Killed):
                 await NodeRun(tmp_path, line(0)).replay()
         last = NodeRun(tmp_path, line(0))
         await last.replay()
-        last.journals.offer_agentless(upload)
+        last.journals.submit_agentless_events(upload)
         await last.sink.flush()
-        last.journals.end(has_all_events=True)
+        last.journals.close(are_acceptors_drained=True)
 
     asyncio.run(play())
     assert alerted(tmp_path) == [line(1), line(1)] and not Home(tmp_path).event_journal.exists()

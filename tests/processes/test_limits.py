@@ -6,7 +6,7 @@ import pytest
 
 from garrison.config.model import InternalOptions
 from garrison.processes.limits import MachineLimits, plan_processes
-from garrison.processes.limits_reader import read_limits
+from garrison.processes.limits_reader import read_machine_limits
 
 GIB = 1 << 30
 BIG = MachineLimits(files=20_000, memory_bytes=24 * GIB, cores=2)
@@ -32,7 +32,7 @@ def options(maximum: int = 0, acceptors: int | None = None, analyzers: int | Non
         (MachineLimits(files=100, memory_bytes=GIB, cores=1), options(maximum=1_000_000), 64, 3_072),
     ],
 )
-def test_the_plan_derives_acceptors_and_agent_capacity_from_the_limits(
+def test_acceptor_process_count_and_agent_capacity_are_derived_from_machine_resource_limits(
     limits: MachineLimits, given: InternalOptions, acceptors: int, maximum: int
 ) -> None:
     plan = plan_processes(limits, given)
@@ -40,7 +40,7 @@ def test_the_plan_derives_acceptors_and_agent_capacity_from_the_limits(
     assert plan.max_agents == maximum
 
 
-def test_the_plan_describes_its_capacity_and_warns_about_low_limits() -> None:
+def test_capacity_planning_warns_if_open_files_or_memory_are_too_low_for_max_agents() -> None:
     plan = plan_processes(BIG, options(maximum=100_000))
     assert plan.words == (
         "This node can hold 100000 agents: 20000 open files a process, 24.0 GiB of memory, 2 cores; 6 acceptors, "
@@ -53,6 +53,6 @@ def test_the_plan_describes_its_capacity_and_warns_about_low_limits() -> None:
     assert "the memory of this machine is enough for some" in small.warning
 
 
-def test_the_limits_of_this_machine_are_detected() -> None:
-    limits = read_limits()
+def test_read_limits_returns_plausible_open_file_core_and_memory_limits() -> None:
+    limits = read_machine_limits()
     assert limits.files >= 256 and limits.cores >= 1 and limits.memory_bytes > 1 << 28

@@ -10,7 +10,7 @@ import pytest
 
 from garrison.core.errors import PeerError
 from garrison.core.frames import encode_frame
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.pipeline import event_batch
 from garrison.processes import messages as m
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
@@ -55,26 +55,28 @@ async def answer(question: m.Request) -> m.Value:
     return None
 
 
-def test_each_request_gets_its_own_response(caplog: pytest.LogCaptureFixture) -> None:
+def test_concurrent_requests_between_processes_are_each_matched_to_their_own_response(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     async def play() -> None:
         hub, child = Side(m.FromAcceptor, answer), Side(m.ToAcceptor, answer)
         await joined(hub.link, child.link)
-        slow = start(child.link.ask(m.AssignDefaultGroup("001")), name="slow")
-        assert await child.link.ask(m.Claim("001")) == m.Claimed(None)
-        assert await hub.link.ask(m.Release("001")) is True
+        slow = start_task(child.link.request(m.AssignDefaultGroup("001")), name="slow")
+        assert await child.link.request(m.Claim("001")) == m.Claimed(None)
+        assert await hub.link.request(m.Release("001")) is True
         with pytest.raises(ProcessUnavailable, match="no idea"):
-            await child.link.ask(m.MayTake("001"))
+            await child.link.request(m.MayTake("001"))
         with pytest.raises(ProcessUnavailable, match="it has a fault"):
-            await child.link.ask(m.LookUpAgent("001", None))
+            await child.link.request(m.LookUpAgent("001", None))
         hub.link.send(m.HandOver("why"))
         child.link.send(m.ChildReady(True))
         await until(lambda: hub.heard and child.heard)
         assert (hub.heard, child.heard) == ([m.ChildReady(True)], [m.HandOver("why")])
-        await hub.link.end()
+        await hub.link.abort()
         with pytest.raises(ProcessUnavailable):
             await slow
         with pytest.raises(ProcessUnavailable):
-            await child.link.ask(m.Claim("001"))
+            await child.link.request(m.Claim("001"))
         child.link.send(m.ChildReady(False))
         assert child.lost == [""] and child.link.closed.is_set()
 
@@ -82,7 +84,7 @@ def test_each_request_gets_its_own_response(caplog: pytest.LogCaptureFixture) ->
 
 
 @pytest.mark.parametrize("nonsense", [b"\xff" * 40, encode_frame(b"\x91\xa3End"), encode_frame(b"\xc0")])
-def test_invalid_data_closes_the_link(nonsense: bytes) -> None:
+def test_malformed_data_closes_the_control_channel_between_two_processes(nonsense: bytes) -> None:
     async def play() -> None:
         hub = Side(m.FromAcceptor, answer)
         other = await raw(hub.link)
@@ -103,7 +105,7 @@ def test_a_response_without_a_request_is_ignored() -> None:
         child.link.send(m.ChildReady(True))
         await until(lambda: hub.heard)
         assert not hub.lost
-        await hub.link.end()
+        await hub.link.abort()
 
     asyncio.run(play())
 
@@ -143,7 +145,7 @@ class Room:
         return self.free.is_set()
 
 
-def test_events_come_in_order_and_in_batches() -> None:
+def test_events_are_delivered_between_processes_in_order_and_in_batches() -> None:
     async def play() -> None:
         room, outlet = Room(), EventSender()
         await joined(room.inlet, outlet)
@@ -151,7 +153,7 @@ def test_events_come_in_order_and_in_batches() -> None:
         await until(lambda: len(room.events) == 1, what="one event does not wait for others")
         for number in range(1, 1000):
             outlet.add(event(number))
-        outlet.pass_on(event_batch.encode_events([event(1000)]), 1)
+        outlet.forward_batch(event_batch.encode_events([event(1000)]), 1)
         outlet.close()
         await outlet.closed.wait()
         await room.inlet.closed.wait()
@@ -175,7 +177,7 @@ def test_a_full_receiver_causes_backpressure_and_nothing_is_lost() -> None:
         for _ in range(100):
             await asyncio.sleep(0)
         assert len(room.events) <= event_batch.MAX_EVENTS and not outlet.has_room
-        waiting = start(outlet.wait_for_room(), name="room")
+        waiting = start_task(outlet.wait_for_room(), name="room")
         room.free.set()
         await asyncio.wait_for(waiting, 60)
         outlet.close()
@@ -185,7 +187,7 @@ def test_a_full_receiver_causes_backpressure_and_nothing_is_lost() -> None:
     asyncio.run(play())
 
 
-def test_events_received_before_the_close_are_delivered_when_there_is_room() -> None:
+def test_events_buffered_before_the_stream_closes_are_delivered_after_backpressure_ends() -> None:
     async def play() -> None:
         room, outlet = Room(), EventSender()
         await joined(room.inlet, outlet)
@@ -204,7 +206,9 @@ def test_events_received_before_the_close_are_delivered_when_there_is_room() -> 
 
 
 @pytest.mark.parametrize("nonsense", [b"\xff" * 40, encode_frame(b"\x90"), encode_frame(b"\x81\x01\x02")])
-def test_invalid_data_closes_the_event_stream(nonsense: bytes, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_malformed_event_batch_closes_the_event_stream_between_two_processes(
+    nonsense: bytes, caplog: pytest.LogCaptureFixture
+) -> None:
     async def play() -> None:
         room = Room()
         other = await raw(room.inlet)

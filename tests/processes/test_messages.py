@@ -62,7 +62,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
         m.AskChild(3, m.MayTake("001")),
         m.AskChild(3, m.AskProbeAnswer(b"#ping ")),
         m.AskChild(4, m.AssignDefaultGroup("001")),
-        m.AskChild(4, m.PingHub()),
+        m.AskChild(4, m.PingMain()),
         m.AskChild(5, m.ReadBundle(("web",), "md5", 0)),
         m.ChildAnswer(6, m.CountedTraffic(m.AgentTraffic(event=3))),
         m.ChildAnswer(6, m.LastCounters(None)),
@@ -93,11 +93,11 @@ PAIRS = [(union, message) for union, samples in SAMPLES.items() for message in s
 
 
 @pytest.mark.parametrize(("union", "message"), PAIRS, ids=lambda each: type(each).__name__)
-def test_messages_round_trip(union: Any, message: m.Message) -> None:
-    assert m.message_decoder(union)(m.encode_message(message)) == message
+def test_each_encoded_inter_process_message_decodes_unchanged(union: Any, message: m.Message) -> None:
+    assert m.make_message_decoder(union)(m.encode_message(message)) == message
 
 
-def test_every_message_has_a_sample() -> None:
+def test_every_inter_process_message_type_is_covered_by_a_test_sample() -> None:
     said = {type(sample) for samples in SAMPLES.values() for sample in samples}
     asked = {type(s.question) for samples in SAMPLES.values() for s in samples if isinstance(s, m.AskChild)}
     assert {each for union in SAMPLES for each in get_args(union)} <= said
@@ -107,8 +107,8 @@ def test_every_message_has_a_sample() -> None:
 @pytest.mark.parametrize(
     "heard", SAMPLES, ids=["to acceptor", "from acceptor", "to analyzer", "from analyzer"]
 )
-def test_a_message_of_the_wrong_direction_is_refused(heard: Any) -> None:
-    decode = m.message_decoder(heard)
+def test_decoding_a_message_type_meant_for_the_opposite_direction_raises_peer_error(heard: Any) -> None:
+    decode = m.make_message_decoder(heard)
     for union, message in PAIRS:
         if type(message) not in get_args(heard):
             with pytest.raises(PeerError):
@@ -127,7 +127,7 @@ def test_a_message_of_the_wrong_direction_is_refused(heard: Any) -> None:
         ["Left", "123456789", None, 1, 0],
         ["Failed", "x" * 5000],
         ["Exec", "true"],
-        ["Seen", [["001", "s"]] * (m.MAX_UNCHANGED + 1)],
+        ["Seen", [["001", "s"]] * (m.MAX_UNCHANGED_AGENTS + 1)],
         [],
         {"Left": "001"},
         None,
@@ -135,14 +135,14 @@ def test_a_message_of_the_wrong_direction_is_refused(heard: Any) -> None:
 )
 def test_a_malformed_message_is_refused(values: object) -> None:
     with pytest.raises(PeerError):
-        m.message_decoder(m.FromAcceptor)(msgspec.msgpack.encode(values))
+        m.make_message_decoder(m.FromAcceptor)(msgspec.msgpack.encode(values))
 
 
 @given(st.binary(max_size=300))
-def test_any_bytes_give_a_message_or_a_refusal(data: bytes) -> None:
+def test_arbitrary_bytes_decode_to_a_message_or_raise_peer_error(data: bytes) -> None:
     for union in SAMPLES:
         try:
-            m.message_decoder(union)(data)
+            m.make_message_decoder(union)(data)
         except PeerError:
             continue
     try:
@@ -161,7 +161,7 @@ EVENT = st.tuples(
 
 
 @given(st.lists(EVENT, min_size=1, max_size=event_batch.MAX_EVENTS))
-def test_event_batches_round_trip(events: list[event_batch.Event]) -> None:
+def test_an_encoded_event_batch_decodes_to_the_same_events(events: list[event_batch.Event]) -> None:
     batch = event_batch.encode_events(events)
     assert event_batch.decode_events(batch) == events
     assert event_batch.count_events(batch) == len(events)
@@ -176,7 +176,7 @@ def test_event_batches_round_trip(events: list[event_batch.Event]) -> None:
         [("1", "", b"", 0.0, b"")],
     ],
 )
-def test_batches_are_bounded_and_typed(batch: list[Any]) -> None:
+def test_empty_oversized_or_wrongly_typed_event_batch_is_rejected(batch: list[Any]) -> None:
     with pytest.raises(PeerError):
         event_batch.decode_events(msgspec.msgpack.encode(batch))
 
@@ -184,7 +184,7 @@ def test_batches_are_bounded_and_typed(batch: list[Any]) -> None:
 @pytest.mark.parametrize(
     "batch", [b"", b"\x90", b"\xdc\x00\x00", b"\xdc\xff\xff", b"\xdc", b"\x81\x01", b"\xc0"]
 )
-def test_counting_an_invalid_batch_is_refused(batch: bytes) -> None:
+def test_count_events_raises_peer_error_for_an_invalid_batch(batch: bytes) -> None:
     with pytest.raises(PeerError):
         event_batch.count_events(batch)
 

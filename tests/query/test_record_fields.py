@@ -19,12 +19,12 @@ from garrison.query.syntax import QueryError
         ("alice\\bob", False),
     ],
 )
-def test_a_related_user_matches_with_any_domain(user: str, is_found: bool) -> None:
+def test_related_user_query_matches_the_user_name_regardless_of_its_domain(user: str, is_found: bool) -> None:
     alert = {"data": {"dstuser": user}}
     assert build_record_predicate(parse_record_query("related.user=alice"))(alert) is is_found
     assert build_record_predicate(parse_record_query("related.user!=alice"))(alert) is not is_found
 
 
-def test_a_timestamp_equal_to_a_day_is_refused() -> None:
+def test_timestamp_equality_with_a_date_only_value_is_rejected_with_a_range_hint() -> None:
     with pytest.raises(QueryError, match="write timestamp>=2026-12-25 AND"):
         parse_record_query("timestamp=2026-12-25")

@@ -19,8 +19,8 @@ from hypothesis import strategies as st
 
 from garrison.query.checks import Check, FieldKind, compile_clause
 from garrison.query.evaluator import make_item_predicate
-from garrison.query.networks import is_in_network, network_pattern
-from garrison.query.sql import DUCKDB, SQLITE, SQLITE_FUNCTIONS, SqlField, Statement, sql_condition
+from garrison.query.networks import build_network_regex, is_in_network
+from garrison.query.sql import DUCKDB, SQLITE, SQLITE_FUNCTIONS, SqlField, Statement, build_sql_condition
 from garrison.query.syntax import DATABASE_LIST, SEARCH, Clause, Dialect, parse_query
 
 AT = datetime(2026, 3, 10, tzinfo=UTC)
@@ -83,7 +83,7 @@ def databases() -> Iterator[tuple[sqlite3.Connection, duckdb.DuckDBPyConnection]
 @pytest.mark.parametrize("dialect", [SEARCH, DATABASE_LIST], ids=["search", "database list"])
 @settings(max_examples=200, deadline=None)
 @given(data=st.data())
-def test_the_evaluator_sqlite_and_duckdb_accept_the_same_rows(
+def test_a_query_selects_the_same_rows_in_the_python_evaluator_sqlite_and_duckdb(
     databases: tuple[Any, Any], dialect: Dialect, data: st.DataObject
 ) -> None:
     def check(clause: Clause) -> Check:
@@ -99,7 +99,7 @@ def test_the_evaluator_sqlite_and_duckdb_accept_the_same_rows(
             "seen": SqlField(text="''", number="seen"),
             "tags": SqlField(text=element, elements=Statement("tags")),
         }
-        text, values = sql_condition(condition, check, fields.__getitem__, sql_dialect)
+        text, values = build_sql_condition(condition, check, fields.__getitem__, sql_dialect)
         assert (
             database.execute(f"SELECT number FROM t WHERE {text} ORDER BY 1", values).fetchall() == expected
         )
@@ -116,11 +116,11 @@ ADDRESSES = (
 
 @settings(max_examples=60, deadline=None)
 @given(ADDRESSES, st.integers(0, 128) | st.integers(96, 128), st.integers(0, 127))
-def test_the_pattern_of_a_network_accepts_the_spellings_of_its_addresses(
+def test_cidr_regex_matches_exactly_the_addresses_of_the_network_in_any_notation(
     base: ipaddress.IPv6Address, prefix: int, bit: int
 ) -> None:
     network = f"{base.ipv4_mapped}/{prefix - 96}" if base.ipv4_mapped and prefix >= 96 else f"{base}/{prefix}"
-    pattern = re.compile(network_pattern(network))
+    pattern = re.compile(build_network_regex(network))
     assert pattern.fullmatch(str(base))
     for flipped in (bit, max(0, 127 - prefix), min(127, 128 - prefix)):
         address = ipaddress.IPv6Address(int(base) ^ 1 << flipped)

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.console.alerts.rows import build_equality_query
-from garrison.query.checks import compile_record_clause, parse_record_query
+from garrison.query.checks import compile_alert_query_clause, parse_record_query
 from garrison.query.evaluator import make_value_predicate
 from garrison.query.syntax import Clause, QueryError
 
@@ -26,7 +26,7 @@ from garrison.query.syntax import Clause, QueryError
         ("a='it''s'", 'a="it\'s"'),
     ],
 )
-def test_two_spellings_give_one_tree(text: str, same: str) -> None:
+def test_equivalent_query_notations_parse_to_the_same_syntax_tree(text: str, same: str) -> None:
     assert parse_record_query(text) == parse_record_query(same)
 
 
@@ -66,7 +66,7 @@ def test_a_syntax_error_is_reported_with_its_position(text: str, position: int) 
 
 
 @given(st.lists(st.sampled_from([*"a1 =<>!~()[];,*?'\"\\/:", " AND ", " or ", "NOT ", "::1"])).map("".join))
-def test_any_text_is_a_query_or_an_error_with_a_position(text: str) -> None:
+def test_arbitrary_text_parses_or_raises_a_query_error_with_a_position(text: str) -> None:
     try:
         parse_record_query(text)
     except QueryError as error:
@@ -74,8 +74,8 @@ def test_any_text_is_a_query_or_an_error_with_a_position(text: str) -> None:
 
 
 @given(st.text("a*?'\"\\ ;,()=é", min_size=1) | st.sampled_from(["null", "a or b", "10.0.0.0/99"]))
-def test_the_link_of_the_console_asks_for_exactly_its_value(value: str) -> None:
+def test_generated_equality_query_matches_only_the_exact_value(value: str) -> None:
     clause = parse_record_query(build_equality_query("a", value))
     assert isinstance(clause, Clause)
-    test = make_value_predicate(compile_record_clause(clause))
+    test = make_value_predicate(compile_alert_query_clause(clause))
     assert test(value) and not test(f"{value}x") and not test(None)

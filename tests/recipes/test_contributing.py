@@ -39,7 +39,9 @@ def apply(diff: str, root: Path) -> None:
 
 
 @pytest.mark.parametrize("title", RECIPES)
-def test_the_recipe_works(title: str, tmp_path: Path) -> None:
+def test_each_contributing_guide_example_diff_applies_and_passes_its_check(
+    title: str, tmp_path: Path
+) -> None:
     check = code_of(RECIPES[title], "python")
     assert "assert " in check
     shutil.copytree(ROOT / "src", tmp_path / "src")

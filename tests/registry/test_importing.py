@@ -31,17 +31,17 @@ def plan(text: str, *known: Agent, groups: dict[str, list[str]] | None = None) -
         ("002 " + "x" * 70_000, "not a key line"),
     ],
 )
-def test_a_bad_line_is_named_and_stops_nothing(line: str, found: str) -> None:
+def test_invalid_key_file_line_is_reported_and_the_valid_lines_are_imported(line: str, found: str) -> None:
     text = f"001 web any {KEY}\n005 mail 10.0.0.1 {KEY}\n{line}\n009 last any {KEY}\n"
     made = plan(text)
     assert [agent.name for agent in made.add] == ["web", "mail", "last"]
     assert [(fault.line, fault.found) for fault in made.faults] == [(3, found)]
 
 
-def test_a_second_run_adds_nothing() -> None:
+def test_importing_the_same_key_file_twice_adds_no_agents() -> None:
     text = f"1 web any {KEY}\r\n002 net 10.0.0.0/255.255.255.0 {KEY}\n003 !gone any {KEY}\n"
     first = plan(text)
-    assert [agent.name for agent in first.live] == ["web", "net"]
+    assert [agent.name for agent in first.live_agents] == ["web", "net"]
     assert [(agent.id, agent.removed) for agent in first.add] == [
         ("001", False),
         ("002", False),
@@ -51,7 +51,7 @@ def test_a_second_run_adds_nothing() -> None:
     assert (again.add, again.present, again.faults) == ((), 2, ())
 
 
-def test_groups_go_to_the_agent_with_the_same_id_name_and_key() -> None:
+def test_imported_groups_are_assigned_only_if_agent_id_name_and_key_match() -> None:
     """An id that was given again names another host now."""
     known = Agent(id="001", name="web", ip="any", key=KEY, groups=("default",))
     other = Agent(id="002", name="newcomer", ip="any", key=KEY, groups=("default",))
@@ -67,7 +67,7 @@ def test_groups_go_to_the_agent_with_the_same_id_name_and_key() -> None:
     ]
 
 
-def test_an_id_of_a_removed_agent_is_never_given_again() -> None:
+def test_the_id_of_a_removed_agent_is_never_reused() -> None:
     gone = Agent(id="002", name="db", ip="any", key=KEY, removed=True)
     made = plan(f"002 db any {KEY}\n", gone)
     assert made.add == () and made.faults[0].found == "id 002 belonged to the removed agent 'db'"

@@ -16,7 +16,9 @@ def kept(folder: Path) -> list[bytes]:
     return [path.read_bytes() for path in sorted(folder.glob("client.keys.kept-*"))]
 
 
-def test_a_file_that_the_node_did_not_write_is_kept_once(tmp_path: Path) -> None:
+def test_externally_written_client_keys_file_is_backed_up_once_before_being_overwritten(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "client.keys"
     store = KeyFileStore(path)
     path.write_bytes(FOREIGN)
@@ -32,7 +34,7 @@ def test_a_file_that_the_node_did_not_write_is_kept_once(tmp_path: Path) -> None
     assert kept(tmp_path) == [FOREIGN, FOREIGN + OWN]
 
 
-def test_an_empty_or_identical_file_needs_no_backup_copy(tmp_path: Path) -> None:
+def test_an_empty_or_identical_client_keys_file_is_overwritten_without_a_backup(tmp_path: Path) -> None:
     path = tmp_path / "client.keys"
     for content in (b"", b"# nobody yet\n", OWN):
         path.write_bytes(content)
@@ -40,10 +42,12 @@ def test_an_empty_or_identical_file_needs_no_backup_copy(tmp_path: Path) -> None
     assert kept(tmp_path) == []
 
 
-def test_the_file_of_the_previous_run_needs_no_backup_copy(tmp_path: Path) -> None:
+def test_a_client_keys_file_written_by_the_previous_run_is_overwritten_without_a_backup(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "client.keys"
     path.write_bytes(FOREIGN)
     store = KeyFileStore(path)
-    store.trust()
+    store.mark_as_written_by_this_node()
     store.write(OWN, NOW)
     assert kept(tmp_path) == []

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.coordination.table_id import TableCopy, encode_table_id, read_table_id, renew_table_id
+from garrison.coordination.table_id import TableCopy, encode_table_id, get_or_create_table_id, renew_table_id
 from garrison.core.errors import ClusterUnavailable
-from garrison.registry.keys_view import RegistryView, decode_view, encode_view
+from garrison.registry.keys_view import RegistryView, decode_local_copy, encode_local_copy
 from garrison.registry.model import agent_key
 from garrison.registry.recovery_store import restore_agents
 from garrison.registry.sync import TABLE_KEY
@@ -27,12 +27,12 @@ async def enrolled(node: Node, count: int) -> None:
 
 async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     """The last step of a recovery."""
-    bucket, entropy = await hub.link("one").bucket("agents"), SeededEntropy(99)
-    table = await read_table_id(bucket, TABLE_KEY, entropy)
+    bucket, entropy = await hub.link("one").open_bucket("agents"), SeededEntropy(99)
+    table = await get_or_create_table_id(bucket, TABLE_KEY, entropy)
     await bucket.put(TABLE_KEY, encode_table_id(renew_table_id(table, lost, entropy)))
 
 
-def test_a_running_node_keeps_its_agents_when_the_engine_comes_back_empty(tmp_path: Path) -> None:
+def test_running_node_keeps_its_agents_and_raises_an_alarm_when_nats_loses_its_data(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         worker = Node(hub, tmp_path, "worker")
@@ -42,8 +42,8 @@ def test_a_running_node_keeps_its_agents_when_the_engine_comes_back_empty(tmp_pa
             hub.lose_data()
             master = Node(hub, tmp_path, "master", seed=8)
             async with running(master):
-                await until(worker.registry.alarm)
-                assert "run garrison cluster recover" in worker.registry.alarm()
+                await until(worker.registry.data_loss_alarm)
+                assert "run garrison cluster recover" in worker.registry.data_loss_alarm()
                 assert worker.registry.agents() == agents
                 assert master.registry.agents() == []
                 with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
@@ -53,53 +53,55 @@ def test_a_running_node_keeps_its_agents_when_the_engine_comes_back_empty(tmp_pa
     asyncio.run(scene())
 
 
-def test_a_node_that_starts_with_an_empty_engine_keeps_its_agents_until_a_recovery(tmp_path: Path) -> None:
+def test_node_starting_with_empty_nats_keeps_its_cached_agents_until_recovery(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one = Node(hub, tmp_path, "one")
         async with running(one):
             await enrolled(one, 3)
-            agents, lost = one.registry.agents(), one.registry.sync.copy()
+            agents, lost = one.registry.agents(), one.registry.sync.get_table_origin()
         hub.lose_data()
         again = Node(hub, tmp_path, "one", seed=8)
         async with running(again):
-            assert again.registry.alarm()
+            assert again.registry.data_loss_alarm()
             assert again.registry.agents() == agents
             await renew(hub, [lost])
             await again.clock.advance(5)
-            await until(lambda: not again.registry.alarm())
+            await until(lambda: not again.registry.data_loss_alarm())
             assert again.registry.agents() == []
 
     asyncio.run(scene())
 
 
-def test_a_snapshot_of_an_earlier_version_is_verified_by_its_keys(tmp_path: Path) -> None:
+def test_node_with_a_legacy_registry_snapshot_raises_an_alarm_only_if_nats_lost_its_agents(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         hub = Hub()
         one = Node(hub, tmp_path, "one")
         async with running(one):
             await enrolled(one, 3)
-        view, _ = decode_view(one.home.registry_view.read_bytes())
+        view, _ = decode_local_copy(one.home.registry_view.read_bytes())
         assert view.table.id
         one.home.registry_view.write_bytes(
-            encode_view(RegistryView(agents=view.agents, position=view.position))
+            encode_local_copy(RegistryView(agents=view.agents, position=view.position))
         )
         again = Node(hub, tmp_path, "one")
         async with running(again):
-            assert not again.registry.alarm()
+            assert not again.registry.data_loss_alarm()
         one.home.registry_view.write_bytes(
-            encode_view(RegistryView(agents=view.agents, position=view.position))
+            encode_local_copy(RegistryView(agents=view.agents, position=view.position))
         )
         hub.lose_data()
         later = Node(hub, tmp_path, "one")
         async with running(later):
-            assert later.registry.alarm()
+            assert later.registry.data_loss_alarm()
             assert len(later.registry.agents()) == 3
 
     asyncio.run(scene())
 
 
-def test_agents_that_vanish_together_stay_until_a_recovery_and_removed_ones_go(tmp_path: Path) -> None:
+def test_mass_loss_of_agent_records_raises_an_alarm_but_regular_removal_does_not(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -111,22 +113,22 @@ def test_agents_that_vanish_together_stay_until_a_recovery_and_removed_ones_go(t
                 await one.registry.remove(f"{number:03}", purge=True)
             hub.heal("two")
             await until(lambda: len(two.registry.agents()) == 20)
-            assert not two.registry.alarm()
+            assert not two.registry.data_loss_alarm()
             hub.cut("two")
             for number in range(21, 36):  # the engine lost them: nobody removed them
                 del hub.tables["agents"].entries[agent_key(f"{number:03}")]
             hub.heal("two")
-            await until(two.registry.alarm)
-            assert "lacks 15 of the 20 agents" in two.registry.alarm()
+            await until(two.registry.data_loss_alarm)
+            assert "lacks 15 of the 20 agents" in two.registry.data_loss_alarm()
             assert len(two.registry.agents()) == 20
             await renew(hub, set())
             await until(lambda: len(two.registry.agents()) == 5)
-            assert not two.registry.alarm()
+            assert not two.registry.data_loss_alarm()
 
     asyncio.run(scene())
 
 
-def test_an_older_nats_copy_removes_no_agent_and_reuses_no_id(tmp_path: Path) -> None:
+def test_restoring_older_nats_data_removes_no_agent_and_reuses_no_agent_id(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         worker = Node(hub, tmp_path, "worker")
@@ -136,19 +138,19 @@ def test_an_older_nats_copy_removes_no_agent_and_reuses_no_id(tmp_path: Path) ->
             await worker.registry.enroll(order("later"))
             await until(lambda: worker.registry.sync.position >= worker.registry.agents()[-1].revision)
             hub.go_back(copy)
-            await until(worker.registry.alarm)
+            await until(worker.registry.data_loss_alarm)
         again = Node(hub, tmp_path, "worker")
         async with running(again):
-            assert "lacks 1 of the 21 agents" in again.registry.alarm()
-            assert again.registry.kept() == 21
+            assert "lacks 1 of the 21 agents" in again.registry.data_loss_alarm()
+            assert again.registry.count_agents_needing_recovery() == 21
             with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
                 await again.registry.enroll(order("new"))
             await restore_agents(
-                await hub.link("worker").bucket("agents"),
-                again.registry.records(),
-                again.registry.sync.copy(),
+                await hub.link("worker").open_bucket("agents"),
+                again.registry.list_including_removed(),
+                again.registry.sync.get_table_origin(),
             )
-            await until(lambda: not again.registry.alarm())
+            await until(lambda: not again.registry.data_loss_alarm())
             await again.registry.enroll(order("new"))
             assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]
 

@@ -23,14 +23,14 @@ def agent(identity: str, name: str, key: str = "", **more: object) -> Agent:
 FORMER = [agent("001", "a"), agent("002", "b"), agent("003", "c", removed=True), agent("004", "d")]
 
 
-def test_an_empty_engine_gets_all_records_and_a_second_run_adds_nothing() -> None:
+def test_recovery_restores_all_agent_records_into_empty_nats_and_is_idempotent() -> None:
     plan = plan_recovery(FORMER, [])
     assert plan.add == tuple(FORMER) and not (plan.change or plan.drop or plan.left)
     again = plan_recovery(FORMER, plan.add)
     assert again.present == 4 and not (again.add or again.change or again.drop or again.left)
 
 
-def test_hosts_that_enrolled_anew_keep_their_new_key_and_no_id_has_two_agents() -> None:
+def test_recovery_keeps_the_new_keys_of_re_enrolled_agents_and_resolves_id_conflicts() -> None:
     newer = [
         agent("001", "d", "new"),
         agent("009", "b", "new"),
@@ -45,12 +45,12 @@ def test_hosts_that_enrolled_anew_keep_their_new_key_and_no_id_has_two_agents() 
     assert len(plan.left) == 3 and any("'d' got id 001 of 'a'" in line for line in plan.left)
 
 
-def test_an_agent_that_came_back_without_its_groups_gets_them() -> None:
+def test_recovery_restores_the_groups_of_an_agent_that_lost_them() -> None:
     plan = plan_recovery(FORMER[:1], [replace(FORMER[0], groups=("default",), revision=7)])
     assert [(each.groups, each.revision) for each in plan.change] == [(("web",), 7)]
 
 
-def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None:
+def test_recovery_restores_the_agents_on_all_nodes_after_nats_data_loss(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         worker, other = Node(hub, tmp_path, "worker"), Node(hub, tmp_path, "other")
@@ -58,21 +58,23 @@ def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None
             await enrolled(worker, 700)
             await worker.registry.remove("002", purge=False)
             await until(lambda: other.registry.agents() == worker.registry.agents())
-            agents, lost = worker.registry.agents(), worker.registry.sync.copy()
+            agents, lost = worker.registry.agents(), worker.registry.sync.get_table_origin()
             hub.lose_data()
             master = Node(hub, tmp_path, "master", seed=8)
             async with running(master):
-                await until(lambda: worker.registry.alarm() and other.registry.alarm())
+                await until(lambda: worker.registry.data_loss_alarm() and other.registry.data_loss_alarm())
                 await master.registry.enroll(order("host-5"))
                 hub.lose_answers("worker", 4)  # at every step
                 plan = await restore_agents(
-                    await hub.link("worker").bucket("agents"), worker.registry.records(), lost
+                    await hub.link("worker").open_bucket("agents"),
+                    worker.registry.list_including_removed(),
+                    lost,
                 )
                 assert len(plan.add) == 700 and len(plan.left) == 2
                 await renew(hub, [lost])
                 for node in (worker, other):
                     await node.clock.advance(5)
-                    await until(lambda node=node: not node.registry.alarm())
+                    await until(lambda node=node: not node.registry.data_loss_alarm())
                 expected = [each for each in agents if each.name != "host-5"]
                 for node in (master, worker, other):
                     await until(lambda node=node: node.registry.agents() == expected)
@@ -84,7 +86,7 @@ def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None
 def test_recovery_fails_with_an_error_if_nats_stays_unavailable(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
-        bucket = await hub.link("one").bucket("agents")
+        bucket = await hub.link("one").open_bucket("agents")
         hub.cut("one")
         try:
             await restore_agents(bucket, FORMER, TableCopy())

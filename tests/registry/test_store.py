@@ -13,10 +13,10 @@ import pytest
 from garrison.config.home import Home
 from garrison.coordination.link import BucketWrite
 from garrison.core.errors import ClusterUnavailable, Conflict, CoordinationError, Refused
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.enrollment_store import DuplicateAgent, NewAgent
-from garrison.registry.lookup_store import LOOKUPS_PER_S
-from garrison.registry.model import Agent, NameClaim, encode_claim, name_key
+from garrison.registry.lookup_store import MAX_LOOKUPS_PER_S
+from garrison.registry.model import Agent, NameClaim, encode_claim, name_claim_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
@@ -36,13 +36,13 @@ class Node:
         self.registry = Registry(
             hub.link(name), self.home, self.clock, SeededEntropy(seed), self.statuses.get, lambda: turn
         )
-        self.registry.on_change(self.changes.append)
+        self.registry.add_change_listener(self.changes.append)
 
 
 @asynccontextmanager
 async def running(*nodes: Node) -> AsyncIterator[None]:
     stop = Stop()
-    tasks = [start(node.registry.run(stop), name=node.home.root.name) for node in nodes]
+    tasks = [start_task(node.registry.run(stop), name=node.home.root.name) for node in nodes]
     try:
         for node in nodes:
             await asyncio.wait_for(node.registry.caught_up.wait(), 60)
@@ -50,7 +50,7 @@ async def running(*nodes: Node) -> AsyncIterator[None]:
     finally:
         stop.set()
         for node in nodes:
-            node.registry.view.is_old.set()
+            node.registry.local_copy.is_stale.set()
             await node.clock.advance(5)
         await asyncio.gather(*tasks)
 
@@ -71,7 +71,7 @@ def test_an_agent_enrolled_on_one_node_is_known_on_another_and_in_its_key_file(t
             await until(
                 lambda: two.home.client_keys.is_file() and "web01" in two.home.client_keys.read_text()
             )
-            assert two.home.client_keys.read_text() == agent.entry.line() + "\n"
+            assert two.home.client_keys.read_text() == agent.entry.format_line() + "\n"
             assert two.home.client_keys.stat().st_mode & 0o777 == 0o640
             second = await two.registry.enroll(order("db01", ip="10.0.0.5"))
             assert second.id == "002"
@@ -133,7 +133,7 @@ def test_lost_responses_and_partitions_leave_one_agent_per_name(tmp_path: Path, 
     asyncio.run(scene())
 
 
-def test_asking_again_after_a_lost_answer_gives_the_same_agent(tmp_path: Path) -> None:
+def test_enrollment_retried_after_a_lost_response_returns_the_same_id_and_key(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -143,7 +143,7 @@ def test_asking_again_after_a_lost_answer_gives_the_same_agent(tmp_path: Path) -
             assert (again.id, again.key) == (first.id, first.key)
             with pytest.raises(Refused, match="Duplicate agent name: web01"):
                 await two.registry.enroll(order("web01", source="10.0.0.10"))
-            await one.registry.confirm_delivery("001")
+            await one.registry.confirm_key_delivery("001")
             with pytest.raises(Refused, match="Duplicate agent name: web01"):
                 await one.registry.enroll(order("web01", source="10.0.0.9"))
             assert len(one.registry.agents()) == 1
@@ -151,7 +151,9 @@ def test_asking_again_after_a_lost_answer_gives_the_same_agent(tmp_path: Path) -
     asyncio.run(scene())
 
 
-def test_a_failed_lookup_counts_only_for_an_agent_that_may_be_new(tmp_path: Path) -> None:
+def test_failed_agent_lookups_are_counted_only_for_ids_that_could_belong_to_a_new_agent(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -170,7 +172,7 @@ def test_a_failed_lookup_counts_only_for_an_agent_that_may_be_new(tmp_path: Path
     asyncio.run(scene())
 
 
-def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path) -> None:
+def test_known_agents_are_still_found_and_enrollment_fails_when_nats_is_unavailable(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -180,8 +182,8 @@ def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path)
         hub.cut_all()
         later = Node(hub, tmp_path, "one")
         stop = Stop()
-        task = start(later.registry.run(stop), name="later")
-        await asyncio.wait_for(later.registry.ready(), 60)
+        task = start_task(later.registry.run(stop), name="later")
+        await asyncio.wait_for(later.registry.wait_until_loaded(), 60)
         agent = later.registry.agent("001")
         assert agent is not None and agent.groups == ("web",)
         with pytest.raises(ClusterUnavailable):
@@ -193,14 +195,14 @@ def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path)
             await later.registry.enroll(order("db01"))
         assert decode_key_file(later.home.client_keys.read_text()).entries == (agent.entry,)
         stop.set()
-        later.registry.view.is_old.set()
+        later.registry.local_copy.is_stale.set()
         await later.clock.advance(5)
         await asyncio.gather(task)
 
     asyncio.run(scene())
 
 
-def test_removing_keeps_the_id_taken_and_frees_the_name(tmp_path: Path) -> None:
+def test_removed_agent_name_can_be_reused_but_its_id_cannot(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -224,7 +226,7 @@ async def _written(node: Node, start_of_file: str) -> bool:
     return path.is_file() and path.read_text().startswith(start_of_file)
 
 
-def test_an_import_keeps_ids_and_keys_and_can_be_repeated(tmp_path: Path) -> None:
+def test_importing_client_keys_preserves_agent_ids_and_keys_and_is_idempotent(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -239,7 +241,7 @@ def test_an_import_keeps_ids_and_keys_and_can_be_repeated(tmp_path: Path) -> Non
         )
         async with running(node):
             plan = await node.registry.import_keys(text, "old/client.keys")
-            assert [agent.id for agent in plan.live] == ["007"]
+            assert [agent.id for agent in plan.live_agents] == ["007"]
             assert [(fault.line, fault.found) for fault in plan.faults] == [
                 (3, "not a key line"),
                 (4, "name 'web07' belongs to agent 007"),
@@ -268,14 +270,14 @@ def test_two_nodes_that_import_one_file_at_once_add_each_agent_once(tmp_path: Pa
     asyncio.run(scene())
 
 
-def test_a_key_file_that_was_there_before_the_first_start_is_found_and_kept(tmp_path: Path) -> None:
+def test_preexisting_client_keys_file_is_backed_up_on_first_start(tmp_path: Path) -> None:
     async def scene() -> None:
         node = Node(Hub(), tmp_path, "one")
         node.home.client_keys.parent.mkdir(parents=True)
         text = f"001 web any {'a' * 64}\n"
         node.home.client_keys.write_text(text)
         async with running(node):
-            found = node.registry.found_keys
+            found = node.registry.preexisting_keys_backup
             assert found is not None and found.read_text() == text
             await node.registry.enroll(order("other"))
             await until(lambda: _written(node, "001 other "))
@@ -290,7 +292,7 @@ def test_unknown_ids_cause_a_bounded_number_of_nats_lookups(tmp_path: Path) -> N
         node = Node(hub, tmp_path, "one")
         async with running(node):
             for number in range(5000):
-                if number < LOOKUPS_PER_S:
+                if number < MAX_LOOKUPS_PER_S:
                     assert await node.registry.find(str(number)) is None
                 else:
                     with pytest.raises(ClusterUnavailable, match="looked up in a second"):
@@ -302,7 +304,7 @@ def test_unknown_ids_cause_a_bounded_number_of_nats_lookups(tmp_path: Path) -> N
     asyncio.run(scene())
 
 
-def test_a_change_of_groups_reaches_every_node(tmp_path: Path) -> None:
+def test_a_change_of_an_agents_groups_is_replicated_to_other_nodes(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -314,7 +316,7 @@ def test_a_change_of_groups_reaches_every_node(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_two_changes_of_groups_at_the_same_time_are_both_kept(tmp_path: Path) -> None:
+def test_concurrent_group_assignments_of_one_agent_on_two_nodes_are_all_applied(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -332,20 +334,22 @@ def test_two_changes_of_groups_at_the_same_time_are_both_kept(tmp_path: Path) ->
     asyncio.run(scene())
 
 
-def test_a_change_does_not_create_an_agent_known_only_to_the_local_snapshot(tmp_path: Path) -> None:
+def test_group_assignment_is_rejected_for_an_agent_that_exists_only_in_the_local_snapshot(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
         async with running(node):
-            node.registry.remember(Agent(id="007", name="gone", ip="any", key="a" * 64))
+            node.registry.put_without_notifying(Agent(id="007", name="gone", ip="any", key="a" * 64))
             with pytest.raises(Refused, match="does not exist"):
-                await node.registry.assign_groups("007", ("web",))
-            assert await (await hub.link("one").bucket("agents")).get("agent.007") is None
+                await node.registry.assign_groups_if_ungrouped("007", ("web",))
+            assert await (await hub.link("one").open_bucket("agents")).get("agent.007") is None
 
     asyncio.run(scene())
 
 
-def test_a_start_resumes_from_the_local_snapshot(tmp_path: Path) -> None:
+def test_restarted_node_loads_its_local_snapshot_and_fetches_only_newer_changes(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -367,7 +371,7 @@ def test_a_start_resumes_from_the_local_snapshot(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_a_refused_change_of_groups_changes_nothing(tmp_path: Path) -> None:
+def test_a_rejected_group_change_leaves_the_groups_of_the_agent_unchanged(tmp_path: Path) -> None:
     async def scene() -> None:
         def no(before: tuple[str, ...]) -> tuple[str, ...]:
             raise Refused(f"not with {before}", 1751)
@@ -390,7 +394,7 @@ def test_an_enrollment_that_loses_a_name_conflict_leaves_no_records(tmp_path: Pa
         one = Node(hub, tmp_path, "one")
         async with running(one):
             claim = encode_claim(NameClaim(id="900", at=0.0))
-            await (await hub.link("one").bucket("agents")).create(name_key("web01"), claim)
+            await (await hub.link("one").open_bucket("agents")).create(name_claim_key("web01"), claim)
             orders = [order("db01"), order("web01", ip="10.0.0.1"), order("db02")]
             found = await asyncio.gather(*map(one.registry.enroll, orders), return_exceptions=True)
             assert [getattr(each, "name", type(each)) for each in found] == ["db01", DuplicateAgent, "db02"]
@@ -400,7 +404,7 @@ def test_an_enrollment_that_loses_a_name_conflict_leaves_no_records(tmp_path: Pa
     asyncio.run(scene())
 
 
-def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None:
+def test_key_import_resumes_after_a_temporary_nats_outage(tmp_path: Path) -> None:
     text = "".join(f"{number:03} host{number} any {'k' * 64}\n" for number in range(1, 900))
 
     async def scene() -> None:
@@ -408,7 +412,7 @@ def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None
         one = Node(hub, tmp_path, "one")
         async with running(one):
             hub.lose_answers("one", 1)
-            importing = start(one.registry.import_keys(text, "client.keys"), name="import")
+            importing = start_task(one.registry.import_keys(text, "client.keys"), name="import")
             await until(lambda: one.registry.agents() or importing.done())
             hub.cut("one")
             await one.clock.advance(3)
@@ -422,7 +426,7 @@ def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None
             await until(is_over)
             assert len((await importing).add) == len(one.registry.agents()) == 899
             hub.cut("one")
-            importing = start(
+            importing = start_task(
                 one.registry.import_keys(f"900 late any {'k' * 64}\n", "client.keys"), name="import"
             )
             await until(is_over)
@@ -432,7 +436,7 @@ def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None
     asyncio.run(scene())
 
 
-def test_after_a_lost_response_only_the_same_requester_gets_the_agent(tmp_path: Path) -> None:
+def test_enrollment_retry_after_a_lost_response_succeeds_only_from_the_same_source_ip(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -481,7 +485,7 @@ def test_concurrent_enrollments_rarely_conflict_over_the_next_id(
     assert refused <= max_refused
 
 
-def test_a_view_that_takes_long_to_write_is_written_less_often(
+def test_registry_snapshot_is_saved_less_often_when_writing_it_is_slow(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With many agents a second's work each second would leave no time for anything else."""
@@ -494,15 +498,15 @@ def test_a_view_that_takes_long_to_write_is_written_less_often(
         async def slow() -> None:
             nonlocal writes
             writes += 1
-            node.registry.view.is_old.clear()
+            node.registry.local_copy.is_stale.clear()
             await node.clock.advance(2.0)
 
-        monkeypatch.setattr(node.registry.view, "save", slow)
+        monkeypatch.setattr(node.registry.local_copy, "save", slow)
         async with running(node):
-            node.registry.view.is_old.set()
+            node.registry.local_copy.is_stale.set()
             await until(lambda: writes == 1)
             for _ in range(30):
-                node.registry.view.is_old.set()
+                node.registry.local_copy.is_stale.set()
                 await node.clock.advance(1.0)
             assert writes == 1
             await node.clock.advance(15.0)

@@ -49,11 +49,11 @@ def page() -> str:
             (group, rule)
             for group in read_elements(text, path.name)
             for rule in group.children
-            if rule.attribute("noalert") != b"1"
+            if rule.get_attribute("noalert") != b"1"
         ]
         if shown:
             title = path.stem.partition("-")[2]
-            highest = max(int(rule.attribute("level") or b"0") for _, rule in shown)
+            highest = max(int(rule.get_attribute("level") or b"0") for _, rule in shown)
             overview.append(f"| [{title}](#{title}) | {len(shown)} | {highest} |")
             parts.append(_part(path.name, title, text.decode(), [_row(*found) for found in shown]))
     return "\n".join(
@@ -117,11 +117,11 @@ def _row(group: RuleElementNode, rule: RuleElementNode) -> str:
         if child.name == "mitre"
         for technique in child.children
     ]
-    names = ((group.attribute("name") or b"").decode() + said.get("group", "")).split(",")
+    names = ((group.get_attribute("name") or b"").decode() + said.get("group", "")).split(",")
     shown = [f"`{name}`" for name in names if name and not name.startswith(COMPLIANCE)]
     cells = (
-        (rule.attribute("id") or b"").decode(),
-        (rule.attribute("level") or b"").decode(),
+        (rule.get_attribute("id") or b"").decode(),
+        (rule.get_attribute("level") or b"").decode(),
         said["description"],
         _after(rule, said),
         (said["throttle"].replace("|", " or ") or "host") if "throttle" in said else "",
@@ -138,8 +138,8 @@ def _after(rule: RuleElementNode, said: dict[str, str]) -> str:
         words.append(said["if_sid"])
     matched = said.get("if_matched_sid") or said.get("if_matched_group")
     if matched:
-        frequency = (rule.attribute("frequency") or b"").decode()
-        timeframe = (rule.attribute("timeframe") or b"360").decode()
+        frequency = (rule.get_attribute("frequency") or b"").decode()
+        timeframe = (rule.get_attribute("timeframe") or b"360").decode()
         words.append(f"{frequency or 'one'} × `{matched}` in {timeframe} s")
     if "if_fts" in said:
         words.append("first time")

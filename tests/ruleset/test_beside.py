@@ -9,17 +9,17 @@ from pathlib import PurePath
 
 import pytest
 
-from garrison.analysis.compile import compile_pair, compile_program
+from garrison.analysis.compile import compile_program, compile_ruleset_pair
 from garrison.analysis.event import Arrival
-from garrison.analysis.parsed_files import PARSED
+from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
-from garrison.analysis.source import Source, SourceFile, with_files
-from garrison.analysis.starter import moved_ids
+from garrison.analysis.source import Source, SourceFile, apply_ruleset_file_changes
+from garrison.analysis.starter import remap_conflicting_ids
 from garrison.analysis.syntax import read_elements
 from garrison.analysis.trace import TracingAnalyzer
-from garrison.cli.ruleset.logtest_jsonl import analyze_session_logs
+from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
 from tests.support.reference import full_program, reference_path
@@ -40,7 +40,7 @@ def by_name(files: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
 @cache
 def both() -> Program:
     """The reference rules with ours beside them, as two folders in `<ruleset>` give."""
-    brought, ours = load_folder(reference_path("ruleset/full")), load_folder(FOLDER)
+    brought, ours = load_ruleset_from_folder(reference_path("ruleset/full")), load_ruleset_from_folder(FOLDER)
     decoders, rules = by_name(brought.decoders + ours.decoders), by_name(brought.rules + ours.rules)
     return compile_program(dataclasses.replace(brought, decoders=decoders, rules=rules))
 
@@ -48,11 +48,13 @@ def both() -> Program:
 def site_source(rules: str, decoders: str = "") -> Source:
     """The starter ruleset with the files of a site. The rule file sorts first, and the decoder file last."""
     files = {"etc/rules/0900-site.xml": f'<group name="site,">{rules}</group>'.encode()}
-    return with_files(load_folder(FOLDER), files | {"etc/decoders/local_decoder.xml": decoders.encode()})
+    return apply_ruleset_file_changes(
+        load_ruleset_from_folder(FOLDER), files | {"etc/decoders/local_decoder.xml": decoders.encode()}
+    )
 
 
 def site(rules: str, decoders: str = "") -> Program:
-    return compile_program(site_source(rules, decoders), filters=False, parsed=PARSED)
+    return compile_program(site_source(rules, decoders), filters=False, parsed=PARSED_FILES_CACHE)
 
 
 def arrival(log: str) -> Arrival:
@@ -71,7 +73,7 @@ def verdicts(answer: dict) -> list[tuple]:
     return [(is_alert, *map(output.get, ("rule", "decoder", "data"))) for is_alert, output in outputs]
 
 
-def test_the_starter_ruleset_loads_beside_others_without_new_warnings() -> None:
+def test_starter_ruleset_loads_together_with_the_wazuh_ruleset_without_new_warnings() -> None:
     assert set(both().warnings) == set(full_program().warnings)
     names = {rule.info.id for rule in both().rules} - {rule.info.id for rule in full_program().rules}
     assert len(names) > 100
@@ -80,40 +82,40 @@ def test_the_starter_ruleset_loads_beside_others_without_new_warnings() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("corpus", ["cases.jsonl", "more/cases.jsonl"])
-def test_verdicts_of_the_other_ruleset_stay_as_they_are(corpus: str) -> None:
+def test_adding_the_starter_ruleset_does_not_change_matches_of_the_wazuh_ruleset(corpus: str) -> None:
     for line in reference_path(f"ruleset/{corpus}").read_text("utf-8").splitlines():
         case = json.loads(line)
-        alone = analyze_session_logs(full_program(), case["logs"], case["location"])
-        beside = analyze_session_logs(both(), case["logs"], case["location"])
+        alone = analyze_logs_in_new_session(full_program(), case["logs"], case["location"])
+        beside = analyze_logs_in_new_session(both(), case["logs"], case["location"])
         if alone["rule_id"] is not None or (alone["decoder"] is not None and not beside["level"]):
             assert verdicts(beside) == verdicts(alone), case["id"]
 
 
-def test_a_stock_rule_keeps_a_line_of_current_software() -> None:
+def test_wazuh_rule_takes_precedence_over_starter_rules_for_an_apache_segfault_log() -> None:
     log = "[Fri Dec 25 12:00:01.123456 2026] [core:notice] [pid 800:tid 800] AH00052: child pid 901 exit signal Segmentation fault (11)"
-    assert analyze_session_logs(both(), [log], "stdin")["rule_id"] == "30304"
+    assert analyze_logs_in_new_session(both(), [log], "stdin")["rule_id"] == "30304"
 
 
-def test_starter_rules_match_logs_that_the_other_ruleset_does_not_decode() -> None:
+def test_starter_rules_match_logs_that_the_wazuh_ruleset_does_not_decode() -> None:
     log = "Nov 25 10:00:00 gate kubelet[411]: E1125 10:00:00.123456     411 server.go:300] "
     log += '"Unable to authenticate the request" err="x509: unknown authority"'
-    assert analyze_session_logs(full_program(), [log], "stdin")["decoder"] is None
-    found = analyze_session_logs(both(), [log], "stdin")
+    assert analyze_logs_in_new_session(full_program(), [log], "stdin")["decoder"] is None
+    found = analyze_logs_in_new_session(both(), [log], "stdin")
     assert (found["decoder"], found["rule_id"], found["level"]) == ("kubelet", "202034", 7)
 
 
-def test_starter_rules_are_tried_after_all_others() -> None:
+def test_top_level_bundled_rules_have_the_lowest_priority_so_other_rules_are_tried_first() -> None:
     for path in sorted((FOLDER / "rules").glob("*.xml")):
         for group in read_elements(path.read_bytes(), path.name):
             for element in group.children:
                 named = {child.name for child in element.children}
                 if path.name != ROOTS and not named & {"if_sid", "if_matched_sid", "if_matched_group"}:
-                    found = [element.attribute(name) for name in ("level", "accuracy", "noalert")]
-                    assert found == [b"1", b"0", b"1"], element.attribute("id")
+                    found = [element.get_attribute(name) for name in ("level", "accuracy", "noalert")]
+                    assert found == [b"1", b"0", b"1"], element.get_attribute("id")
 
 
 @apart_or_not
-def test_a_decoder_of_the_site_keeps_its_lines(root: str) -> None:
+def test_custom_decoder_takes_precedence_over_the_starter_decoder_for_the_same_program(root: str) -> None:
     decoder = r"""<decoder name="edge"><program_name>^haproxy</program_name>
       <regex>^Server (\S+) is (\w+)</regex><order>backend,state</order></decoder>"""
     program = site(
@@ -123,7 +125,7 @@ def test_a_decoder_of_the_site_keeps_its_lines(root: str) -> None:
 
 
 @apart_or_not
-def test_a_decoder_of_the_site_does_not_hide_logs_from_the_starter_rules(root: str) -> None:
+def test_starter_rules_still_match_logs_that_a_custom_decoder_also_decodes(root: str) -> None:
     decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
     program = site(root + rule(100010, "<decoded_as>bastion</decoded_as><match>^ticket</match>"), decoder)
     assert ids(program, "sshd[9]: ticket 7", *[GUESS] * 8) == [100010, *[200104] * 7, 200110]
@@ -133,7 +135,7 @@ def test_a_decoder_of_the_site_does_not_hide_logs_from_the_starter_rules(root: s
 
 
 @apart_or_not
-def test_a_child_decoder_of_the_site_comes_before_those_of_its_starter_parent(root: str) -> None:
+def test_custom_child_decoder_is_tried_before_the_built_in_children_of_the_same_parent(root: str) -> None:
     decoder = r"""<decoder name="till"><parent>sshd</parent><prematch>^Failed password for till</prematch>
       <regex>for (\S+)</regex><order>register</order></decoder>"""
     program = site(root + rule(100010, '<field name="register">till</field>'), decoder)
@@ -141,7 +143,7 @@ def test_a_child_decoder_of_the_site_comes_before_those_of_its_starter_parent(ro
 
 
 @apart_or_not
-def test_a_rule_file_that_sorts_first_loads_and_finds_starter_parents(root: str) -> None:
+def test_custom_rules_can_reference_starter_rules_even_if_their_file_sorts_first(root: str) -> None:
     program = site(
         root
         + rule(100020, "<match>drawer forced</match>")
@@ -153,7 +155,7 @@ def test_a_rule_file_that_sorts_first_loads_and_finds_starter_parents(root: str)
 
 
 @apart_or_not
-def test_an_id_of_the_site_means_its_own_rule_and_the_starter_rule_moves(root: str) -> None:
+def test_starter_rule_is_renumbered_when_a_custom_rule_uses_the_same_id(root: str) -> None:
     program = site(
         root
         + rule(200104, "<match>cold store open</match>")
@@ -168,22 +170,22 @@ def test_an_id_of_the_site_means_its_own_rule_and_the_starter_rule_moves(root: s
 
 
 @apart_or_not
-def test_a_counting_rule_of_the_site_does_not_disable_starter_correlation(root: str) -> None:
+def test_custom_frequency_rule_does_not_disable_starter_correlation_rules(root: str) -> None:
     counting = rule(100001, "<if_matched_sid>200104</if_matched_sid>", 'level="7" frequency="9"')
     logs = [*[GUESS] * 8, GUESS.replace("Failed", "Accepted")]
     assert ids(site(root + counting), *logs) == [*[200104] * 7, 200110, 200112]
 
 
-def test_an_overwriting_rule_changes_the_starter_rule_and_moves_none() -> None:
+def test_rule_with_overwrite_yes_replaces_the_starter_rule_without_renumbering_it() -> None:
     program = site(rule(200104, "<match>^Failed password</match>", 'level="9" overwrite="yes"'))
     assert not program.moved_ids and next(r.info.level for r in program.rules if r.info.id == 200104) == 9
 
 
-def test_a_starter_rule_finds_a_free_id_whatever_the_site_uses() -> None:
-    assert moved_ids([1, 200104], range(1, 300_000)) == {200104: 999_999}
+def test_renumbered_starter_rule_gets_a_free_id_when_custom_rules_use_its_whole_range() -> None:
+    assert remap_conflicting_ids([1, 200104], range(1, 300_000)) == {200104: 999_999}
 
 
-def test_events_of_the_starter_rules_do_not_count_for_a_ruleset_with_its_own_roots() -> None:
+def test_frequency_rules_ignore_starter_rule_matches_if_the_custom_ruleset_has_its_own_root() -> None:
     own = rule(100, "<program_name>^till</program_name><group>authentication_failed,</group>")
     counting = rule(
         101, "<if_matched_group>authentication_failed</if_matched_group>", 'level="9" frequency="3"'
@@ -193,10 +195,10 @@ def test_events_of_the_starter_rules_do_not_count_for_a_ruleset_with_its_own_roo
     assert ids(site(own + counting), *logs)[2] == 101
 
 
-def test_a_rehearsal_shares_the_decoders_of_both_rulesets() -> None:
+def test_two_rulesets_that_differ_only_in_rules_share_one_compiled_decoder_set() -> None:
     decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
     added = child(100021, "<user>^till$</user>", parent="200104")
-    old, new = compile_pair(site_source(OWN_ROOT, decoder), site_source(OWN_ROOT + added, decoder))
+    old, new = compile_ruleset_pair(site_source(OWN_ROOT, decoder), site_source(OWN_ROOT + added, decoder))
     assert old.decoders is new.decoders
     assert (ids(old, GUESS, KUBELET), ids(new, GUESS, KUBELET)) == ([200104, 202034], [100021, 202034])
 
@@ -211,7 +213,7 @@ def test_a_rehearsal_shares_the_decoders_of_both_rulesets() -> None:
         ({"severity": "High"}, (10, None)),
     ],
 )
-def test_a_finding_in_kev_keeps_its_stock_verdict_and_gets_a_second_one(
+def test_known_exploited_vulnerability_matches_the_wazuh_rule_and_an_additional_rule(
     members: dict[str, str], levels: tuple[int, int | None]
 ) -> None:
     finding = {"cve": "CVE-2026-0001", "status": "Active", "package": {"name": "libgpg-error0"}} | members

@@ -73,7 +73,7 @@ PAIRS = {
 
 
 @pytest.mark.parametrize("name", PAIRS)
-def test_a_throttled_series_does_not_hide_another_event(name: str) -> None:
+def test_throttling_of_repeated_events_does_not_suppress_the_alert_for_a_different_event(name: str) -> None:
     """The counts vary, because a composite rule answers only some events of a series."""
     queue, decoy, other = PAIRS[name]
     for count in range(2, 26):
@@ -81,13 +81,13 @@ def test_a_throttled_series_does_not_hide_another_event(name: str) -> None:
         assert [verdicts[place].is_alert for place in (0, 1, -1)] == [True, False, True], count
 
 
-def test_devices_without_a_host_name_do_not_hide_each_other() -> None:
+def test_alerts_are_throttled_per_sender_ip_when_logs_have_no_host_name() -> None:
     senders = (b"192.0.2.1", b"192.0.2.1", b"192.0.2.2")
     verdicts = judge_all(((sender, THREAT.encode()) for sender in senders), queue="2")
     assert [verdict.is_alert for verdict in verdicts] == [True, False, True]
 
 
-def test_words_in_a_request_do_not_turn_a_threat_into_a_login() -> None:
+def test_ips_threat_log_keeps_its_level_when_the_request_url_contains_login_success() -> None:
     log = b"CEF:0|Check Point|SmartDefense|1|IPS|Test|Very-High|src=203.0.113.9 request=/login_success"
     assert judge_all([(b"x", log)])[0].level == 10
 
@@ -96,7 +96,7 @@ BLOCKED_PACKETS = {200652, 204061}
 """These rules report packets that reached nobody. A sweep would raise an alert for each address of a network."""
 
 
-def test_every_throttle_lets_a_new_destination_or_computer_alert() -> None:
+def test_every_throttled_rule_alerts_again_for_a_different_target_host() -> None:
     """Each sample runs twice, the second time against another victim."""
     compared = 0
     for param in samples():

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import pytest
 
 from garrison.analysis.patterns.languages import compile_pattern
-from garrison.analysis.patterns.linear import search_like_pcre2
+from garrison.analysis.patterns.linear import compile_pcre2_with_re2
 from garrison.analysis.patterns.pcre2_pattern import is_anchored
 from garrison.analysis.patterns.work_limit import LONG_BYTES
 from garrison.analysis.syntax import RuleElementNode, read_elements
@@ -42,7 +42,7 @@ def patterns() -> Iterator[tuple[str, bytes]]:
         for root in read_elements(path.read_bytes(), path.name):
             for element in everything(root):
                 if (
-                    element.attribute("type") == b"pcre2"
+                    element.get_attribute("type") == b"pcre2"
                     and REPEATS.search(element.text)
                     and element.text not in seen
                 ):
@@ -64,7 +64,7 @@ def pieces(source: bytes) -> list[bytes]:
 @pytest.mark.parametrize(("place", "source"), [pytest.param(*found, id=found[0]) for found in patterns()])
 def test_no_hostile_log_makes_a_starter_pattern_slow(place: str, source: bytes) -> None:
     pattern = compile_pattern(source, "pcre2")
-    is_linear = search_like_pcre2(source) is not None
+    is_linear = compile_pcre2_with_re2(source) is not None
     assert is_linear or is_anchored(source), place
     size = LONG_BYTES if is_linear else SUBJECT_BYTES
     own = pieces(source)

@@ -36,5 +36,7 @@ TEXTS = [
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_each_log_text_that_a_rule_matches_still_exists_in_the_source(text: str) -> None:
+def test_each_garrison_log_message_matched_by_a_bundled_rule_still_exists_in_the_source_code(
+    text: str,
+) -> None:
     assert any(text in path.read_text("utf-8") for path in SOURCE.rglob("*.py"))

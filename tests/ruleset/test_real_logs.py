@@ -25,7 +25,7 @@ def alerts(verdicts: list[Verdict]) -> Counter[int]:
     return Counter(verdict.rule.id for verdict in verdicts if verdict.rule and verdict.is_alert)
 
 
-def test_a_server_under_attack_shows_each_attacker_and_the_one_real_login() -> None:
+def test_openssh_sample_log_raises_alerts_for_each_attacker_and_the_successful_login() -> None:
     verdicts = judged("OpenSSH_2k.log")
     assert all(verdict.rule for verdict in verdicts)
     assert alerts(verdicts) == {
@@ -48,7 +48,7 @@ def test_a_server_under_attack_shows_each_attacker_and_the_one_real_login() -> N
 
 
 @pytest.mark.parametrize(("name", "attacks"), [("OpenSSH_2k.log", 7), ("Linux_2k.log", 32)])
-def test_each_attack_is_one_alert_of_level_10(name: str, attacks: int) -> None:
+def test_each_attacking_ip_raises_exactly_one_alert_of_level_10_or_higher(name: str, attacks: int) -> None:
     sources = [each.event.static.get("srcip") for each in judged(name) if each.is_alert and each.level >= 10]
     assert len(sources) == len(set(sources)) == attacks
 
@@ -64,17 +64,19 @@ def test_each_attack_is_one_alert_of_level_10(name: str, attacks: int) -> None:
         (b"charon[9]: 12[IKE] EAP method EAP_MSCHAPV2 failed for peer ana", [5, 10]),
     ],
 )
-def test_an_attack_without_an_address_is_a_series_too(line: bytes, levels: list[int]) -> None:
+def test_repeated_auth_failures_without_a_source_ip_raise_at_most_two_alerts(
+    line: bytes, levels: list[int]
+) -> None:
     verdicts = judge_all([(b"/var/log/x", b"Nov 25 10:00:00 gate " + line)] * 200)
     assert [each.level for each in verdicts if each.is_alert] == levels
 
 
-def test_a_scan_of_a_server_that_accepts_only_keys_raises_two_alerts() -> None:
+def test_90_invalid_ssh_users_from_one_ip_raise_only_two_alerts() -> None:
     line = b"Nov 25 10:00:00 gate sshd[9]: Invalid user guess%d from 203.0.113.9 port 4000"
     assert alerts(judge_all((b"/var/log/x", line % n) for n in range(90))) == {200107: 1, 200111: 1}
 
 
-def test_an_old_server_shows_each_attacker_and_each_kind_of_local_event() -> None:
+def test_linux_sample_log_raises_the_expected_number_of_alerts_per_rule() -> None:
     assert alerts(judged("Linux_2k.log")) == {
         200201: 48,  # 47 hosts guess SSH passwords, and one local login fails
         200209: 31,  # 31 of these hosts go on to a brute force
@@ -91,10 +93,10 @@ def test_an_old_server_shows_each_attacker_and_each_kind_of_local_event() -> Non
     }
 
 
-def test_a_web_server_shows_its_broken_connector_once() -> None:
+def test_apache_sample_log_raises_one_alert_for_its_repeated_connector_errors() -> None:
     assert alerts(judged("Apache_2k.log")) == {201108: 1}
 
 
 @pytest.mark.parametrize("name", ["Mac_2k.log", "Thunderbird_2k.log", "Windows_2k.log"])
-def test_machines_that_nobody_attacks_raise_no_alert(name: str) -> None:
+def test_sample_logs_without_attacks_raise_no_alerts(name: str) -> None:
     assert alerts(judged(name)) == {}

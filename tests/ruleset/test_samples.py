@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.attack import attack_table
+from garrison.alerts.attack import load_attack_table
 from garrison.ruleset import FOLDER
 from tests.ruleset.running import judge_all
 from tests.support.starter import starter_program
@@ -44,12 +44,12 @@ def expanded(sample: dict[str, Any]) -> list[tuple[bytes, bytes]]:
 
 
 @pytest.mark.parametrize("sample", list(samples()))
-def test_each_sample_log_gets_its_expected_verdict(sample: dict[str, Any]) -> None:
+def test_each_sample_log_matches_its_expected_rule_of_the_bundled_ruleset(sample: dict[str, Any]) -> None:
     compare(sample, expanded(sample))
 
 
 @pytest.mark.parametrize("end", [b"\r", b" ", b"\t", b" \t\r"])
-def test_white_space_at_the_end_of_a_line_changes_nothing(end: bytes) -> None:
+def test_trailing_whitespace_in_a_log_does_not_change_the_matched_rule(end: bytes) -> None:
     """Collectors keep the CR of files from Windows, and many programs write a blank behind their last word."""
     for param in samples():
         sample = param.values[0]
@@ -69,7 +69,7 @@ def test_white_space_at_the_end_of_a_line_changes_nothing(end: bytes) -> None:
         b"2026-11-25T10:00:00.123456+01:00 gate %s 9 - -  %s",
     ],
 )
-def test_the_form_of_the_syslog_header_changes_nothing(form: bytes) -> None:
+def test_syslog_header_format_does_not_change_the_matched_rule(form: bytes) -> None:
     usual = re.compile(rb"(?:Nov 25 10:00:00 gate|\S{32} localhost) (?!CEF)([\w/-]+)(?:\[\d+\])?: (.*)")
     compared = 0
     for param in samples():
@@ -81,7 +81,7 @@ def test_the_form_of_the_syslog_header_changes_nothing(form: bytes) -> None:
 
 
 @pytest.mark.parametrize("topic", ["auditd", "databases", "mail", "pam", "services", "vpn", "web"])
-def test_an_ipv4_client_of_an_ipv6_socket_keeps_its_address(topic: str) -> None:
+def test_ipv4_mapped_ipv6_address_is_decoded_as_a_plain_ipv4_srcip(topic: str) -> None:
     """Programs write such a client as `::ffff:203.0.113.9`. Searches, lists and firewalls need the plain form."""
     compared = 0
     for param in samples():
@@ -109,7 +109,7 @@ def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None
     assert b"$(" not in verdict.description
 
 
-def test_every_rule_has_a_sample_and_a_near_miss() -> None:
+def test_every_rule_has_a_matching_and_a_non_matching_sample_log() -> None:
     answers, misses = set(), set()
     for param in samples():
         answers.add(param.values[0]["rule"])
@@ -129,13 +129,13 @@ def test_rule_ids_are_in_the_range_of_the_starter_ruleset() -> None:
     assert all(rule_id < 10 or 200_000 <= rule_id < 210_000 for rule_id in ids)
 
 
-def test_every_technique_id_exists_in_the_attack_table() -> None:
+def test_every_technique_id_used_by_rules_exists_in_the_mitre_attack_table() -> None:
     marks = [rule.info.mitre for rule in starter_program().rules if rule.info.mitre is not None]
     assert len(marks) > 100
-    assert {name for mark in marks for name in attack_table().unknown(mark)} == set()
+    assert {name for mark in marks for name in load_attack_table().find_unknown_ids(mark)} == set()
 
 
-def test_rule_levels_follow_the_documented_scale() -> None:
+def test_only_one_rule_exceeds_level_12_and_level_12_attack_rules_have_a_mitre_id() -> None:
     critical_vulnerability = 203506  # it has the level of its counterpart in 4.x
     assert [rule.info.id for rule in starter_program().rules if rule.info.level > 12] == [
         critical_vulnerability
@@ -148,7 +148,7 @@ def test_the_ruleset_loads_without_warnings() -> None:
     assert starter_program().warnings == ()
 
 
-def test_every_group_list_ends_with_a_comma() -> None:
+def test_every_group_list_in_the_bundled_rule_files_ends_with_a_comma() -> None:
     for path in sorted((FOLDER / "rules").glob("*.xml")):
         text = path.read_text("utf-8")
         lists = re.findall(r'<group name="([^"]*)">', text) + re.findall(r"<group>([^<]*)</group>", text)

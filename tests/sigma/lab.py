@@ -10,10 +10,10 @@ from xml.sax.saxutils import escape
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sigma.model import encode_set
+from garrison.analysis.sigma.model import encode_rule_set
 from garrison.analysis.source import Source, SourceFile
-from garrison.sigma.convert import Conversion, SourceOptions, convert
-from garrison.sigma.rule_ids import RuleNumbers
+from garrison.sigma.convert import Conversion, SourceOptions, convert_sigma_files
+from garrison.sigma.rule_ids import RuleIdMap
 from tests.support.starter import starter_program
 
 SYSMON = "Microsoft-Windows-Sysmon/Operational"
@@ -47,11 +47,11 @@ def windows(event_id: int = 1, channel: str = SYSMON, **data: str) -> str:
 
 def converted(*texts: str, options: SourceOptions = NO_OPTIONS) -> Conversion:
     files = [SourceFile(path=f"{number}.yml", text=text.encode()) for number, text in enumerate(texts)]
-    return convert(files, options, RuleNumbers().number_of)
+    return convert_sigma_files(files, options, RuleIdMap().get_or_assign_id)
 
 
 def set_file(conversion: Conversion, name: str = "a") -> SourceFile:
-    return SourceFile(path=f"{name}.sigma.jsonl", text=encode_set(conversion.rules.values()))
+    return SourceFile(path=f"{name}.sigma.jsonl", text=encode_rule_set(conversion.rules.values()))
 
 
 class SigmaLab:

@@ -14,7 +14,7 @@ from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
 from garrison.outputs.alert import decode_alert
 from garrison.pipeline.events import EventPipeline
-from garrison.pipeline.response_orders import RuleOrders
+from garrison.pipeline.response_orders import ActiveResponseTrigger
 from tests.sigma.lab import SigmaLab, rule, uuid_of
 from tests.support.clock import FakeClock
 
@@ -39,9 +39,9 @@ def play(folder: Path, lab: SigmaLab, count: int, **lookups: Any) -> tuple[list[
     async def send() -> None:
         sink = AlertSink(folder, SinkPlan(archives_json=True), context, clock)
         config = ManagerConfig(responding=RespondingConfig(responses=RESPONSES))
-        orders = RuleOrders(config, sink.line_of, given.append, clock)
+        orders = ActiveResponseTrigger(config, sink.format_alert_line, given.append, clock)
         pipeline = EventPipeline(lab.analyzer, sink, lambda: clock.now().timestamp(), orders)
-        pipeline.offer_lines("192.0.2.7", [LINE] * count)
+        pipeline.submit_syslog_lines("192.0.2.7", [LINE] * count)
         await sink.flush()
 
     asyncio.run(send())
@@ -49,7 +49,9 @@ def play(folder: Path, lab: SigmaLab, count: int, **lookups: Any) -> tuple[list[
     return [json.loads(line) for line in lines], [order.name for order in given]
 
 
-def test_one_extra_alert_names_all_matching_sigma_rules(tmp_path: Path) -> None:
+def test_event_matching_several_sigma_rules_raises_one_extra_alert_listing_all_of_them(
+    tmp_path: Path,
+) -> None:
     (first, second), responses = play(tmp_path, SigmaLab(*RULES), 1)
     assert second["rule"] == {
         "level": 12,
@@ -78,7 +80,7 @@ def test_one_extra_alert_names_all_matching_sigma_rules(tmp_path: Path) -> None:
     assert responses == ["any0", "mild0"]
 
 
-def test_the_rule_tree_still_detects_brute_force_beside_sigma_rules(tmp_path: Path) -> None:
+def test_xml_rules_still_detect_brute_force_when_sigma_rules_are_loaded(tmp_path: Path) -> None:
     before, _ = play(tmp_path / "before", SigmaLab(), 12)
     after, _ = play(tmp_path / "after", SigmaLab(*RULES), 12)
     for alert in (*before, *after):
@@ -88,12 +90,14 @@ def test_the_rule_tree_still_detects_brute_force_beside_sigma_rules(tmp_path: Pa
     assert len(after) == len(before) + 12
 
 
-def test_each_event_of_a_batch_triggers_its_own_responses(tmp_path: Path) -> None:
+def test_each_event_in_a_batch_triggers_the_active_responses_of_its_xml_and_sigma_rules(
+    tmp_path: Path,
+) -> None:
     assert play(tmp_path / "tree", SigmaLab(), 2)[1] == ["any0"] * 2
     assert play(tmp_path / "pairs", SigmaLab(*RULES), 2)[1] == ["any0", "mild0"] * 2
 
 
-def test_an_alert_that_cannot_be_formatted_costs_no_other_alert_or_response(tmp_path: Path) -> None:
+def test_formatting_error_in_one_alert_does_not_drop_other_alerts_or_active_responses(tmp_path: Path) -> None:
     calls = itertools.count()
 
     def labels(agent: str) -> None:

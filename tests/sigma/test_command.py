@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
+from garrison.cli.sigma.set_files import SigmaSetFiles, read_rule_set
 from tests.sigma.lab import rule, uuid_of
 
 
@@ -20,10 +20,12 @@ def write(folder: Path, title: str, word: str = "knock", source: str = "product:
 
 
 def ids(path: Path) -> dict[str, int]:
-    return {each.title: each.id for each in read_rules(path)[0].values()}
+    return {each.title: each.id for each in read_rule_set(path)[0].values()}
 
 
-def test_convert_adds_rules_and_keeps_their_ids(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_sigma_convert_assigns_ids_to_new_rules_and_keeps_the_ids_of_existing_rules(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     out = tmp_path / "rules"
     convert = ["sigma", "convert", "--out", str(out)]
     assert main([*convert, write(tmp_path, "c"), "--check"]) == 0 and not out.exists()
@@ -39,7 +41,7 @@ def test_convert_adds_rules_and_keeps_their_ids(tmp_path: Path, capsys: pytest.C
     assert "bad.yml: refused: bad: the log source toaster" in capsys.readouterr().err
 
 
-def test_the_tools_for_rules_show_sigma_rules(
+def test_check_rules_and_logtest_commands_include_sigma_rules_in_their_output(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert main(["sigma", "convert", write(tmp_path, "a"), "--out", str(tmp_path / "rules")]) == 0
@@ -59,7 +61,7 @@ def test_the_tools_for_rules_show_sigma_rules(
         ("fields.json", '{"a": 1}'),
     ],
 )
-def test_a_damaged_file_is_named(
+def test_convert_exits_2_and_prints_the_file_name_when_a_file_is_corrupt(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], name: str, text: str
 ) -> None:
     fields = tmp_path / "fields.json"
@@ -71,10 +73,10 @@ def test_a_damaged_file_is_named(
     assert name in capsys.readouterr().err and (tmp_path / name).read_text() == text
 
 
-def test_missing_rules_and_a_second_command_change_nothing(tmp_path: Path) -> None:
+def test_convert_exits_2_and_writes_nothing_if_input_is_missing_or_output_is_locked(tmp_path: Path) -> None:
     convert = ["sigma", "convert", "--out", str(tmp_path)]
     assert main([*convert, str(tmp_path)]) == main([*convert, str(tmp_path / "absent.yml")]) == 2
-    with SigmaSetFiles(tmp_path, "other").locked():
+    with SigmaSetFiles(tmp_path, "other").lock_folder():
         assert main([*convert, write(tmp_path, "a")]) == 2
     assert [path.name for path in tmp_path.iterdir()] == ["a.yml"]
 
@@ -88,7 +90,7 @@ def public(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "home/etc/rules/public.sigma.jsonl"
 
 
-def test_update_replaces_the_whole_set_and_undo_exchanges_it(
+def test_sigma_update_replaces_the_rule_set_and_undo_toggles_between_the_last_two_versions(
     public: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     first = public.read_bytes()
@@ -107,7 +109,7 @@ def test_update_replaces_the_whole_set_and_undo_exchanges_it(
     assert main(["sigma", "undo"]) == 0 and ids(public) == {"b": 300_001, "c": 300_002}
 
 
-def test_a_refused_change_leaves_all_files_unchanged(
+def test_a_failed_sigma_update_or_undo_leaves_all_rule_files_unchanged(
     public: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     good, bad = write(tmp_path, "c"), write(tmp_path, "bad", source="product: toaster")
@@ -127,7 +129,7 @@ def test_a_refused_change_leaves_all_files_unchanged(
 
 
 @pytest.mark.parametrize("option", ["--since", "--max-alerts-per-day"])
-def test_a_wrong_option_of_the_rehearsal_is_named_at_once(
+def test_update_rejects_a_negative_option_value_with_a_usage_error(
     option: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):

@@ -10,7 +10,7 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source
 from garrison.core.errors import PeerError, RuleError
 from garrison.sigma.convert import SourceOptions
-from garrison.sigma.rule_ids import decode
+from garrison.sigma.rule_ids import decode_rule_id_map
 from tests.sigma.lab import SigmaLab, converted, document, rule, set_file, uuid_of, windows
 
 LONG = "Write-Host 'some harmless words'\n" * 1_500
@@ -49,7 +49,7 @@ LONG = "Write-Host 'some harmless words'\n" * 1_500
         pytest.param(r"{A|re|s: 'Host.*some.*words.*\d'}", LONG + "7", LONG, id="long-expression"),
     ],
 )
-def test_each_kind_of_value_matches_one_event_and_not_another(
+def test_each_sigma_value_type_matches_its_positive_sample_and_not_its_negative_sample(
     selection: str, matching: str, other: str
 ) -> None:
     lab = SigmaLab(rule(selection))
@@ -57,19 +57,19 @@ def test_each_kind_of_value_matches_one_event_and_not_another(
     assert lab.analyzer.state.unfinished == 0
 
 
-def test_invalid_bytes_match_as_characters_and_not_as_boundaries() -> None:
+def test_invalid_utf8_bytes_match_wildcards_and_do_not_end_the_field_value() -> None:
     lab = SigmaLab(rule("{c-uri: ['/a*z', '/b']}", "category: webserver"))
     line = '192.0.2.1 - - [10/Dec/2026:06:55:46 +0000] "GET {} HTTP/1.1" 200 1'
     assert [lab.titles(line.format(url)) for url in ("/a\udcffz", "/b\udcffc")] == [["found"], []]
 
 
-def test_a_filter_in_another_file_changes_only_its_rule() -> None:
+def test_sigma_filter_in_a_separate_file_applies_only_to_the_rule_it_references() -> None:
     body = "logsource: {product: windows}\nfilter: {rules: [one], admin: {User: ana}, condition: not admin}"
     lab = SigmaLab(rule("{A: x}", title="one"), rule("{A: x}", title="two"), document("quiet", body))
     assert [lab.titles(windows(A="x", User=name)) for name in ("ana", "bob")] == [["two"], ["one", "two"]]
 
 
-def test_any_decoder_can_be_a_source() -> None:
+def test_unknown_sigma_logsource_can_be_mapped_to_a_decoder_with_custom_field_names() -> None:
     options = SourceOptions(decoder="json", names={"Heat": "oven.heat"})
     lab = SigmaLab(rule("{Heat|gt: 250}", "product: toaster"), options=options)
     assert [lab.titles(f'{{"oven":{{"heat":{heat}}}}}') for heat in (251, 250)] == [["found"], []]
@@ -98,14 +98,16 @@ def test_any_decoder_can_be_a_source() -> None:
     ],
     ids=lambda text: text[:20],
 )
-def test_a_refusal_has_its_reason_and_spares_other_files(text: str, reason: str) -> None:
+def test_invalid_rule_is_rejected_with_a_reason_and_other_files_are_still_converted(
+    text: str, reason: str
+) -> None:
     conversion = converted(rule("{A: x}", title="good"), text)
     (refusal,) = conversion.refused
     assert refusal.path == "1.yml" and reason in refusal.reason
     assert list(conversion.rules) == [uuid_of("good")]
 
 
-def test_titles_are_one_printable_line() -> None:
+def test_newlines_and_control_characters_are_removed_from_rule_titles() -> None:
     (made,) = converted(rule("{A: x}", title=r'"a\n** Alert\e[2J\u202e"')).rules.values()
     assert made.title.startswith("a ** Alert") and made.title.isprintable()
 
@@ -119,7 +121,9 @@ def test_titles_are_one_printable_line() -> None:
         (b"x+", b"\xff", "utf-8"),
     ],
 )
-def test_a_damaged_set_names_its_line(old: bytes, new: bytes, reason: str) -> None:
+def test_corrupt_converted_rules_file_raises_an_error_with_path_and_line_number(
+    old: bytes, new: bytes, reason: str
+) -> None:
     file = set_file(converted(rule("{A|re: x+}")))
     with pytest.raises(RuleError) as raised:
         compile_program(Source(rules=(replace(file, text=b"\n" + file.text.replace(old, new)),)))
@@ -127,7 +131,7 @@ def test_a_damaged_set_names_its_line(old: bytes, new: bytes, reason: str) -> No
     assert (fault.path, fault.line) == ("a.sigma.jsonl", 2) and reason in fault.found
 
 
-def test_copies_equal_ids_and_later_sources_are_warnings() -> None:
+def test_duplicate_rules_duplicate_ids_and_unknown_log_sources_produce_warnings() -> None:
     files = [
         set_file(converted(rule("{A: x}", title=title)), name) for name, title in ("ax", "bx", "cy", "dz")
     ]
@@ -141,8 +145,8 @@ def test_copies_equal_ids_and_later_sources_are_warnings() -> None:
     ]
 
 
-def test_ids_run_out_with_an_error() -> None:
-    numbers = decode('{"ids": {}}', 999_999)
-    assert numbers.number_of(uuid_of("a")) == 999_999
+def test_rule_id_allocation_raises_an_error_when_the_id_range_is_exhausted() -> None:
+    numbers = decode_rule_id_map('{"ids": {}}', 999_999)
+    assert numbers.get_or_assign_id(uuid_of("a")) == 999_999
     with pytest.raises(PeerError, match="no id up to 999999 is left"):
-        numbers.number_of(uuid_of("b"))
+        numbers.get_or_assign_id(uuid_of("b"))

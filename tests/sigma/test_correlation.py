@@ -50,24 +50,26 @@ def test_each_correlation_type_alerts_on_the_expected_events(
     assert alerts(SigmaLab(correlation(members), *BASES), events) == expected
 
 
-def test_a_correlation_counts_another_one() -> None:
+def test_correlation_rule_can_use_matches_of_another_correlation_rule_as_input() -> None:
     lab = SigmaLab(correlation(ORDERED.replace("[a,", "[many,"), "breach"), correlation(COUNT), *BASES)
     assert alerts(lab, "a:ana a:ana b:ana a:ana b:ana") == ". . . . breach"
 
 
 @pytest.mark.parametrize(("members", "expected"), [(COUNT, "many"), (COUNT.replace("2", "1"), ".")])
-def test_counts_outlive_a_reload_unless_the_rule_changed(members: str, expected: str) -> None:
+def test_sigma_correlation_counts_survive_a_reload_unless_the_rule_changed(
+    members: str, expected: str
+) -> None:
     old, new = (SigmaLab(*BASES, correlation(each)) for each in (COUNT, members))
     assert alerts(old, "a:ana a:ana") == ". ."
     new.analyzer.state = transfer_state(old.analyzer.state, old.analyzer.program, new.analyzer.program)
     assert alerts(new, "a:ana") == expected
 
 
-def test_a_full_memory_drops_idle_groups_and_counts_them() -> None:
+def test_idle_correlation_groups_are_evicted_and_counted_at_the_memory_limit() -> None:
     lab = SigmaLab(*BASES, correlation(COUNT))
     lab.analyzer.state.table.max_bytes = 3_000
     assert alerts(lab, "a:ana a:bob a:ana a:eve a:ana a:bob a:bob") == ". . . . many . ."
-    assert lab.analyzer.forgotten == 1
+    assert lab.analyzer.evicted_count == 1
 
 
 @pytest.mark.parametrize(

@@ -38,14 +38,16 @@ def titles(program: Program, *hosts: bytes) -> list[set[str]]:
 
 
 @pytest.mark.parametrize(("title", "left"), [("one", {"other"}), ("many", {"one", "other"})])
-def test_an_exception_silences_one_rule_on_one_host_and_is_not_counted(title: str, left: set[str]) -> None:
+def test_exception_suppresses_one_sigma_rule_on_one_host_including_in_correlations(
+    title: str, left: set[str]
+) -> None:
     program = compiled(exception(title))
     assert not program.warnings and not program.rules
     assert titles(program, b"backup", b"web", b"web") == [left, {"one", "other"}, {"one", "other", "many"}]
 
 
 @pytest.mark.parametrize("options", ["", "<options>no_log</options><check_diff />"])
-def test_another_child_of_a_sigma_rule_silences_nothing(options: str) -> None:
+def test_invalid_exception_rule_produces_a_warning_and_suppresses_no_sigma_alert(options: str) -> None:
     program = compiled(exception("one").replace("<options>no_log</options>", options))
     (warning,) = program.warnings
     assert "0.xml:3" in str(warning) and "no valid exception" in str(warning)

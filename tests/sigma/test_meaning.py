@@ -96,7 +96,7 @@ def nested(event: dict[str, str]) -> dict[str, object]:
 
 @settings(max_examples=50, deadline=None, suppress_health_check=list(HealthCheck))
 @given(many=st.lists(rules(), min_size=1, max_size=5), some=st.lists(events, min_size=1, max_size=8))
-def test_each_rule_matches_as_its_detection_says(
+def test_random_sigma_rules_match_exactly_the_events_that_satisfy_their_condition(
     many: list[tuple[dict[str, tuple[Item, ...]], Condition]], some: list[dict[str, str]]
 ) -> None:
     texts = [as_yaml(number, *rule) for number, rule in enumerate(many)]

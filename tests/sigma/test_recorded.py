@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from garrison.alerts.record import Context, log_test_object
+from garrison.alerts.record import Context, build_logtest_object
 from garrison.analysis.compile import compile_program
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
-from garrison.sigma.convert import SourceOptions, convert
-from garrison.sigma.rule_ids import RuleNumbers
+from garrison.sigma.convert import SourceOptions, convert_sigma_files
+from garrison.sigma.rule_ids import RuleIdMap
 from tests.sigma.lab import set_file
 from tests.sigma.recorded_attacks import matched_uuids, public_rules, recorded_events
 from tests.support.reference import reference_path
@@ -22,9 +22,9 @@ CONTEXT = Context(manager_name="manager")
 
 
 @pytest.mark.long
-def test_all_attacks_are_seen_and_the_tree_answers_as_before() -> None:
-    folder, source = reference_path("sigma"), load_folder(FOLDER)
-    conversion = convert(public_rules(folder), SourceOptions(), RuleNumbers().number_of)
+def test_public_sigma_rules_detect_recorded_attacks_without_changing_xml_rule_results() -> None:
+    folder, source = reference_path("sigma"), load_ruleset_from_folder(FOLDER)
+    conversion = convert_sigma_files(public_rules(folder), SourceOptions(), RuleIdMap().get_or_assign_id)
     assert len(conversion.rules) >= 2_839
     program = compile_program(replace(source, rules=(*source.rules, set_file(conversion))))
     loaded, without = Analyzer(program, host_name=b"m"), Analyzer(starter_program(), host_name=b"m")
@@ -33,7 +33,7 @@ def test_all_attacks_are_seen_and_the_tree_answers_as_before() -> None:
     for event in recorded_events(folder):
         verdict, before = loaded.analyze(event.arrival), without.analyze(event.arrival)
         assert verdict is not None and before is not None and verdict.is_alert == before.is_alert
-        assert log_test_object(verdict, CONTEXT, "1.0") == log_test_object(before, CONTEXT, "1.0")
+        assert build_logtest_object(verdict, CONTEXT, "1.0") == build_logtest_object(before, CONTEXT, "1.0")
         matched = matched_uuids(verdict)
         assert event.expected <= matched == matched_uuids(unindexed.analyze(event.arrival)), event.name
         additional += [event.name for _ in matched - event.expected - event.disputed]

@@ -104,12 +104,12 @@ def lab() -> SigmaLab:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_a_log_matches_the_rule_of_its_source_alone(name: str) -> None:
+def test_log_matches_only_the_sigma_rule_for_its_logsource(name: str) -> None:
     log = CASES[name][2]
     assert lab().titles(log if isinstance(log, str) else json.dumps(log)) == [name]
 
 
-def test_a_field_that_the_format_lacks_is_not_empty() -> None:
+def test_sigma_condition_for_an_empty_or_null_value_does_not_match_if_the_format_lacks_the_field() -> None:
     empty = SigmaLab(
         rule("{c-useragent: ''}", "category: proxy"), rule("{Company: null}", PROCESS("windows"), "b")
     )
@@ -131,12 +131,12 @@ def test_a_field_that_the_format_lacks_is_not_empty() -> None:
     ],
     ids=range(7),
 )
-def test_damaged_logs_match_nothing(log: str) -> None:
+def test_malformed_logs_match_no_sigma_rule(log: str) -> None:
     assert lab().titles(log) == []
 
 
 @pytest.mark.parametrize("name", ["srcip", "SourceIp", "source.ip"])
-def test_the_address_of_a_syslog_line_has_its_usual_names(name: str) -> None:
+def test_source_ip_in_a_syslog_line_matches_under_each_common_sigma_field_name(name: str) -> None:
     lab = SigmaLab(rule(f"{{{name}: 203.0.113.9}}", "product: linux, service: sshd"))
     assert lab.titles("Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9") == ["found"]
 
@@ -147,7 +147,7 @@ def test_rules_for_an_unknown_decoder_get_a_warning(name: str, warnings: int) ->
     assert len(compile_program(Source(rules=(rules,))).warnings) == warnings
 
 
-def test_a_rule_matches_the_name_of_the_link_that_started_a_program() -> None:
+def test_rule_matches_an_audit_log_by_the_symlink_name_used_to_start_the_program() -> None:
     case = reference_path("cases/sites/11-linked-programs")
     lab = SigmaLab((case / "rule.yml").read_text("utf-8"))
     assert lab.titles((case / "audit.log").read_text("utf-8").rstrip("\n")) == ["Test of vim"]

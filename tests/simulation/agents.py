@@ -47,7 +47,7 @@ class AgentSide(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         for envelope in self._frames.feed(data):
-            self.inbox.append(agent_message.open_envelope(envelope, self._key).message)
+            self.inbox.append(agent_message.decrypt_envelope(envelope, self._key).message)
         self.news.set()
 
     def eof_received(self) -> bool:
@@ -60,7 +60,7 @@ class AgentSide(asyncio.Protocol):
     def send(self, message: bytes) -> None:
         assert self.end is not None
         self._counters = self._counters.next()
-        sealed = agent_message.seal_envelope(
+        sealed = agent_message.encrypt_envelope(
             message, self._key, CipherMethod.AES, self._counters, 7, prefix=self._id
         )
         self.end.write(encode_frame(sealed))

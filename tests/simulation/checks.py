@@ -57,7 +57,7 @@ def one_master(world: World, node: SimNode) -> None:
     others = [other.node_name for other in world.live() if other is not node and other.lease.is_held()]
     if others:
         raise Violation(f"{node.node_name} and {', '.join(others)} act as the master at {world.now():.3f} s")
-    token, ledger = node.lease.token(), world.ledger
+    token, ledger = node.lease.get_fencing_token(), world.ledger
     life = f"{node.node_name}/{node.presence.node_info().instance}"
     if ledger.holder != life and token <= ledger.highest_token:
         raise Violation(f"the term of {life} has token {token}, an earlier one had {ledger.highest_token}")
@@ -69,7 +69,7 @@ def moves_are_bounded(world: World, name: str) -> None:
 
     An order of the balancer that was under way for long may be carried out beside the next one: hence twice the batch.
     """
-    bound = drain.BATCH_OF_NEIGHBOR * (len(world.hosts) - 1)
+    bound = drain.BATCH_SIZE_PER_NODE * (len(world.hosts) - 1)
     since = world.now() - drain.MIN_PAUSE_S * 0.95
     recent = [at for at, node in world.drained if node == name and at > since]
     if len(recent) > bound:
@@ -95,7 +95,7 @@ def what_is_not_well(world: World) -> list[str]:
 
 
 def _leadership(world: World, nodes: list[SimNode]) -> list[str]:
-    holders = {node.lease.holder() for node in nodes}
+    holders = {node.lease.get_holder() for node in nodes}
     if len(holders) != 1 or None in holders:
         return [f"the master is {holders}"]
     return [] if sum(node.lease.is_held() for node in nodes) == 1 else ["nobody holds the lease"]
@@ -105,7 +105,7 @@ def _members(world: World, nodes: list[SimNode]) -> list[str]:
     return [
         f"{node.node_name} sees the nodes {seen}"
         for node in nodes
-        if (seen := {node_info.name for node_info in node.presence.nodes()}) != set(world.hosts)
+        if (seen := {node_info.name for node_info in node.presence.list_live_nodes()}) != set(world.hosts)
     ]
 
 
@@ -161,11 +161,11 @@ def _unique(world: World, nodes: list[SimNode]) -> list[str]:
 def _groups(world: World, nodes: list[SimNode]) -> list[str]:
     problems = []
     for node in nodes:
-        there = set(node.shared.groups())
+        there = set(node.shared.list_groups())
         if missing := world.ledger.groups - there:
             problems.append(f"{node.node_name} lacks the groups {sorted(missing)}")
         if kept := world.ledger.dropped_groups & {
-            name for name in there if node.shared.group_store.files_of(name) != []
+            name for name in there if node.shared.group_store.list_file_checksums(name) != []
         }:
             problems.append(f"{node.node_name} still has the groups {sorted(kept)}")
     return problems

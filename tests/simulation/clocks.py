@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, datetime, timedelta
 
-from garrison.core.clock import finish_alarm
+from garrison.core.clock import resolve_timer
 
 START = datetime(2026, 11, 25, 1, 51, 24, tzinfo=UTC)
 
@@ -25,9 +25,9 @@ class SimClock:
     def now(self) -> datetime:
         return START + timedelta(seconds=self._loop.time() * self.rate + self.skew_s)
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
         alarm: asyncio.Future[None] = self._loop.create_future()
-        self._loop.call_later(max(0.0, seconds) / self.rate, finish_alarm, alarm)
+        self._loop.call_later(max(0.0, seconds) / self.rate, resolve_timer, alarm)
         return alarm
 
     async def sleep(self, seconds: float) -> None:

@@ -23,7 +23,7 @@ from typing import Any, TypeVar
 from garrison.coordination.link import (
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
-    UNWATCHED,
+    UNWATCHED_PREFIX,
     Answer,
     Begins,
     Bucket,
@@ -175,7 +175,7 @@ class SimLink:
     def is_connected(self) -> bool:
         return bool(self.hub.members_of(self.node_name))
 
-    def takes_writes(self) -> bool:
+    def is_writable(self) -> bool:
         return self.hub.has_majority(self.node_name)
 
     # -- requests -------------------------------------------------------------------------------------------------
@@ -226,13 +226,13 @@ class SimLink:
 
     # -- buckets and files ----------------------------------------------------------------------------------------
 
-    async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
+    async def open_bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         if name not in self._buckets:
             await self.submit(lambda: self.hub.table(name, ttl_s))
             self._buckets[name] = SimBucket(self, name, ttl_s)
         return self._buckets[name]
 
-    async def files(self, name: str) -> FileStore:
+    async def open_file_store(self, name: str) -> FileStore:
         return SimFiles(self)
 
     def look(self) -> None:
@@ -328,15 +328,15 @@ class SimLink:
                 network.delay_s(), _answer, answer, result, error, context=asker.owner.context
             )
 
-    async def streams(self) -> tuple[()]:
+    async def list_streams(self) -> tuple[()]:
         """Return no streams, because the simulated engine has no replicas that could lag."""
         return await self.submit(tuple)
 
     async def transfer_leadership(self, bucket: str) -> None:
         await asyncio.sleep(0)
 
-    def serve(self, command: str, answer: Answer) -> None:
-        self._answers[command] = answer
+    def register_handler(self, command: str, handler: Answer) -> None:
+        self._answers[command] = handler
 
 
 class SimBucket:
@@ -356,7 +356,7 @@ class SimBucket:
         table, hub = self._table, self._link.hub
         table.revision += 1
         table.entries[key] = BucketEntry(key=key, value=bytes(value), revision=table.revision)
-        if not key.startswith(UNWATCHED):
+        if not key.startswith(UNWATCHED_PREFIX):
             table.log.append(table.entries[key])
         deadline = None
         if table.ttl_s is not None:
@@ -427,25 +427,25 @@ class SimBucket:
 
         return await self._link.submit(work)
 
-    async def entries(self) -> list[BucketEntry]:
+    async def list_entries(self) -> list[BucketEntry]:
         return await self._link.submit(lambda: _watched(self._table))
 
     async def watch(
-        self, stop: Stop, after: int = 0, known: Iterable[str] = (), begins: Begins | None = None
+        self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None
     ) -> AsyncIterator[Change]:
         watch = _Watch(self._link, self._name, self._table)
         self._link._watches.append(watch)
-        delivered = set(known)
+        delivered = set(known_keys)
         try:
             while not stop.is_set():
                 if watch.is_new:
-                    if not self._link.takes_writes():
+                    if not self._link.is_writable():
                         watch.news.clear()
                         await _first(watch.news, stop)
                         continue
-                    if begins is not None:
+                    if on_connect is not None:
                         try:
-                            if not await begins():
+                            if not await on_connect():
                                 return
                         except ClusterUnavailable:
                             continue
@@ -496,7 +496,7 @@ class _Watch:
         hub.loop.call_later(hub.network.delay_s(), self._see, position, context=self._link.owner.context)
 
     def _see(self, position: int) -> None:
-        if position > self.visible and self._link.takes_writes():
+        if position > self.visible and self._link.is_writable():
             self.visible = position
             self.news.set()
 

@@ -17,11 +17,11 @@ from garrison.cluster.admission.service import Admission
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.agent_order_commands import AgentOrderCommands
 from garrison.cluster.balance.commands import BalanceCommands, move_agents_off_node
-from garrison.cluster.balance.load_report import LoadReport
+from garrison.cluster.balance.load_report import LoadReporter
 from garrison.cluster.balance.service import Balancer, BalancerDependencies
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.drain.commands import DrainCommands, list_neighbors
-from garrison.cluster.drain.service import Draining
+from garrison.cluster.drain.commands import DrainCommands, list_drain_destination_nodes
+from garrison.cluster.drain.service import NodeDrainer
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.group_commands import GroupCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
@@ -75,7 +75,7 @@ class EventCounter:
     def __init__(self) -> None:
         self.received = 0
 
-    def offer(self, batch: Sequence[AgentEvent]) -> bool:
+    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
         self.received += len(batch)
         return True
 
@@ -104,7 +104,12 @@ class SimNode:
         self.registry = node_classes.registry(self.link, self.home, clock, entropy, self.status_table.get)
         self.lease = node_classes.lease(self.link, clock, instance, is_candidate=kind == "master")
         self.shared = SharedFiles(
-            self.link, root, clock, self.lease.is_held, entropy, may_resume_as_master=self.lease.may_resume
+            self.link,
+            root,
+            clock,
+            self.lease.is_held,
+            entropy,
+            may_resume_as_master=self.lease.may_become_master_again,
         )
         node_info = NodeInfo(
             name=name, instance=instance, type=kind, version="4.14.7", address=f"10.0.0.{name[1:]}",
@@ -123,15 +128,15 @@ class SimNode:
         self.agents = self.coordinator.agents = SocketlessServer(config.remotes[0], config.internal, deps)
         self.admission = Admission(
             self.agents, root, MARKS, clock, outputs_work=lambda: True, engine_works=lambda: True,
-            publish=lambda reason: self.presence.change(closed=reason),
+            publish=lambda reason: self.presence.update_node_info(closed=reason),
         )  # fmt: skip
         self.drains = DrainMarks(self.link, clock, self.home.drain_mark)
         self.known_nodes = KnownNodes(
             self.link, self.presence, clock, self.home.known_nodes, self.lease.is_held
         )
-        self.draining = Draining(
-            self.drains, self.agents, clock, node_of=self.coordinator.other_node_of,
-            neighbors=lambda: list_neighbors(self.presence.nodes(), self.drains.all(), name),
+        self.draining = NodeDrainer(
+            self.drains, self.agents, clock, find_agent_node=self.coordinator.find_other_serving_node,
+            list_other_nodes=lambda: list_drain_destination_nodes(self.presence.list_live_nodes(), self.drains.get_marks_by_node(), name),
             set_draining=self.admission.set_draining, is_flushed=lambda: True,
         )  # fmt: skip
         balancer_deps = BalancerDependencies(
@@ -140,8 +145,8 @@ class SimNode:
             order=partial(move_agents_off_node, self.link, self.agents),
         )  # type: ignore[arg-type]  # fmt: skip
         self.balancer = Balancer(config.cluster.balance, balancer_deps, clock)
-        self.load = LoadReport(
-            self.presence, clock, agents=self.agents.connected, max_agents=self.agents.max_agents,
+        self.load = LoadReporter(
+            self.presence, clock, agents=self.agents.count_connected_agents, max_agents=self.agents.max_agents,
             events=lambda: self.events.received,
         )  # fmt: skip
         self.watch = AgentWatch(
@@ -164,7 +169,7 @@ class SimNode:
             DrainCommands(self.deps, self.drains, self.draining, clock),
             BalanceCommands(self.deps, self.balancer),
         )
-        self.coordinator.follow_changes()
+        self.coordinator.subscribe_to_agent_changes()
 
     async def run(self) -> None:
         """Start, run and stop the parts in the order of `node.service`."""
@@ -183,10 +188,10 @@ class SimNode:
         deadline = self.clock.monotonic() + 45.0
         events = (self.registry.caught_up, self.shared.settled, self.drains.settled)
         while not self.stop.is_set() and self.clock.monotonic() < deadline:
-            if all(event.is_set() for event in events) and self.lease.holder():
+            if all(event.is_set() for event in events) and self.lease.get_holder():
                 break
             if (
-                self.registry.has_view
+                self.registry.is_loaded
                 and not self.link.is_connected()
                 and self.clock.monotonic() > deadline - 40
             ):
@@ -199,10 +204,10 @@ class SimNode:
         await self.stop.wait()
         stop_above.set()
         await self.clock.sleep(0.5)
-        await above.end()
+        await above.cancel_all()
         stop_middle.set()
         await self.clock.sleep(0.5)
-        await middle.end()
+        await middle.cancel_all()
 
     def accept(self) -> TcpPeer | None:
         """The protocol of a new connection; None when nobody listens."""
@@ -212,7 +217,7 @@ class SimNode:
         """Return the agents with an admitted session on this node."""
         return {
             identity: peer
-            for identity, peer in self.agents.driver.connections.holders()
+            for identity, peer in self.agents.driver.connections.list_connections()
             if peer.session.is_greeted
         }  # type: ignore[misc]
 

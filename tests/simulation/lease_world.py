@@ -15,8 +15,8 @@ import random
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from garrison.coordination.lease import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
-from garrison.core.tasks import Stop, start
+from garrison.coordination.lease import HOLD_S, LEASE_TTL_S, TAKE_AFTER_S, Lease
+from garrison.core.tasks import Stop, start_task
 from tests.support.memory_coordination import Hub
 
 STEP_S = 0.1
@@ -40,13 +40,13 @@ class NodeClock:
     def now(self) -> datetime:
         return datetime(2026, 11, 25, tzinfo=UTC) + timedelta(seconds=self._world.now_s + self.shift_s)
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
         alarm: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._sleepers.append((self._world.now_s + max(seconds, 0.0), alarm))
         return alarm
 
     async def sleep(self, seconds: float) -> None:
-        await self.alarm(seconds)
+        await self.start_timer(seconds)
 
     def wake(self) -> None:
         """Wake the tasks whose deadline has passed."""
@@ -103,7 +103,7 @@ class World:
         clock = NodeClock(self, self.dice.uniform(-3600, 3600))
         lease = Lease(self.hub.link(name), clock, f"life {self._life}", is_candidate=True)
         stop = Stop()
-        self.nodes[name] = Candidate(name, clock, lease, stop, start(lease.run(stop), name=name))
+        self.nodes[name] = Candidate(name, clock, lease, stop, start_task(lease.run(stop), name=name))
 
     async def crash(self, name: str) -> None:
         """Kill the node's process without releasing its lease."""
@@ -131,7 +131,7 @@ class World:
         for node in self.nodes.values():
             is_master = node.lease.is_held() and not node.clock.is_frozen
             if is_master and not node.was_master:
-                self.told.terms.append((node.lease.token(), node.name))
+                self.told.terms.append((node.lease.get_fencing_token(), node.name))
             node.was_master = is_master
         self.told.without_s = 0.0 if acting else self.told.without_s + STEP_S
 
@@ -177,7 +177,7 @@ class World:
             self.nodes[name].clock.is_frozen = False
         for _ in range(round(CALM_S / STEP_S)):
             await self.step()
-        holders = {node.lease.holder() for node in self.nodes.values()}
+        holders = {node.lease.get_holder() for node in self.nodes.values()}
         self.told.agreed = holders.pop() if len(holders) == 1 else None
 
     async def end(self) -> None:
@@ -216,7 +216,7 @@ def faults_of(told: RunResult) -> list[str]:
         found.append(f"fencing tokens do not grow from term to term: {told.terms}")
     if told.agreed is None:
         found.append("after everything was healed the nodes do not agree who is master")
-    if told.without_s > TAKE_AFTER_S + LEASE_S:
+    if told.without_s > TAKE_AFTER_S + LEASE_TTL_S:
         found.append(f"{told.without_s:.1f} s without a master at the end")
     return found
 

@@ -12,7 +12,7 @@ SEEDS = 50
 
 
 @pytest.mark.parametrize("part", [0, *(pytest.param(part, marks=pytest.mark.long) for part in range(1, 5))])
-def test_one_master_at_a_time(part: int) -> None:
+def test_at_most_one_node_holds_the_master_lease_under_simulated_faults(part: int) -> None:
     for seed in range(part * SEEDS // 5, (part + 1) * SEEDS // 5):
         told = run(seed)
         assert not (found := faults_of(told)), (

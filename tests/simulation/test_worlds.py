@@ -18,7 +18,7 @@ PARTS = 4
 @pytest.mark.parametrize(
     "part", [0, *(pytest.param(part, marks=pytest.mark.long) for part in range(1, PARTS))]
 )
-def test_every_simulated_cluster_keeps_its_invariants(part: int) -> None:
+def test_simulated_clusters_under_random_faults_violate_no_consistency_invariant(part: int) -> None:
     first, after = (1 + number * RUNS // PARTS for number in (part, part + 1))
     told, steps = run_some(first, after - first, {})
     assert not told, "\n".join(told)
@@ -50,9 +50,11 @@ def test_the_same_seed_gives_the_same_simulation() -> None:
     assert told[0] == told[1] and worlds[0].loop.steps == worlds[1].loop.steps
 
 
-def test_a_failure_names_its_seed() -> None:
+def test_simulation_failure_message_includes_the_seed_to_reproduce_it() -> None:
     told, _ = run_some(
-        4, 1, {"node_classes": NodeClasses(patches={"garrison.registry.view_store:VIEW_EVERY_S": 1e9})}
+        4,
+        1,
+        {"node_classes": NodeClasses(patches={"garrison.registry.view_store:MIN_WRITE_INTERVAL_S": 1e9})},
     )
     assert (
         len(told) == 1

@@ -47,15 +47,15 @@ ANSWER_WITHIN_S = 20.0
 BALANCE_BATCH = 2
 
 PATCHES: dict[str, Any] = {
-    "garrison.cluster.admission.service:free_bytes": lambda folder: None,
-    "garrison.registry.statuses.sync:WRITE_EVERY_S": 0.25,
-    "garrison.cluster.drain.plan:BATCH_OF_NEIGHBOR": 2,
+    "garrison.cluster.admission.service:get_free_disk_bytes": lambda folder: None,
+    "garrison.registry.statuses.sync:WRITE_INTERVAL_S": 0.25,
+    "garrison.cluster.drain.plan:BATCH_SIZE_PER_NODE": 2,
     "garrison.cluster.balance.state:STEADY_AFTER_ELECTION_S": 5.0,
     "garrison.cluster.balance.service:REFUSED_FOR_S": 8.0,
-    "garrison.cluster.balance.state:MOVED_WITHIN_S": 25.0,
+    "garrison.cluster.balance.state:MOVE_TIMEOUT_S": 25.0,
     "garrison.cluster.balance.state:COOLDOWN_S": 60.0,
     "garrison.cluster.balance.state:PINNED_S": 60.0,
-    "garrison.cluster.balance.state:AWAY_FOR_S": 20.0,
+    "garrison.cluster.balance.state:MISSING_NODE_EXPIRY_S": 20.0,
 }
 """Settings of a simulated world: no real disk, fewer idle turns, and batches that a few agents can fill."""
 
@@ -194,7 +194,7 @@ class World:
         self.say(f"{name} starts (life {host.lives})")
 
     def _count_moves(self, node: SimNode) -> None:
-        move = node.agents.move
+        move = node.agents.move_agent
 
         def counted(identity: str, refused_for_s: float) -> bool:
             # An order of the balancer says how long the agent shall be refused; a drain does not.
@@ -203,7 +203,7 @@ class World:
             self._check(checks.moves_are_bounded, self, node.node_name)
             return move(identity, refused_for_s)
 
-        node.agents.move = counted  # type: ignore[method-assign]
+        node.agents.move_agent = counted  # type: ignore[method-assign]
 
     def kill(self, name: str, *, with_engine: bool = False, is_silent: bool = False) -> None:
         """Kill the node's process and its engine. Peers are not notified when the whole host fails."""
@@ -291,7 +291,7 @@ class World:
         self.say(f"{name} from {source} is enrolled at {server} as {outcome.id}")
         node = self.node(server)
         if node is not None:
-            self.loop.spawn(node.owner, node.registry.confirm_delivery(outcome.id), name="confirm")
+            self.loop.spawn(node.owner, node.registry.confirm_key_delivery(outcome.id), name="confirm")
         return outcome
 
     def is_shared(self, name: str) -> bool:

@@ -6,7 +6,7 @@ import asyncio
 import random
 from datetime import UTC, datetime, timedelta
 
-from garrison.core.clock import finish_alarm
+from garrison.core.clock import resolve_timer
 
 
 class FakeClock:
@@ -23,17 +23,17 @@ class FakeClock:
     def now(self) -> datetime:
         return self._start + timedelta(seconds=self._elapsed)
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
         loop = asyncio.get_running_loop()
         alarm: asyncio.Future[None] = loop.create_future()
         if seconds > 0:
             self._sleepers.append((self._elapsed + seconds, alarm))
         else:
-            loop.call_soon(finish_alarm, alarm)
+            loop.call_soon(resolve_timer, alarm)
         return alarm
 
     async def sleep(self, seconds: float) -> None:
-        await self.alarm(seconds)
+        await self.start_timer(seconds)
 
     async def advance(self, seconds: float) -> None:
         """Moves on by `seconds`, waking sleepers on the way and letting them run."""

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import NotRunning, exchange
+from garrison.cluster.control.client import NotRunning, send_raw_command
 from garrison.core.errors import GarrisonError, Refused
 from tests.support.forked import Forked, run_garrison
 from tests.support.ports import free_ports
@@ -171,7 +171,7 @@ class Cluster:
 
     def ask(self, name: str, command: str, arguments: dict[str, Any] | None = None) -> Any:
         """The data of the node's answer, as tools get it."""
-        return exchange(self.nodes[name].home, command, arguments, timeout_s=ANSWER_WITHIN_S)
+        return send_raw_command(self.nodes[name].home, command, arguments, timeout_s=ANSWER_WITHIN_S)
 
     def change(self, name: str, command: str, arguments: dict[str, Any]) -> Any:
         """Send a command that writes to the engine, and repeat it during an election.

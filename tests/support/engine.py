@@ -21,14 +21,14 @@ from garrison.coordination.client import EngineLink
 from garrison.coordination.identity.certificates import (
     IdentityFiles,
     derive_authorities,
-    issue_leaf,
-    write_identity,
+    issue_node_certificate,
+    write_identity_files,
 )
-from garrison.coordination.nats.conf import EngineSettings, replicas
+from garrison.coordination.nats.conf import EngineSettings, choose_replica_count
 from garrison.coordination.nats.server import NatsServer
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.ports import free_ports
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -54,15 +54,15 @@ class Member:
     def begin(self) -> None:
         self.stop = Stop()
         self.engine = NatsServer(self.settings, self.files, clock=SystemClock(), entropy=SystemEntropy())
-        self.task = start(self.engine.run(self.stop), name=self.settings.node_name)
+        self.task = start_task(self.engine.run(self.stop), name=self.settings.node_name)
 
 
 def identity(
     folder: Path, name: str, addresses: list[str], key: str = KEY, cluster: str = "test"
 ) -> IdentityFiles:
     both = derive_authorities(key, cluster)
-    leaf = issue_leaf(both.nodes, name, "master", addresses, SystemEntropy())
-    return write_identity(folder, both.nodes.pem(), both.issued.pem(), leaf)
+    leaf = issue_node_certificate(both.nodes, name, "master", addresses, SystemEntropy())
+    return write_identity_files(folder, both.nodes.certificate_pem(), both.issued.certificate_pem(), leaf)
 
 
 @asynccontextmanager
@@ -87,7 +87,7 @@ async def engines(folder: Path, count: int = 1) -> AsyncIterator[list[Member]]:
         engine = NatsServer(settings, files, clock=SystemClock(), entropy=SystemEntropy())
         stop = Stop()
         members.append(
-            Member(settings, files, engine, stop, start(engine.run(stop), name=settings.node_name))
+            Member(settings, files, engine, stop, start_task(engine.run(stop), name=settings.node_name))
         )
     patience_s = LONE_ANSWER_WITHIN_S if count == 1 else session.OPERATION_TIMEOUT_S
     try:
@@ -111,12 +111,12 @@ async def linked(member: Member, name: str, members: list[Member] | None = None)
         [each.settings.bind_address for each in everybody],
         member.settings.port,
         member.files,
-        replicas=replicas(member.settings.members),
+        replicas=choose_replica_count(member.settings.members),
         clock=SystemClock(),
         entropy=SystemEntropy(),
     )
     stop = Stop()
-    task = start(link.run(stop), name=f"link {name}")
+    task = start_task(link.run(stop), name=f"link {name}")
     try:
         await asyncio.wait_for(link.connected.wait(), CONNECTS_WITHIN_S)
         yield link

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.clock import SystemClock
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.node.assemble import Node
 from tests.support.clock import SeededEntropy
 from tests.support.wait import until
@@ -25,7 +25,7 @@ def idle_node(folder: Path) -> Node:
         log: set(log.handlers)
         for log in map(logging.getLogger, ("garrison", "garrison.api", "garrison.clusterlog"))
     }
-    node = Node(home, load_manager(home), SystemClock(), SeededEntropy())
+    node = Node(home, load_manager_config(home), SystemClock(), SeededEntropy())
     for log, kept in before.items():  # later tests must not write to this node's logs
         for added in set(log.handlers) - kept:
             log.removeHandler(added)
@@ -38,7 +38,7 @@ def printed_by(folder: Path, *words: str) -> str:
 
     async def run() -> str:
         node = idle_node(folder)
-        serving = start(node.control.run(node.context.stop), name="control")
+        serving = start_task(node.control.run(node.context.stop), name="control")
         await until(node.context.home.control_socket.exists)
         with redirect_stdout(io.StringIO()) as output:
             assert await asyncio.to_thread(main, [*words, "--home", str(node.context.home.root)]) == 0

@@ -21,11 +21,11 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from garrison.coordination.link import (
+    MAX_BATCH_KEYS,
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
-    MAX_TOGETHER,
     MAX_VALUE_BYTES,
-    UNWATCHED,
+    UNWATCHED_PREFIX,
     Answer,
     Begins,
     Bucket,
@@ -47,7 +47,7 @@ from garrison.core.errors import (
     Refused,
     WrongRevision,
 )
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 
 
 class _Wakeup:
@@ -178,7 +178,7 @@ def _set(table: _Table, key: str, value: bytes, clock: Clock) -> int:
     table.revision += 1
     table.tombstones.pop(key, None)
     table.entries[key] = BucketEntry(key=key, value=bytes(value), revision=table.revision)
-    if not key.startswith(UNWATCHED):
+    if not key.startswith(UNWATCHED_PREFIX):
         table.log.append(table.entries[key])
     if table.ttl_s is not None:
         table.deadlines[key] = clock.monotonic() + table.ttl_s
@@ -190,19 +190,19 @@ def _remove(table: _Table, key: str) -> None:
     if table.entries.pop(key, None) is not None:
         table.revision += 1
         table.tombstones[key] = table.revision
-        if not key.startswith(UNWATCHED):
+        if not key.startswith(UNWATCHED_PREFIX):
             table.log.append(Removed(key=key, revision=table.revision))
 
 
 def _watched(table: _Table) -> list[BucketEntry]:
-    present = (entry for entry in table.entries.values() if not entry.key.startswith(UNWATCHED))
+    present = (entry for entry in table.entries.values() if not entry.key.startswith(UNWATCHED_PREFIX))
     return sorted(present, key=lambda entry: entry.key)
 
 
 def check_together(writes: Sequence[BucketWrite], entries: Mapping[str, BucketEntry]) -> None:
     """Raise `Conflict` for a failed precondition, and `CoordinationError` for writes that a real engine refuses."""
     keys = {write.key for write in writes}
-    if len(keys) < len(writes) or not 0 < len(writes) <= MAX_TOGETHER:
+    if len(keys) < len(writes) or not 0 < len(writes) <= MAX_BATCH_KEYS:
         raise CoordinationError(f"{len(writes)} keys cannot be written together")
     wrong = {write.key for write in writes if _revision(entries.get(write.key)) != write.revision}
     if wrong:
@@ -248,11 +248,11 @@ class MemoryLink:
     def refused_calls(self) -> int:
         return self._node.refused_calls
 
-    async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
+    async def open_bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         await self.reach()
         return MemoryBucket(self, self.hub.tables.setdefault(name, _Table(ttl_s)))
 
-    async def files(self, name: str) -> FileStore:
+    async def open_file_store(self, name: str) -> FileStore:
         await self.reach()
         return MemoryFiles(self, self.hub.file_stores.setdefault(name, {}))
 
@@ -282,12 +282,12 @@ class MemoryLink:
     async def wait(self, stop: Stop) -> None:
         """Returns after the next change of anything on the hub, an expiry included, or at `stop`."""
         waiting = [
-            start(self.hub.bell.next().wait(), name="memory_coordination.bell"),
-            start(stop.wait(), name="memory_coordination.stop"),
+            start_task(self.hub.bell.next().wait(), name="memory_coordination.bell"),
+            start_task(stop.wait(), name="memory_coordination.stop"),
         ]
         if (deadline := self.hub.next_deadline()) is not None:
             pause_s = max(0.0, deadline - self.hub.clock.monotonic())
-            waiting.append(start(self.hub.clock.sleep(pause_s), name="memory_coordination.deadline"))
+            waiting.append(start_task(self.hub.clock.sleep(pause_s), name="memory_coordination.deadline"))
         try:
             await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -305,8 +305,8 @@ class MemoryLink:
         if command not in there.answers:
             there.refused_calls += 1
             raise Refused(f"Unknown command: {command}")
-        asking = start(_ask(there.answers[command], data), name=f"memory_coordination.call.{command}")
-        timing = start(self.hub.clock.sleep(timeout_s), name="memory_coordination.timeout")
+        asking = start_task(_ask(there.answers[command], data), name=f"memory_coordination.call.{command}")
+        timing = start_task(self.hub.clock.sleep(timeout_s), name="memory_coordination.timeout")
         try:
             await asyncio.wait({asking, timing}, return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():
@@ -321,8 +321,8 @@ class MemoryLink:
     async def transfer_leadership(self, bucket: str) -> None:
         await self.reach()
 
-    def serve(self, command: str, answer: Answer) -> None:
-        self._node.answers[command] = answer
+    def register_handler(self, command: str, handler: Answer) -> None:
+        self._node.answers[command] = handler
 
 
 async def _ask(answer: Answer, data: bytes) -> bytes:
@@ -396,23 +396,23 @@ class MemoryBucket:
         self._link.written()
         return revisions
 
-    async def entries(self) -> list[BucketEntry]:
+    async def list_entries(self) -> list[BucketEntry]:
         await self._link.reach()
         return _watched(self._table)
 
     async def watch(
-        self, stop: Stop, after: int = 0, known: Iterable[str] = (), begins: Begins | None = None
+        self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None
     ) -> AsyncIterator[Change]:
         table, node = self._table, self._link._node
-        delivered = set(known)
+        delivered = set(known_keys)
         position, cuts = -1, -1
         while not stop.is_set():
             if node.is_cut:
                 await self._link.wait(stop)
             elif cuts != node.cuts:
-                if begins is not None:
+                if on_connect is not None:
                     try:
-                        if not await begins():
+                        if not await on_connect():
                             return
                     except ClusterUnavailable:
                         continue

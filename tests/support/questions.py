@@ -10,11 +10,11 @@ from msgspec import UNSET, UnsetType, inspect
 
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.core.clock import SystemClock
-from garrison.core.rpc import TABLE, Request, Via, convert, decode_request, to_json_values
+from garrison.core.rpc import RPC_METHODS, Request, Via, decode_request, to_json_values, validate_and_convert
 
 
 def kind_named(name: str, via: Via = Via.SOCKET) -> type[Request[Any]]:
-    (kind,) = (kind for kind, each in TABLE.items() if each.name == name and via in each.via)
+    (kind,) = (kind for kind, each in RPC_METHODS.items() if each.name == name and via in each.via)
     return kind
 
 
@@ -29,7 +29,9 @@ def arguments_of(question: Request[Any]) -> dict[str, Any]:
 
 async def command(dispatcher: Dispatcher, name: str, given: Mapping[str, Any], who: str = "?") -> Any:
     """The plain answer that a tool on the dispatcher's node gets."""
-    return to_json_values(await dispatcher.run(decode_request(dict(given), kind_named(name)), who))
+    return to_json_values(
+        await dispatcher.execute_command(decode_request(dict(given), kind_named(name)), who)
+    )
 
 
 def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
@@ -40,8 +42,8 @@ def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
 def filled(values: Any, kind: Any) -> Any:
     """The values as `kind`; required members that they lack are zero or empty."""
     if type(values) is kind:
-        return convert(to_json_values(values), kind)
-    return convert(_filled(to_json_values(values), inspect.type_info(kind)), kind)
+        return validate_and_convert(to_json_values(values), kind)
+    return validate_and_convert(_filled(to_json_values(values), inspect.type_info(kind)), kind)
 
 
 def _filled(value: Any, kind: inspect.Type) -> Any:

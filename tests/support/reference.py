@@ -15,7 +15,7 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 
 ROOT = Path(os.environ.get("GARRISON_REFERENCE", Path(__file__).resolve().parents[3] / "shared"))
 ABSENT = "needs the reference data (GARRISON_REFERENCE); a table of its cases counts as one test"
@@ -32,7 +32,7 @@ def reference_path(relative: str) -> Path:
 @cache
 def full_program() -> Program:
     """The full reference ruleset, compiled once a process; skips the calling test where it is absent."""
-    return compile_program(load_folder(reference_path("ruleset/full")))
+    return compile_program(load_ruleset_from_folder(reference_path("ruleset/full")))
 
 
 def vectors(relative: str) -> Any:

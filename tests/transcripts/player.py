@@ -52,7 +52,7 @@ class Story:
         self._free_bytes: dict[Path, int] = {}
         self._keys: dict[str, ClusterKeys] = {}
         node_classes = NodeClasses(
-            patches={"garrison.cluster.admission.service:free_bytes": self._free_bytes.get}
+            patches={"garrison.cluster.admission.service:get_free_disk_bytes": self._free_bytes.get}
         )
         self.world = World(seed, Plan(workers=0, agents=0, balances=False), folder, node_classes)
 
@@ -168,11 +168,13 @@ class Story:
         return [f"{agent}: {status.state} on {status.node}" for agent, status in statuses.items() if status]
 
     async def admission(self, name: str) -> list[str]:
-        return [f"closed: {reason.value}" for reason in self._node(name).admission.reasons()] or ["open"]
+        return [f"closed: {reason.value}" for reason in self._node(name).admission.refusal_reasons()] or [
+            "open"
+        ]
 
     async def keys(self) -> list[str]:
         return [
-            f"{name}: {keys.key()}{' (accepts two keys)' if keys.pending() else ''}"
+            f"{name}: {keys.active_key()}{' (accepts two keys)' if keys.pending_key() else ''}"
             for name, keys in self._keys.items()
         ]
 

@@ -14,7 +14,7 @@ SEEDS = (1, 2, 3)
 
 
 @pytest.mark.parametrize("path", sorted(Path(__file__).parent.glob("*.txt")), ids=lambda path: path.stem)
-def test_each_transcript_gives_its_recorded_output(
+def test_replaying_each_scripted_scenario_reproduces_its_golden_file_output_for_every_seed(
     path: Path, tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:
     if pytestconfig.getoption("rewrite"):

@@ -9,7 +9,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from garrison.core.rpc import TABLE, encode
+from garrison.core.rpc import RPC_METHODS, encode
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import DecisionFile, FindingDecision
 from garrison.vulnerabilities.feeds.build_store import build_feed
@@ -89,7 +89,9 @@ class FindingLab(HostLab):
 
     def use(self, path: Path, at: datetime = START) -> None:
         feed = FeedFile(path)
-        copy = VulnerabilityFolder(self.root).copy_of(PublishedFeed(feed.digest, feed.key, feed.summary, at))
+        copy = VulnerabilityFolder(self.root).feed_copy_path(
+            PublishedFeed(feed.digest, feed.key, feed.summary, at)
+        )
         copy.parent.mkdir(parents=True, exist_ok=True)
         copy.write_bytes(path.read_bytes())
         self.context = FindingContext(day(10), copy.name, {"web": frozenset({1, 2})})
@@ -108,13 +110,15 @@ class FindingLab(HostLab):
         (self.root / DECISIONS).write_bytes(encode(DecisionFile(decisions=decisions)))
 
     def ask(self, kind: type, **wanted: Any) -> Any:
-        return self.engine.answer(ReportRequest(self.context, TABLE[kind].name, FindingFilter(**wanted)))
+        return self.engine.handle_request(
+            ReportRequest(self.context, RPC_METHODS[kind].name, FindingFilter(**wanted))
+        )
 
     def alerts(self) -> list[tuple[str, str, str]]:
         """(agent, CVE, status) since the last call. Each step has a new engine, as after a change of the master."""
         events = []
         for _ in range(100):
-            found = FindingScanner(self.root).answer(EventRequest(self.context, self.cursor))
+            found = FindingScanner(self.root).handle_request(EventRequest(self.context, self.cursor))
             events += [(agent, json.loads(text)["vulnerability"]) for agent, text in found.events]
             self.cursor = found.cursor
             if not self.cursor.target:

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from garrison.core.rpc import TABLE, convert, to_json_values
+from garrison.core.rpc import RPC_METHODS, to_json_values, validate_and_convert
 from garrison.vulnerabilities.rpc import FindingFilter, FindingQuery
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
@@ -20,12 +20,12 @@ ROOT = "/x/v1/vulnerabilities"
 
 async def play(lab: FindingLab) -> None:
     def answer(kind: type, given: dict[str, Any]) -> object:
-        return to_json_values(lab.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
+        return to_json_values(lab.ask(kind, **asdict(validate_and_convert(given["wanted"], FindingFilter))))
 
     async with api_node(lab.root) as node:
         furnish(node)
         node.cluster.answers |= {
-            TABLE[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()
+            RPC_METHODS[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()
         }
         node.cluster.answers["decisions"] = [{"cve": A, "kind": "false", "reason": "x", "agent": "002"}]
         token = await node.user_with(
@@ -83,7 +83,7 @@ async def play(lab: FindingLab) -> None:
         }
 
 
-def test_a_user_sees_and_decides_only_for_permitted_agents(tmp_path: Path) -> None:
+def test_user_can_view_and_triage_findings_only_for_permitted_agents(tmp_path: Path) -> None:
     with FindingLab(tmp_path) as lab:
         lab.use(make_feed(tmp_path))
         for agent in (1, 2):

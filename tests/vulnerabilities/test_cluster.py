@@ -77,7 +77,9 @@ async def play(nodes: Cluster, agent: Agent) -> None:
 
 @pytest.mark.engine
 @pytest.mark.long
-def test_feed_import_findings_and_decisions_work_on_real_nodes(tmp_path: Path) -> None:
+def test_a_real_cluster_imports_a_feed_lists_vulnerabilities_and_records_a_vex_decision(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path, masters=3, start=False, has_api=True) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
             options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")
@@ -87,8 +89,8 @@ def test_feed_import_findings_and_decisions_work_on_real_nodes(tmp_path: Path) -
         assert "now has" in printed(nodes, "m2", f"feeds import {first}")
         (agent,) = enroll(nodes, 1)
         asyncio.run(play(nodes, agent))
-        nodes.wait(lambda: len(VulnerabilityFolder(nodes["m1"].home).copies()) == 2)
-        nodes.wait(lambda: len(VulnerabilityFolder(nodes["m1"].home).parts()) == 1)
+        nodes.wait(lambda: len(VulnerabilityFolder(nodes["m1"].home).list_feed_copies()) == 2)
+        nodes.wait(lambda: len(VulnerabilityFolder(nodes["m1"].home).list_part_paths()) == 1)
 
         foreign = make_feed(tmp_path / "foreign", at=day(-998), key=Ed25519PrivateKey.generate())
         assert "older than the present" in printed(nodes, "m1", f"feeds import {first}", 1)

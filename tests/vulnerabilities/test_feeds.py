@@ -15,9 +15,9 @@ import httpx2
 import pytest
 from msgspec.structs import replace
 
-from garrison.cli.backup.take_over import TakeoverReport, write_missing_files
+from garrison.cli.backup.take_over import TakeoverReport, write_missing_shared_files
 from garrison.cli.main import main
-from garrison.config.parse import parse_manager
+from garrison.config.parse import parse_manager_config
 from garrison.core.errors import ConfigError
 from garrison.vulnerabilities import folder_store
 from garrison.vulnerabilities.feed_policy import source_statuses, validate_replacement_feed
@@ -25,11 +25,15 @@ from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.download_client import download_source
 from garrison.vulnerabilities.feeds.file_store import FeedFile, FeedWriter
 from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceSummary
-from garrison.vulnerabilities.feeds.scores import base_score
+from garrison.vulnerabilities.feeds.scores import cvss_base_score
 from garrison.vulnerabilities.feeds.sources import zstd
 from garrison.vulnerabilities.rpc import PublishedFeed, PublishFeed
-from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_case
-from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_matcher
+from garrison.vulnerabilities.verdicts.subject import (
+    HostPlatform,
+    InstalledPackage,
+    reason_not_running_kernel,
+)
 from tests.vulnerabilities.lab import KEY, A, B, C, day, make_feed, tracker
 
 CURL = json.dumps(tracker(curl={A: "1-2"})).encode()
@@ -37,9 +41,9 @@ CURL = json.dumps(tracker(curl={A: "1-2"})).encode()
 
 def judged(feed: Path, name: str, version: str, system: str = "debian 12", **more: str) -> str:
     return ": ".join(
-        make_package_case(FeedFile(feed), PackageQuery(*system.split(), version, A, name, **more)).verdict(A)[
-            :2
-        ]
+        make_package_matcher(
+            FeedFile(feed), PackageQuery(*system.split(), version, A, name, **more)
+        ).evaluate_cve(A)[:2]
     )
 
 
@@ -50,7 +54,7 @@ def tar(name: str, content: bytes, packing: str = "") -> bytes:
     return data.getvalue()
 
 
-def test_each_changed_byte_and_each_cut_is_refused(tmp_path: Path) -> None:
+def test_feed_file_is_rejected_if_any_byte_is_changed_or_it_is_truncated(tmp_path: Path) -> None:
     path = make_feed(tmp_path, {"debian/a.json": CURL})
     whole = path.read_bytes()
     for at in range(len(whole)):
@@ -60,9 +64,9 @@ def test_each_changed_byte_and_each_cut_is_refused(tmp_path: Path) -> None:
                 FeedFile(changed)
 
 
-def test_stored_sort_keys_keep_their_exact_bytes(tmp_path: Path) -> None:
+def test_the_binary_encoding_of_package_versions_in_feed_files_has_not_changed(tmp_path: Path) -> None:
     """Other keys need a new FEED_FORMAT, because existing files hold these."""
-    entry = FeedFile(make_feed(tmp_path)).index("debian:12")["curl"]
+    entry = FeedFile(make_feed(tmp_path)).get_package_index("debian:12")["curl"]
     assert entry.safe_from == b"\0\x02\x011\x02\x02\x013\x02"
 
 
@@ -78,21 +82,23 @@ def test_stored_sort_keys_keep_their_exact_bytes(tmp_path: Path) -> None:
     ],
     ids=range(6),
 )
-def test_a_damaged_source_is_named_and_the_old_feed_stays(tmp_path: Path, name: str, content: bytes) -> None:
+def test_feed_build_reports_a_corrupt_source_file_and_leaves_the_old_feed_unchanged(
+    tmp_path: Path, name: str, content: bytes
+) -> None:
     before = make_feed(tmp_path).read_bytes()
     with pytest.raises(FeedError, match=r"debian/a\."):
         make_feed(tmp_path, {f"debian/{name}": content})
     assert (tmp_path / "feed").read_bytes() == before
 
 
-def test_a_zstandard_archive_is_read_and_a_cut_one_is_refused(tmp_path: Path) -> None:
+def test_zstandard_archive_is_read_and_a_truncated_archive_is_rejected(tmp_path: Path) -> None:
     packed = zstd.compress(tar("a.json", CURL))
     assert judged(make_feed(tmp_path, {"debian/a.tar.zst": packed}), "curl", "1-1").startswith("affected")
     with pytest.raises(FeedError, match=r"a\.tar\.zst cannot be read"):
         make_feed(tmp_path, {"debian/a.tar.zst": packed[:-1]})
 
 
-def test_uncertain_data_gives_a_no_data_verdict_with_a_reason(
+def test_malformed_or_oversized_advisories_give_a_no_data_verdict_with_a_reason(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(build_store, "MAX_STATEMENTS", 2)
@@ -155,11 +161,13 @@ def test_apk_packages_match_by_origin_and_rpm_packages_by_vendor(tmp_path: Path)
 def test_the_running_kernel_is_distinguished_from_other_installed_kernels(
     release: str, kernel: str, name: str, version: str, runs: bool
 ) -> None:
-    assert (idle_kernel_reason(HostPlatform(release, kernel), InstalledPackage(name, version)) == "") == runs
+    assert (
+        reason_not_running_kernel(HostPlatform(release, kernel), InstalledPackage(name, version)) == ""
+    ) == runs
 
 
-def test_a_base_score_ignores_threat_metrics() -> None:
-    assert base_score("CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N/E:U") == 9.3
+def test_the_cvss_4_base_score_ignores_threat_metrics_in_the_vector() -> None:
+    assert cvss_base_score("CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N/E:U") == 9.3
 
 
 def published(built: int = 5, data: int = 5, source: str = "debian", signer: str = "a") -> PublishedFeed:
@@ -177,7 +185,7 @@ def published(built: int = 5, data: int = 5, source: str = "debian", signer: str
         ({"source": "kev"}, "lacks the source debian", {"allows_older": True}),
     ],
 )
-def test_a_suspicious_replacement_feed_needs_confirmation(
+def test_replacing_the_feed_with_an_older_or_differently_signed_one_needs_an_explicit_option(
     change: dict[str, Any], text: str, consent: dict[str, Any]
 ) -> None:
     with pytest.raises(FeedError, match=text):
@@ -185,7 +193,7 @@ def test_a_suspicious_replacement_feed_needs_confirmation(
     validate_replacement_feed(published(), PublishFeed(published(**change), **consent))
 
 
-def test_a_future_feed_is_refused_and_a_source_past_its_age_limit_is_old() -> None:
+def test_future_dated_feed_is_rejected_and_a_source_past_its_age_limit_is_marked_stale() -> None:
     with pytest.raises(FeedError, match="future"):
         validate_replacement_feed(None, PublishFeed(published(built=8)))
     cases = [("debian", 6, 86400), ("debian", 7, 86400), ("debian", 7, 0), ("microsoft", 30, 86400)]
@@ -195,22 +203,22 @@ def test_a_future_feed_is_refused_and_a_source_past_its_age_limit_is_old() -> No
     assert old == [False, True, False, False]
 
 
-def test_former_feeds_are_pruned_to_evenly_spaced_copies(
+def test_old_feed_copies_are_pruned_to_the_size_limit_and_the_rest_are_evenly_spaced_in_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(folder_store, "MAX_KEPT_BYTES", 6)
+    monkeypatch.setattr(folder_store, "MAX_RETAINED_FEED_BYTES", 6)
     (tmp_path / folder_store.SHARED).mkdir(parents=True)
-    (tmp_path / folder_store.part_path("p")).write_bytes(b"x")
+    (tmp_path / folder_store.feed_part_path("p")).write_bytes(b"x")
     folder = folder_store.VulnerabilityFolder(tmp_path)
     feeds = [replace(published(), imported=day(number), parts=("p",)) for number in range(18)]
     for feed in feeds:
-        folder.assemble(feed)
-    kept = [number for number, feed in enumerate(feeds) if folder.copy_of(feed).exists()]
+        folder.assemble_feed(feed)
+    kept = [number for number, feed in enumerate(feeds) if folder.feed_copy_path(feed).exists()]
     assert len(kept) == 6 and {0, 16, 17} < set(kept)
     assert max(later - earlier for earlier, later in pairwise(kept)) <= 5
 
 
-def test_a_download_repeats_only_after_a_change(tmp_path: Path) -> None:
+def test_feed_download_sends_if_modified_since_and_keeps_the_file_when_unchanged(tmp_path: Path) -> None:
     changed, asked = "Tue, 01 Dec 2026 00:00:00 GMT", []
     answers = [
         httpx2.Response(200, headers={"Last-Modified": changed}, content=b"{}"),
@@ -228,12 +236,14 @@ def test_a_download_repeats_only_after_a_change(tmp_path: Path) -> None:
     assert (tmp_path / "kev/catalog.json").read_bytes() == b"{}"
 
 
-def test_a_fetch_needs_a_signer() -> None:
+def test_feed_url_without_a_signer_is_a_config_error() -> None:
     with pytest.raises(ConfigError, match="no <signer>"):
-        parse_manager("<ossec_config><feeds><url>https://example.org/f</url><signer/></feeds></ossec_config>")
+        parse_manager_config(
+            "<ossec_config><feeds><url>https://example.org/f</url><signer/></feeds></ossec_config>"
+        )
 
 
-def test_the_judge_command_reports_each_invalid_line(
+def test_the_offline_package_check_command_prints_an_error_for_each_invalid_input_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     row = {
@@ -258,7 +268,9 @@ def test_the_judge_command_reports_each_invalid_line(
     ("status", "verdict"),
     [("affected", "affected"), ("under_investigation", "no data"), ("not_affected", "no data")],
 )
-def test_vex_and_an_open_range_give_the_expected_verdict(tmp_path: Path, status: str, verdict: str) -> None:
+def test_the_vex_status_decides_the_result_for_an_ubuntu_advisory_without_a_fixed_version(
+    tmp_path: Path, status: str, verdict: str
+) -> None:
     package = {
         "package": {"ecosystem": "Ubuntu:24.04:LTS", "name": "curl"},
         "ranges": [{"events": [{"introduced": "0"}]}],
@@ -278,26 +290,26 @@ def test_vex_and_an_open_range_give_the_expected_verdict(tmp_path: Path, status:
     assert judged(feed, "curl", "1-1", "ubuntu 24.04").startswith(verdict)
 
 
-def test_no_block_of_an_untrusted_signer_is_unpacked(tmp_path: Path) -> None:
+def test_feed_from_an_untrusted_signer_is_rejected_before_its_content_is_unpacked(tmp_path: Path) -> None:
     contents: Any = "not the contents of a feed"
     with (path := tmp_path / "feed").open("wb") as file:
-        FeedWriter(file).sign(contents, KEY)
+        FeedWriter(file).finish_and_sign(contents, KEY)
     with pytest.raises(FeedError, match="damaged block"):
         FeedFile(path)
     with pytest.raises(FeedError, match="is signed by"):
         FeedFile(path, signer="0" * 64)
 
 
-def test_a_restore_keeps_the_present_feed_without_a_conflict(tmp_path: Path) -> None:
+def test_backup_restore_keeps_the_existing_feed_and_reports_no_conflict(tmp_path: Path) -> None:
     done = TakeoverReport()
     for name in ("a", "b"):
-        files = dict.fromkeys((folder_store.FEED, folder_store.part_path(name * 64)), name.encode())
-        write_missing_files(tmp_path, files, done, is_tried=False)
+        files = dict.fromkeys((folder_store.FEED, folder_store.feed_part_path(name * 64)), name.encode())
+        write_missing_shared_files(tmp_path, files, done, is_dry_run=False)
     assert (done.files, done.left) == (2, [])
     assert [each.read_text() for each in (tmp_path / folder_store.SHARED).iterdir()] == ["a", "a"]
 
 
-def test_a_folder_is_refused_as_a_feed(tmp_path: Path) -> None:
+def test_opening_a_directory_as_a_feed_file_raises_feed_error(tmp_path: Path) -> None:
     with pytest.raises(FeedError, match=f"{tmp_path.name} is not a feed"):
         FeedFile(tmp_path)
 
@@ -328,7 +340,7 @@ def verdicts(feed: Path, system: str, *versions: str, **more: str) -> list[str]:
         ),
     ],
 )
-def test_the_fixed_version_of_ubuntus_vex_is_only_an_upper_bound(
+def test_a_fixed_version_in_ubuntu_vex_data_does_not_prove_that_older_versions_are_affected(
     tmp_path: Path, more: dict[str, Any], expected: list[str]
 ) -> None:
     feed = make_feed(tmp_path, {"ubuntu/vex.json": vex("fixed", "1-24"), **more}, warnings=(warned := []))
@@ -336,7 +348,7 @@ def test_the_fixed_version_of_ubuntus_vex_is_only_an_upper_bound(
     assert [A in line and "only VEX" in line for line in warned] == ([] if more else [True])
 
 
-def test_a_vex_fix_of_ubuntu_pro_leaves_the_main_channel_affected(tmp_path: Path) -> None:
+def test_a_cve_fixed_only_in_ubuntu_pro_still_affects_the_standard_ubuntu_package(tmp_path: Path) -> None:
     files = {
         "ubuntu/a.json": vex("fixed", "1-2+esm9", "esm-infra/jammy"),
         "ubuntu/b.json": vex("affected", "1-2"),
@@ -353,7 +365,7 @@ def test_a_vex_fix_of_ubuntu_pro_leaves_the_main_channel_affected(tmp_path: Path
         ("1-2", "** REJECT ** No.", ["no data"] * 2),
     ],
 )
-def test_a_withdrawn_record_of_ubuntu_keeps_its_true_fixes(
+def test_withdrawn_ubuntu_advisory_is_used_only_if_it_has_a_fix_and_is_not_rejected(
     tmp_path: Path, fixed: str, details: str, expected: list[str]
 ) -> None:
     record = osv(f"UBUNTU-{A}", "Ubuntu:22.04:LTS", fixed, withdrawn="2025-07-18T00:00:00Z", details=details)
@@ -373,14 +385,16 @@ def test_a_withdrawn_record_of_ubuntu_keeps_its_true_fixes(
         (f"* curl: a bypass of {A} ({B})", "no data"),
     ],
 )
-def test_the_text_of_a_rocky_record_names_its_cves(tmp_path: Path, details: str, verdict: str) -> None:
+def test_cve_ids_are_extracted_from_the_details_text_of_a_rocky_linux_advisory(
+    tmp_path: Path, details: str, verdict: str
+) -> None:
     feed = make_feed(
         tmp_path, {"rocky/a.json": osv("RLSA-2026:1", "Rocky Linux:9", "0:1-2.el9", details=details)}
     )
     assert verdicts(feed, "rocky 9", "1-1.el9", vendor="Rocky") == [verdict]
 
 
-def test_the_build_names_what_it_could_not_use(tmp_path: Path) -> None:
+def test_feed_build_warns_about_each_kind_of_skipped_advisory(tmp_path: Path) -> None:
     debian = tracker(curl={A: "1-2"})
     debian["curl"][A]["releases"] |= {name: {"status": "open"} for name in ("sid", "unheard")}
     rocky = [
@@ -406,7 +420,7 @@ def test_the_build_names_what_it_could_not_use(tmp_path: Path) -> None:
     ]
 
 
-def test_a_source_with_a_date_in_the_future_counts_with_the_date_of_its_build() -> None:
+def test_future_date_of_a_feed_source_is_capped_at_the_feed_build_date() -> None:
     present, new = published(), published()
     (source,) = present.summary.sources
     summary = replace(present.summary, sources=(replace(source, date=day(999).date()),))
@@ -415,27 +429,29 @@ def test_a_source_with_a_date_in_the_future_counts_with_the_date_of_its_build() 
     assert source_statuses(summary, day(100), 86400)[0].is_old
 
 
-def test_the_first_and_the_two_newest_feeds_stay_however_large(
+def test_pruning_keeps_the_oldest_and_two_newest_feeds_even_over_the_size_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(folder_store, "MAX_KEPT_BYTES", -1)
+    monkeypatch.setattr(folder_store, "MAX_RETAINED_FEED_BYTES", -1)
     folder, feeds = (
         folder_store.VulnerabilityFolder(tmp_path),
         [replace(published(), imported=day(n)) for n in range(4)],
     )
     for feed in feeds:
-        folder.assemble(feed)
-    assert folder.copies() == [folder.copy_of(feeds[n]) for n in (0, 2, 3)]
-    assert folder.find_copy_as_of(day(2)) == folder.copy_of(feeds[2])
+        folder.assemble_feed(feed)
+    assert folder.list_feed_copies() == [folder.feed_copy_path(feeds[n]) for n in (0, 2, 3)]
+    assert folder.find_feed_copy_as_of(day(2)) == folder.feed_copy_path(feeds[2])
 
 
 @pytest.mark.parametrize(("source", "ecosystem"), [("debian", "Debian:12"), ("alpine", "Alpine:v3.22")])
-def test_osv_without_the_tracker_is_named(tmp_path: Path, source: str, ecosystem: str) -> None:
+def test_feed_build_warns_when_osv_data_lacks_the_distribution_security_tracker_data(
+    tmp_path: Path, source: str, ecosystem: str
+) -> None:
     make_feed(tmp_path, {f"{source}/a.json": osv(A, ecosystem, "1-2")}, warnings=(warned := []))
     assert [line.partition(",")[0] for line in warned] == [f"{source}: no host can be judged"]
 
 
-def test_a_notice_without_a_cve_for_its_release_is_named(tmp_path: Path) -> None:
+def test_feed_build_warns_about_an_ubuntu_notice_without_a_cve_for_its_release(tmp_path: Path) -> None:
     notice = osv("USN-1-2", "Ubuntu:22.04:LTS", "1-2", related=[A])
     notice["affected"][0]["database_specific"] = {"cves_map": {"cves": []}}
     make_feed(
@@ -446,13 +462,13 @@ def test_a_notice_without_a_cve_for_its_release_is_named(tmp_path: Path) -> None
 
 def test_an_idle_upload_expires_and_its_next_chunk_is_refused(tmp_path: Path) -> None:
     folder, name = folder_store.VulnerabilityFolder(tmp_path), "0" * 16
-    folder.append(name, b"ab", 0)
-    written_at = datetime.fromtimestamp(folder.upload(name).stat().st_mtime, UTC)
+    folder.append_to_upload(name, b"ab", 0)
+    written_at = datetime.fromtimestamp(folder.upload_path(name).stat().st_mtime, UTC)
     folder.expire_uploads(written_at + timedelta(minutes=59))
-    folder.append(name, b"c", 2)
-    folder.append(name, b"d")  # from a tool of 0.3.0
-    assert folder.upload(name).read_bytes() == b"abcd"
+    folder.append_to_upload(name, b"c", 2)
+    folder.append_to_upload(name, b"d")  # from a tool of 0.3.0
+    assert folder.upload_path(name).read_bytes() == b"abcd"
     folder.expire_uploads(written_at + timedelta(hours=2))
     with pytest.raises(FeedError, match="paused for too long"):
-        folder.append(name, b"e", 4)
-    assert not folder.upload(name).exists()
+        folder.append_to_upload(name, b"e", 4)
+    assert not folder.upload_path(name).exists()

@@ -11,9 +11,9 @@ from typing import Any, get_args
 import pytest
 from msgspec.structs import replace
 
-from garrison.agent.inventory.tables import keyed_rows
-from garrison.agent.states.table import decode_reply
-from garrison.cli.ruleset.logtest_jsonl import analyze_session_logs
+from garrison.agent.inventory.tables import index_rows_by_key
+from garrison.agent.states.table import decode_sync_reply
+from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
 from garrison.core.errors import Refused
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import exports
@@ -58,7 +58,9 @@ def decision(cve: str = B, kind: str = "false", **more: Any) -> FindingDecision:
     return FindingDecision(cve=cve, kind=kind, reason="checked", **more)
 
 
-def test_fleet_findings_are_ranked_by_exploitation_hosts_and_updates(lab: FindingLab) -> None:
+def test_exploited_cves_are_listed_first_and_findings_are_counted_per_host_and_package_update(
+    lab: FindingLab,
+) -> None:
     assert [(each.cve, each.hosts) for each in lab.ask(ListCves).items] == [(A, 1), (C, 1), (B, 3)]
     assert lab.ask(ListCves, sort="hosts").items[0].cve == B
     (update,) = lab.ask(ListPackageUpdates).items
@@ -95,7 +97,9 @@ def test_findings_are_filtered_and_paged(lab: FindingLab) -> None:
     assert found(lab) == [(5, B)]
 
 
-def test_since_survives_an_update_without_the_fix_but_not_one_with_it(lab: FindingLab) -> None:
+def test_finding_start_date_is_reset_only_if_a_fixed_package_version_was_installed_in_between(
+    lab: FindingLab,
+) -> None:
     lab.update(1, "curl", "1-1", "1-2", day(2))
     lab.update(1, "curl", "1-2", "1-1", day(4))
     assert {each.cve: each.since for each in lab.ask(ListFindings, agents=[1], package="curl").items} == {
@@ -128,7 +132,9 @@ def test_a_kernel_finding_stays_open_until_the_reboot(lab: FindingLab) -> None:
     assert lab.alerts() == [("005", D, "Solved")]
 
 
-def test_past_findings_use_either_the_current_or_the_historical_feed(lab: FindingLab) -> None:
+def test_a_query_for_past_findings_uses_the_current_feed_unless_the_historical_one_is_chosen(
+    lab: FindingLab,
+) -> None:
     lab.alerts()
     lab.use(
         make_feed(lab.root, {"debian/tracker.json": tracker(curl={A: "1-2", B: "1-3"}, tar={D: ""})}), day(5)
@@ -154,7 +160,7 @@ def test_past_findings_use_either_the_current_or_the_historical_feed(lab: Findin
         ({"kind": "accepted", "until": day(9).date()}, []),
     ],
 )
-def test_a_decision_closes_the_findings_of_its_scope(
+def test_triage_decision_closes_only_the_findings_within_its_scope(
     lab: FindingLab, scope: dict[str, Any], closed: list[int]
 ) -> None:
     before = lab.ask(ListFindingRevisions)
@@ -167,7 +173,7 @@ def test_a_decision_closes_the_findings_of_its_scope(
     assert from_openvex(to_openvex([decision(**scope)], "me", day(0))) == ([decision(**scope)], 0)
 
 
-def test_third_party_openvex_documents_become_decisions() -> None:
+def test_third_party_openvex_statements_are_imported_as_triage_decisions() -> None:
     def said(cve: str, product: str, status: str = "not_affected", **more: str) -> dict[str, Any]:
         return {
             "vulnerability": {"name": cve},
@@ -193,9 +199,11 @@ def test_third_party_openvex_documents_become_decisions() -> None:
         from_openvex(document | {"statements": [said(A, rpm, "fine")]})
 
 
-def test_each_change_raises_one_alert(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_new_or_solved_finding_raises_exactly_one_alert(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(changes, "MAX_BATCH", 1)
-    monkeypatch.setattr(changes, "MAX_FIRST_ALERTS", 1)
+    monkeypatch.setattr(changes, "MAX_FIRST_SCAN_ALERTS", 1)
     assert lab.alerts() == [("001", A, "Active"), ("002", B, "Active"), ("003", B, "Active")]
     lab.update(1, "curl", "1-1", "1-2", day(1))
     lab.put(2, PACKAGES, **deb("tar", "1-1"))
@@ -204,7 +212,9 @@ def test_each_change_raises_one_alert(lab: FindingLab, monkeypatch: pytest.Monke
     assert lab.alerts() == []
 
 
-def test_findings_of_one_host_are_bounded(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_findings_per_host_are_capped_and_the_overflow_is_reported(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(judged, "MAX_HOST_FINDINGS", 4)
     lab.host(5, *(deb("curl", f"0.{number}") for number in range(9)))
     (host,) = lab.ask(ListExposedHosts, agents=[5]).items
@@ -225,23 +235,25 @@ def test_findings_are_exported_as_csv_and_cyclonedx(lab: FindingLab) -> None:
     assert entry["affects"] == [{"ref": "pkg:deb/debian/libcurl4@1-2%2Bb1?arch=amd64&distro=debian-12"}]
     assert entry["analysis"] == {"state": "false_positive", "detail": "checked"}
     assert (
-        exports.to_state_document(finding)["vulnerability"]["scanner"]["condition"] == "Package less than 1-3"
+        exports.to_vulnerability_index_document(finding)["vulnerability"]["scanner"]["condition"]
+        == "Package less than 1-3"
     )
 
 
-def test_finding_events_match_the_stock_rules(lab: FindingLab) -> None:
+def test_finding_events_match_the_wazuh_rule_for_their_severity_and_status(lab: FindingLab) -> None:
     (finding,) = lab.ask(ListFindings, cve=A).items
     events = [exports.to_alert_event(finding, "Solved")]
     events += [
         exports.to_alert_event(replace(finding, severity=each), "Active") for each in get_args(ShownSeverity)
     ]
     rules = [
-        analyze_session_logs(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events
+        analyze_logs_in_new_session(full_program(), [each], "vulnerability-detector")["rule_id"]
+        for each in events
     ]
     assert rules == ["23502", "23504", "23503", "23504", "23505", "23506"]
 
 
-def test_equal_packages_get_different_findings_by_running_kernel(lab: FindingLab) -> None:
+def test_kernel_cve_is_reported_only_on_hosts_that_run_the_vulnerable_kernel(lab: FindingLab) -> None:
     for agent, running in ((5, 1), (6, 3), (7, 1)):
         lab.host(
             agent, deb("linux-image-6.1.0-1-amd64", "6.1.1-1", "linux"), release=f"6.1.0-{running}-amd64"
@@ -249,7 +261,9 @@ def test_equal_packages_get_different_findings_by_running_kernel(lab: FindingLab
     assert found(lab, cve=D) == [(5, D), (7, D)]
 
 
-def test_an_unrated_cve_ranks_above_a_low_one_and_a_fix_breaks_the_tie(lab: FindingLab) -> None:
+def test_unrated_cves_rank_above_low_severity_ones_and_fixable_cves_come_first_among_equals(
+    lab: FindingLab,
+) -> None:
     source = tracker(tar={A: "1-2", B: "", C: ""})
     for cve in (A, B):
         source["tar"][cve]["releases"]["bookworm"]["urgency"] = "not yet assigned"
@@ -257,7 +271,9 @@ def test_an_unrated_cve_ranks_above_a_low_one_and_a_fix_breaks_the_tie(lab: Find
     assert [each.cve for each in lab.ask(ListCves).items] == [A, B, C]
 
 
-def test_a_new_feed_alerts_for_each_host_that_shares_a_package(lab: FindingLab) -> None:
+def test_a_feed_update_raises_alerts_per_host_even_if_hosts_have_identical_packages(
+    lab: FindingLab,
+) -> None:
     packages = deb("linux-image-6.1.0-2-amd64", "6.1.4-1", "linux"), deb("tar", "1-1"), deb("curl", "1-1")
     lab.host(5, *packages)
     lab.host(6, *packages, release="6.1.0-2-amd64")
@@ -274,7 +290,9 @@ def test_a_new_feed_alerts_for_each_host_that_shares_a_package(lab: FindingLab) 
     ]
 
 
-def test_explain_names_a_package_with_too_many_cves(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cve_explanation_reports_that_a_package_with_too_many_cves_cannot_be_assessed(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(build_store, "MAX_STATEMENTS", 1)
     lab.use(make_feed(lab.root / "crowded", warnings=[]), day(1))
     assert lab.ask(ExplainCve, agents=[1], cve=A).reason.startswith("curl cannot be judged")
@@ -292,7 +310,9 @@ def curl_family(version: str) -> list[dict[str, str]]:
     return [deb(f"curl-{n}", version, "curl") for n in range(7)] + [deb(f"other-{n}", "1") for n in range(9)]
 
 
-def test_an_update_during_a_stop_is_compared_when_its_synchronization_has_ended(lab: FindingLab) -> None:
+def test_an_inventory_sync_raises_alerts_only_for_the_net_change_in_findings_once_it_ends(
+    lab: FindingLab,
+) -> None:
     lab.host(5)
     lab.alerts()
     assert alerts_during_sync(lab, 5, curl_family("1-1")) == [("005", A, "Active"), ("005", B, "Active")]
@@ -300,7 +320,9 @@ def test_an_update_during_a_stop_is_compared_when_its_synchronization_has_ended(
     assert [each["package"]["binary_count"] for each in lab.events] == [7]
 
 
-def test_an_interrupted_synchronization_solves_nothing_and_is_marked(lab: FindingLab) -> None:
+def test_interrupted_inventory_sync_raises_no_solved_alert_and_marks_the_host_incomplete(
+    lab: FindingLab,
+) -> None:
     lab.host(5)
     synchronize(lab, 5, "packages", curl_family("1-1"))
     lab.alerts()
@@ -311,15 +333,19 @@ def test_an_interrupted_synchronization_solves_nothing_and_is_marked(lab: Findin
     assert alerts_during_sync(lab, 5, [deb("curl", "1-2")]) == [("005", A, "Solved")]
 
 
-def test_a_synchronization_that_never_ends_holds_alerts_for_two_checks(lab: FindingLab) -> None:
+def test_alerts_delayed_by_a_stalled_inventory_sync_are_raised_at_the_third_integrity_check(
+    lab: FindingLab,
+) -> None:
     lab.alerts()
-    check = started_table("packages", [deb("vim", "1")]).check(1)
+    check = started_table("packages", [deb("vim", "1")]).start_integrity_check(1)
     alerts = [lab.send(3, check) and lab.alerts() for _ in range(3)]
     assert alerts == [[], [], [("003", B, "Solved")]]
 
 
 @pytest.mark.parametrize("has_checks", [True, False])
-def test_a_slow_first_scan_raises_20_alerts_and_counts_the_others(lab: FindingLab, has_checks: bool) -> None:
+def test_slow_first_scan_raises_at_most_20_alerts_and_reports_the_omitted_count(
+    lab: FindingLab, has_checks: bool
+) -> None:
     source = tracker(**{f"p{n}": {f"CVE-2026-1{n:03}": ""} for n in range(30)})
     lab.use(make_feed(lab.root / "many", {"debian/a.json": source}), day(1))
     lab.host(5)
@@ -334,17 +360,19 @@ def test_a_slow_first_scan_raises_20_alerts_and_counts_the_others(lab: FindingLa
     assert len(alerts) == 20 and [each.get("omitted") for each in lab.events] == [None] * 19 + [10]
 
 
-def test_alerts_beyond_the_limit_of_a_host_are_counted(
+def test_alerts_over_the_per_host_limit_are_omitted_and_their_number_is_reported(
     lab: FindingLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(changes, "MAX_HOST_ALERTS", 1)
     lab.alerts()
     lab.update(1, "curl", "1-1", "1-3", day(1))
-    assert lab.engine.answer(EventRequest(lab.context, lab.cursor)).omitted == {"001": 1}
+    assert lab.engine.handle_request(EventRequest(lab.context, lab.cursor)).omitted == {"001": 1}
     assert lab.alerts() == [("001", A, "Solved")] and lab.events[0]["omitted"] == 1
 
 
-def test_a_source_is_solved_with_its_last_binary_package(lab: FindingLab) -> None:
+def test_source_package_finding_is_solved_only_when_its_last_vulnerable_binary_is_gone(
+    lab: FindingLab,
+) -> None:
     lab.put(3, PACKAGES, **deb("libcurl4", "1-2", "curl"))
     lab.alerts()
     lab.update(3, "curl", "1-2", "1-3", day(1))
@@ -397,7 +425,7 @@ def test_a_finding_that_becomes_critical_or_exploited_raises_an_alert(lab: Findi
         ("pkg:deb/debian/curl@1-2?arch=amd64&distro=debian-12.5", [3]),
     ],
 )
-def test_a_statement_holds_only_for_its_type_vendor_and_release(
+def test_openvex_statement_applies_only_to_its_package_type_vendor_and_release(
     lab: FindingLab, product: str, closed: list[int]
 ) -> None:
     statement = {
@@ -413,12 +441,16 @@ def test_a_statement_holds_only_for_its_type_vendor_and_release(
 @pytest.mark.parametrize(
     ("name", "cell"), [(" =1", "' =1"), ("a;+1", "a;'+1"), ("a\t@b", "a\t'@b"), ("-1", "'-1")]
 )
-def test_no_part_of_a_csv_cell_begins_a_formula(lab: FindingLab, name: str, cell: str) -> None:
+def test_csv_export_escapes_spreadsheet_formula_injection_anywhere_in_a_cell(
+    lab: FindingLab, name: str, cell: str
+) -> None:
     (finding,) = lab.ask(ListFindings, cve=A).items
     assert f"{A},{cell}," in exports.to_csv([replace(finding, package=name)]).decode()
 
 
-def test_an_alert_names_the_package_with_the_name_of_its_source(lab: FindingLab) -> None:
+def test_alert_names_the_binary_package_that_has_the_source_package_name_and_lists_all_binaries(
+    lab: FindingLab,
+) -> None:
     lab.alerts()
     lab.host(5, *(deb(name, "1-2", "curl") for name in ("a-curl", "curl", "libcurl4")))
     lab.alerts()
@@ -429,48 +461,56 @@ def test_an_alert_names_the_package_with_the_name_of_its_source(lab: FindingLab)
     )
 
 
-def test_the_alert_limit_of_the_first_scan_does_not_apply_later(
+def test_the_alert_limit_for_a_hosts_first_scan_does_not_apply_to_packages_installed_later(
     lab: FindingLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab.alerts()
-    monkeypatch.setattr(changes, "MAX_FIRST_ALERTS", 0)
+    monkeypatch.setattr(changes, "MAX_FIRST_SCAN_ALERTS", 0)
     lab.put(3, PACKAGES, day(1), **deb("tar", "1-1"))
     assert lab.alerts() == [("003", C, "Active")]
 
 
-def test_a_step_ends_after_a_batch_of_hosts_without_alerts(
+def test_a_scan_for_new_findings_stops_at_the_host_batch_limit_even_if_it_raised_no_alert(
     lab: FindingLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab.alerts()
     monkeypatch.setattr(changes, "MAX_BATCH", 2)
     for agent in (1, 2, 3):
         lab.put(agent, PACKAGES, **deb("vim", "1"))
-    assert lab.engine.answer(EventRequest(lab.context, lab.cursor)).cursor.last_agent == 2
+    assert lab.engine.handle_request(EventRequest(lab.context, lab.cursor)).cursor.last_agent == 2
 
 
-def test_a_stored_decision_with_an_unusable_purl_hides_nothing(lab: FindingLab) -> None:
+def test_triage_decision_with_an_unsupported_purl_suppresses_no_findings(lab: FindingLab) -> None:
     lab.decide(decision(package="pkg:npm/curl"))
     assert found(lab, state="decided") == []
 
 
-def test_a_scan_during_a_synchronization_solves_nothing_early(lab: FindingLab) -> None:
+def test_package_scan_during_an_inventory_sync_raises_no_solved_alert_until_the_sync_ends(
+    lab: FindingLab,
+) -> None:
     lab.host(5)
     synchronize(lab, 5, "packages", [deb("curl", "1-1")])
     lab.alerts()
     table = started_table("packages", [deb("curl", "1-2")])
-    lab.send(5, table.check(1))
-    lab.send(5, *table.apply_scan(keyed_rows("packages", [deb("curl", "1-2"), deb("vim", "1")]), day(0)))
+    lab.send(5, table.start_integrity_check(1))
+    lab.send(
+        5, *table.apply_scan(index_rows_by_key("packages", [deb("curl", "1-2"), deb("vim", "1")]), day(0))
+    )
     assert found(lab, agents=[5]) == [] == lab.alerts()
     assert [alert for _ in synchronizing(lab, 5, table) for alert in lab.alerts()] == [("005", A, "Solved")]
 
 
-def test_a_first_scan_that_outlasts_several_checks_is_compared_once(lab: FindingLab) -> None:
+def test_first_inventory_sync_spanning_several_checks_raises_alerts_only_when_complete(
+    lab: FindingLab,
+) -> None:
     lab.host(5)
     lab.alerts()
     table = started_table("packages", curl_family("1-1"))
-    rows = table.serve(decode_reply(lab.send(5, table.check(1)).answers[0][1].removeprefix(b"#!-")))
+    rows = table.encode_requested_rows_or_checksums(
+        decode_sync_reply(lab.send(5, table.start_integrity_check(1)).answers[0][1].removeprefix(b"#!-"))
+    )
     for number in range(2, 6):
-        lab.send(5, *islice(rows, 3), table.check(number))
+        lab.send(5, *islice(rows, 3), table.start_integrity_check(number))
         assert lab.alerts() == []
     lab.send(5, *rows)
     assert lab.alerts() == [("005", A, "Active"), ("005", B, "Active")]

@@ -10,7 +10,7 @@ import pytest
 from garrison.cli.main import main
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.rpc import ListExposedHosts, ListFindings
-from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_case
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_matcher
 from tests.support.json_lines import read_rows
 from tests.support.reference import reference_path
 from tests.vulnerabilities.lab import FindingLab
@@ -47,7 +47,7 @@ BEYOND_THE_TRUTH_SET = [
 
 
 @pytest.mark.long
-def test_real_advisories_give_the_verdicts_of_the_truth_set(
+def test_feed_built_from_real_advisories_gives_the_expected_reference_verdicts(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     sources, feed, rows = reference_path("feeds"), tmp_path / "feed", tmp_path / "rows"
@@ -68,7 +68,7 @@ def test_real_advisories_give_the_verdicts_of_the_truth_set(
 
     file = FeedFile(feed)
     for *row, expected in BEYOND_THE_TRUTH_SET:
-        assert make_package_case(file, PackageQuery(*row)).verdict(row[3]).verdict == expected, row
+        assert make_package_matcher(file, PackageQuery(*row)).evaluate_cve(row[3]).verdict == expected, row
 
     with FindingLab(tmp_path) as lab:
         lab.use(feed)

@@ -9,9 +9,9 @@ import pytest
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import AdvisoryStatement, PackageStatement, SourceRecord
-from garrison.vulnerabilities.verdicts.matcher import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageMatcher
 from garrison.vulnerabilities.verdicts.package_scope import PackageScope, parse_package_scope
-from garrison.vulnerabilities.verdicts.streams import StreamGuide
+from garrison.vulnerabilities.verdicts.streams import ModuleStreamResolver
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
@@ -19,10 +19,10 @@ from garrison.vulnerabilities.verdicts.subject import (
     feed_release_name,
     find_third_party_marker,
     is_kernel_package,
-    make_subject,
+    make_feed_lookup_key,
 )
 from garrison.vulnerabilities.verdicts.weighing import ComparedVersion, decide_verdict
-from garrison.wire.package_versions import version_key
+from garrison.wire.package_versions import version_sort_key
 from tests.vulnerabilities.lab import A, B, C, day, make_feed
 
 
@@ -36,26 +36,28 @@ def said(state: str, **more: object) -> AdvisoryStatement:
 
 def rpm_case(
     folder: Path, monkeypatch: pytest.MonkeyPatch, version: str, **statements: list[AdvisoryStatement]
-) -> PackageCase:
+) -> PackageMatcher:
     """Return the case of an rpm `curl`, with statements about the `binary` and the `source` package."""
     names = {"binary": "curl", "source": "src:curl"}
     facts = [
         PackageStatement("redhat:9", names[kind], each) for kind in statements for each in statements[kind]
     ]
-    monkeypatch.setattr(build_store, "read_file", lambda *_: [("here", [SourceRecord(day(0).date(), facts)])])
+    monkeypatch.setattr(
+        build_store, "read_advisory_file", lambda *_: [("here", [SourceRecord(day(0).date(), facts)])]
+    )
     feed = FeedFile(make_feed(folder, {"redhat/a.json": {}}, warnings=[]))
-    return PackageCase(feed, HostPlatform("redhat:9"), InstalledPackage("curl", version, vendor="Red Hat"))
+    return PackageMatcher(feed, HostPlatform("redhat:9"), InstalledPackage("curl", version, vendor="Red Hat"))
 
 
 @pytest.mark.parametrize(("old", "new"), [("binary", "source"), ("source", "binary")])
-def test_an_rpm_that_has_all_fixes_under_one_name_still_lacks_those_under_the_other(
+def test_rpm_is_checked_against_advisories_for_both_its_binary_and_source_package_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: str, new: str
 ) -> None:
     case = rpm_case(tmp_path, monkeypatch, "1-2.el9", **{old: [fix("1-1.el9")], new: [fix("1-3.el9", cve=B)]})
-    assert [verdict.statement.cve for verdict in case.affected()] == [B]
+    assert [verdict.statement.cve for verdict in case.list_affected_verdicts()] == [B]
 
 
-def test_an_rpm_with_too_many_statements_under_one_name_is_not_judged(
+def test_rpm_is_not_assessed_if_its_source_package_has_too_many_advisories(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(build_store, "MAX_STATEMENTS", 1)
@@ -66,14 +68,14 @@ def test_an_rpm_with_too_many_statements_under_one_name_is_not_judged(
         binary=[fix("1-2.el9")],
         source=[fix("1-2.el9", cve=cve) for cve in (B, C)],
     )
-    assert "too many records" in case.obstacle()
+    assert "too many records" in case.no_verdict_reason()
 
 
-def test_the_fix_of_a_module_does_not_concern_a_plain_rpm(
+def test_module_stream_advisory_does_not_apply_to_a_non_modular_rpm(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     case = rpm_case(tmp_path, monkeypatch, "1-1.el9", binary=[fix("2-1.module+el9.2.0+1+a", stream="curl:2")])
-    assert case.verdict(A).verdict == "no data"
+    assert case.evaluate_cve(A).verdict == "no data"
 
 
 PRO, FIPS = {"branch": "pro"}, {"branch": "fips"}
@@ -121,12 +123,12 @@ EUS = fix("1-2.el9_0.5", branch="9.0")
         ("win", "10.0.20348.916", [fix("10.0.20348.916"), fix("10.0.20348.1006")], "fixed", "10.0.20348.916"),
     ],
 )  # fmt: skip
-def test_statements_give_their_verdict(
+def test_comparing_an_installed_version_with_advisories_yields_its_status_and_fixed_version(
     package_format: str, version: str, statements: list[AdvisoryStatement], verdict: str, fixed: str
 ) -> None:
-    keyed = [build_store._add_version_key(package_format, each) for each in statements]
+    keyed = [build_store._with_fixed_version_sort_key(package_format, each) for each in statements]
     result = decide_verdict(
-        keyed, ComparedVersion("curl", version, version_key(package_format, version), package_format)
+        keyed, ComparedVersion("curl", version, version_sort_key(package_format, version), package_format)
     )
     assert (result.verdict, result.statement.fixed if result.statement else "") == (verdict, fixed)
 
@@ -161,10 +163,13 @@ OPEN = AdvisoryStatement(A, "open", "open", stream="nodejs:22")
         (InstalledPackage("runc", module("1.1")), [said("open", stream="container-tools:rhel8")], ["R9"]),
     ],
 )  # fmt: skip
-def test_a_module_build_gets_the_statements_of_its_stream(
+def test_modular_rpm_is_matched_only_against_advisories_of_its_module_stream(
     package: InstalledPackage, statements: list[AdvisoryStatement], records: list[str]
 ) -> None:
-    assert [each.record for each in StreamGuide(statements).select(statements, package)] == records
+    assert [
+        each.record
+        for each in ModuleStreamResolver(statements).select_statements_for_stream(statements, package)
+    ] == records
 
 
 @pytest.mark.parametrize(
@@ -177,7 +182,9 @@ def test_a_module_build_gets_the_statements_of_its_stream(
         ("opensuse-tumbleweed", "20260101", "opensuse-tumbleweed:"),
     ],
 )
-def test_a_release_gets_the_name_of_the_feed(distribution: str, version: str, release: str) -> None:
+def test_distribution_and_version_are_mapped_to_the_release_name_used_in_feeds(
+    distribution: str, version: str, release: str
+) -> None:
     assert feed_release_name(distribution, version) == release
 
 
@@ -195,10 +202,10 @@ def test_a_release_gets_the_name_of_the_feed(distribution: str, version: str, re
         ("windows:server-20348", InstalledPackage("Server", "10"), ("windows:server-20348", "windows", "10")),
     ],
 )
-def test_a_package_is_judged_by_its_source(
+def test_installed_package_is_mapped_to_its_source_package_name_version_and_release(
     release: str, package: InstalledPackage, subject: tuple[str, ...]
 ) -> None:
-    assert make_subject(release, package) == subject
+    assert make_feed_lookup_key(release, package) == subject
 
 
 @pytest.mark.parametrize(
@@ -212,7 +219,9 @@ def test_a_package_is_judged_by_its_source(
         ("alpine:3.22", "1-rc1", "Any", ""),
     ],
 )
-def test_a_build_of_another_vendor_is_recognized(release: str, version: str, vendor: str, mark: str) -> None:
+def test_third_party_package_build_is_detected_from_its_version_or_vendor(
+    release: str, version: str, vendor: str, mark: str
+) -> None:
     assert find_third_party_marker(JudgedSubject(release, "curl", version), vendor) == mark
 
 
@@ -227,7 +236,7 @@ def test_a_build_of_another_vendor_is_recognized(release: str, version: str, ven
         ("redhat:9", "kernel-core", "5-1", True),
     ],
 )
-def test_only_packages_of_a_kernel_depend_on_the_running_one(
+def test_is_kernel_package_is_true_only_for_kernel_packages(
     release: str, source: str, version: str, is_kernel: bool
 ) -> None:
     assert is_kernel_package(JudgedSubject(release, source, version), source) == is_kernel
@@ -243,5 +252,7 @@ def test_only_packages_of_a_kernel_depend_on_the_running_one(
         ("rpm/a", "", ""),
     ],
 )
-def test_a_purl_names_vendor_and_release_as_the_feed_does(purl: str, vendor: str, release: str) -> None:
+def test_purl_is_parsed_into_the_vendor_and_release_names_used_in_feeds(
+    purl: str, vendor: str, release: str
+) -> None:
     assert parse_package_scope(f"pkg:{purl}") == PackageScope("a", "rpm", vendor, release)

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from garrison.wire.package_versions import UnorderedVersion, dpkg_key, version_key
+from garrison.wire.package_versions import UnorderedVersion, dpkg_sort_key, version_sort_key
 
 CHAINS = {
     "deb": "1~~ 1~ 1-0~ 1=0:01-0 1-1~deb12u1 1-1 1-1+b1 1-1+deb12u1=1-1+deb12u01 1A 1a=1a0 1+ 1-1-1 1.=1.0 1.9 1.10 1:0",
@@ -17,8 +17,8 @@ CHAINS = {
 
 
 @pytest.mark.parametrize("form", CHAINS)
-def test_keys_ascend_and_equal_versions_have_one_key(form: str) -> None:
-    steps = [{version_key(form, text) for text in step.split("=")} for step in CHAINS[form].split()]
+def test_sort_keys_follow_version_order_and_are_equal_for_equivalent_versions(form: str) -> None:
+    steps = [{version_sort_key(form, text) for text in step.split("=")} for step in CHAINS[form].split()]
     for (lower,), (higher,) in pairwise(steps):
         assert lower < higher
 
@@ -29,13 +29,13 @@ def test_keys_ascend_and_equal_versions_have_one_key(form: str) -> None:
 )
 def test_an_invalid_version_has_no_sort_key(form: str, text: str) -> None:
     with pytest.raises(UnorderedVersion):
-        version_key(form, text)
+        version_sort_key(form, text)
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="dpkg is not installed")
 def test_the_version_order_agrees_with_dpkg() -> None:
     chance = random.Random(1)
     texts = ["1" + "".join(chance.choices(["0", "1", "a", "~", "+", ".", "-0"], k=3)) for _ in range(60)]
-    for lower, higher in pairwise(sorted(texts, key=dpkg_key)):
-        relation = "eq" if dpkg_key(lower) == dpkg_key(higher) else "lt"
+    for lower, higher in pairwise(sorted(texts, key=dpkg_sort_key)):
+        relation = "eq" if dpkg_sort_key(lower) == dpkg_sort_key(higher) else "lt"
         subprocess.run(["dpkg", "--compare-versions", lower, relation, higher], check=True)

@@ -31,7 +31,9 @@ METHODS = st.sampled_from(list(CipherMethod))
 
 
 @given(st.lists(st.binary(max_size=40), max_size=6), st.lists(st.integers(1, 50), max_size=20))
-def test_any_split_of_a_stream_equals_the_whole(envelopes: list[bytes], cuts: list[int]) -> None:
+def test_frame_reader_returns_the_same_frames_however_the_stream_is_chunked(
+    envelopes: list[bytes], cuts: list[int]
+) -> None:
     stream = b"".join(agent_frame.encode_frame(envelope) for envelope in envelopes)
     reader, frames = agent_frame.FrameReader(), []
     for cut in [*cuts, len(stream)]:
@@ -45,10 +47,10 @@ def test_an_encrypted_message_decrypts_to_the_original(
     message: bytes, method: CipherMethod, random: int, global_: int
 ) -> None:
     pair = Counters(global_, 9997)
-    envelope = agent_message.seal_envelope(message, KEY, method, pair, random, prefix="001")
+    envelope = agent_message.encrypt_envelope(message, KEY, method, pair, random, prefix="001")
     found = agent_message.classify_envelope(envelope)
     assert isinstance(found, agent_message.ById) and found.id == "001"
-    assert agent_message.open_envelope(found.rest, KEY) == agent_message.OpenedMessage(
+    assert agent_message.decrypt_envelope(found.rest, KEY) == agent_message.OpenedMessage(
         message, method, pair, random
     )
 
@@ -59,15 +61,15 @@ def test_any_envelope_decrypts_or_raises_a_peer_error(envelope: bytes) -> None:
     try:
         found = agent_message.classify_envelope(envelope)
         if not isinstance(found, agent_message.ClearPing):
-            agent_message.open_envelope(found.rest, KEY)
+            agent_message.decrypt_envelope(found.rest, KEY)
     except PeerError:
         pass
-    sealed = agent_message.seal_envelope(b"1:x:y", KEY, CipherMethod.AES, Counters(0, 1), 1)
-    assert agent_message.open_envelope(sealed, KEY).message == b"1:x:y"
+    sealed = agent_message.encrypt_envelope(b"1:x:y", KEY, CipherMethod.AES, Counters(0, 1), 1)
+    assert agent_message.decrypt_envelope(sealed, KEY).message == b"1:x:y"
 
 
 @given(st.binary(max_size=200))
-def test_any_message_decodes_in_both_directions(text: bytes) -> None:
+def test_message_decoders_raise_no_unexpected_exception_on_arbitrary_bytes(text: bytes) -> None:
     for message in (text, control.PREFIX + text, control.PREFIX + b"agent startup " + text):
         control.decode_from_agent(message)
         control.decode_from_manager(message)
@@ -79,7 +81,9 @@ def test_any_message_decodes_in_both_directions(text: bytes) -> None:
 
 
 @given(st.text(max_size=200), st.sampled_from([None, "secret"]))
-def test_any_request_is_read_or_refused(text: str, password: str | None) -> None:
+def test_arbitrary_enrollment_request_is_parsed_or_rejected_without_crashing(
+    text: str, password: str | None
+) -> None:
     for line in (text, f"OSSEC A:'{text}", f"OSSEC PASS: secret OSSEC A:'web' {text}"):
         try:
             enroll_line.decode_request(
@@ -99,7 +103,7 @@ def test_any_request_is_read_or_refused(text: str, password: str | None) -> None
     st.sampled_from([None, "src", "any", "10.0.0.5", "10.1.0.0/16"]),
     st.sampled_from([None, "a" * 40]),
 )
-def test_enrollment_requests_round_trip(name, version, groups, ip, key_hash) -> None:
+def test_an_encoded_enrollment_request_decodes_unchanged(name, version, groups, ip, key_hash) -> None:
     request = enroll_line.EnrollRequest(name=name, version=version, groups=groups, ip=ip, key_hash=key_hash)
     line = enroll_line.encode_request(request)
     read = enroll_line.decode_request(line, password=None, our_version="v4.14.7", allow_higher_versions=False)
@@ -107,7 +111,9 @@ def test_enrollment_requests_round_trip(name, version, groups, ip, key_hash) -> 
 
 
 @given(st.binary(max_size=300), st.binary(max_size=300))
-def test_events_round_trip(location: bytes, text: bytes) -> None:
+def test_an_encoded_agent_event_decodes_to_the_same_queue_location_and_text(
+    location: bytes, text: bytes
+) -> None:
     event = event_line.WireEvent("1", location, text)
     message = event_line.encode_event(event)
     if len(message) >= 4:
@@ -115,7 +121,7 @@ def test_events_round_trip(location: bytes, text: bytes) -> None:
 
 
 @given(st.binary(min_size=1, max_size=60), st.integers(100, 1000))
-def test_escaped_locations_keep_their_limit(piece: bytes, times: int) -> None:
+def test_escaped_event_location_never_exceeds_the_maximum_length(piece: bytes, times: int) -> None:
     escaped = event_line.escape_location(piece * times)
     assert len(escaped) <= event_line.MAX_LOCATION_BYTES
     assert event_line.decode_event(b"1:" + escaped + b":text")[2] == b"text"
@@ -125,12 +131,16 @@ PATHS = st.from_regex(r"[A-Za-z0-9_]{1,8}(/[A-Za-z0-9_]{1,8}){0,2}", fullmatch=T
 
 
 @given(st.lists(st.tuples(PATHS, st.binary(max_size=3000).map(lambda data: data.replace(b"\0", b"#!-")))))
-def test_bundles_round_trip_in_chunks_that_are_no_control_messages(files: list[tuple[str, bytes]]) -> None:
+def test_a_config_bundle_round_trips_and_none_of_its_chunks_looks_like_a_control_message(
+    files: list[tuple[str, bytes]],
+) -> None:
     data = merged.encode_bundle("web", files)
     assert merged.decode_bundle(data) == files
-    chunks = merged.bundle_chunks(data)
+    chunks = merged.split_bundle_into_chunks(data)
     assert b"".join(chunks) == data
-    assert all(0 < len(chunk) <= merged.CHUNK_BYTES and not control.is_control(chunk) for chunk in chunks)
+    assert all(
+        0 < len(chunk) <= merged.CHUNK_BYTES and not control.is_control_message(chunk) for chunk in chunks
+    )
 
 
 @pytest.mark.parametrize("path", ["../x", "/x", "a//b", "a/../b", ".", "a\\b", "a/./b", "x" * 300, ""])
@@ -140,7 +150,9 @@ def test_bundles_with_path_traversal_are_refused(path: str) -> None:
 
 
 @given(NAMES, st.lists(NAMES.map(lambda name: f'"{name}":value'), max_size=4))
-def test_keepalives_round_trip(host: str, labels: list[str]) -> None:
+def test_an_encoded_keepalive_decodes_to_the_same_checksums_labels_and_agent_ip(
+    host: str, labels: list[str]
+) -> None:
     uname = f"Linux |{host} |6.1 |#1 SMP |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
     text = encode_keepalive(uname, config_sum="c" * 32, labels=labels, merged_sum=None, agent_ip="10.0.0.1")
     found = decode_keepalive(text)
@@ -160,7 +172,7 @@ def test_a_compression_bomb_is_refused_before_it_is_inflated() -> None:
     encryptor = Cipher(AES(KEY.aes), CBC(b"FEDCBA0987654321")).encryptor()
     envelope = b"#AES:" + encryptor.update(bomb + bytes([pad]) * pad)
     with pytest.raises(agent_message.OpenFailure) as failure:
-        agent_message.open_envelope(envelope, KEY)
+        agent_message.decrypt_envelope(envelope, KEY)
     assert failure.value.number == 2202
 
 
@@ -180,36 +192,36 @@ def test_a_compression_bomb_is_refused_before_it_is_inflated() -> None:
         ("10.0.0.0/99", "10.0.0.1", False),
     ],
 )
-def test_a_registered_address_covers_only_matching_sources(
+def test_registered_agent_address_allows_only_matching_source_ips(
     registered: str, source: str, covered: bool
 ) -> None:
-    assert address.allows_source(registered, source) is covered
+    assert address.is_source_address_allowed(registered, source) is covered
 
 
-def test_source_addresses_are_normalized() -> None:
-    assert address.normalize_source("::ffff:10.0.0.1") == "10.0.0.1"
-    assert address.normalize_source("2001:db8::5") == "2001:0DB8:0000:0000:0000:0000:0000:0005"
-    assert address.parse_registered("10.1.2.3/255.255.0.0") == "10.1.2.3/16"
-    assert [client_keys.next_id(number) for number in (0, 7, 999)] == ["001", "008", "1000"]
+def test_ipv4_mapped_source_addresses_become_ipv4_and_ipv6_addresses_are_fully_expanded() -> None:
+    assert address.normalize_source_address("::ffff:10.0.0.1") == "10.0.0.1"
+    assert address.normalize_source_address("2001:db8::5") == "2001:0DB8:0000:0000:0000:0000:0000:0005"
+    assert address.parse_registered_address("10.1.2.3/255.255.0.0") == "10.1.2.3/16"
+    assert [client_keys.next_agent_id(number) for number in (0, 7, 999)] == ["001", "008", "1000"]
 
 
 @given(st.text(max_size=300))
-def test_any_key_file_is_read(text: str) -> None:
+def test_arbitrary_client_keys_content_parses_to_entries_that_survive_a_rewrite_unchanged(text: str) -> None:
     found = client_keys.decode_key_file(text)
     again = client_keys.decode_key_file(client_keys.encode_key_file(found.entries, found.removed))
     assert again.entries == found.entries and again.removed == found.removed
 
 
 @given(st.text(max_size=60))
-def test_any_address_is_read_or_refused(text: str) -> None:
+def test_arbitrary_agent_address_is_normalized_idempotently_or_raises_peer_error(text: str) -> None:
     try:
-        normal = address.parse_registered(text)
+        normal = address.parse_registered_address(text)
     except PeerError:
         return
-    assert address.parse_registered(normal) == normal
+    assert address.parse_registered_address(normal) == normal
 
 
-def test_a_single_byte_names_no_agent() -> None:
+def test_one_byte_location_yields_no_agent_id_and_one_byte_envelope_is_rejected() -> None:
     assert event_line.extract_agent_id(b"[") == event_line.extract_agent_id(b"x") == ""
     with pytest.raises(agent_message.OpenFailure):
         agent_message.classify_envelope(b"!")

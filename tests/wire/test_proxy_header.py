@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.core.errors import PeerError
-from garrison.wire.proxy_header import MAX_V2_BYTES, HeaderReader, is_trusted
+from garrison.wire.proxy_header import MAX_V2_BYTES, HeaderReader, is_trusted_proxy
 
 V2 = b"\r\n\r\n\x00\r\nQUIT\n"
 V2_FOUR = V2 + b"\x21\x11\x00\x0c" + bytes([10, 9, 8, 7, 10, 0, 0, 1]) + b"\x9c\x40\x05\xea"
@@ -29,7 +29,9 @@ TAIL = b"\x05\x00\x00\x00#ping"
 
 
 @pytest.mark.parametrize(("header", "source"), [row[1:] for row in HEADERS], ids=[row[0] for row in HEADERS])
-def test_a_header_is_parsed_whole_byte_by_byte_and_with_trailing_data(header: bytes, source: str) -> None:
+def test_a_proxy_header_yields_the_source_ip_whether_it_arrives_at_once_or_byte_by_byte(
+    header: bytes, source: str
+) -> None:
     assert HeaderReader().feed(header + TAIL, "10.0.0.1") == (source, TAIL)
     reader = HeaderReader()
     assert [reader.feed(bytes([byte]), "10.0.0.1") for byte in header[:-1]] == [None] * (len(header) - 1)
@@ -49,7 +51,7 @@ def test_a_header_is_parsed_whole_byte_by_byte_and_with_trailing_data(header: by
         V2 + b"\x91\x11\x00\x00",
     ],
 )
-def test_an_invalid_header_ends_the_connection(data: bytes) -> None:
+def test_an_invalid_proxy_protocol_header_raises_peer_error(data: bytes) -> None:
     with pytest.raises(PeerError):
         HeaderReader().feed(data, "10.0.0.1")
 
@@ -63,7 +65,7 @@ def test_an_invalid_header_ends_the_connection(data: bytes) -> None:
         ),
     )
 )
-def test_any_bytes_give_a_header_an_error_or_a_bounded_wait(data: bytes) -> None:
+def test_arbitrary_bytes_are_parsed_rejected_or_buffered_up_to_the_maximum_header_size(data: bytes) -> None:
     reader = HeaderReader()
     try:
         found = reader.feed(data, "10.0.0.1")
@@ -77,7 +79,9 @@ def test_any_bytes_give_a_header_an_error_or_a_bounded_wait(data: bytes) -> None
         assert data.endswith(rest)
 
 
-def test_only_trusted_addresses_may_send_a_header() -> None:
+def test_only_trusted_addresses_may_send_a_proxy_protocol_header() -> None:
     trusted = ("10.0.0.0/24", "2001:db8::1")
-    assert is_trusted("10.0.0.9", trusted) and is_trusted("2001:0DB8:0000:0000:0000:0000:0000:0001", trusted)
-    assert not is_trusted("10.0.1.9", trusted) and not is_trusted("unknown", trusted)
+    assert is_trusted_proxy("10.0.0.9", trusted) and is_trusted_proxy(
+        "2001:0DB8:0000:0000:0000:0000:0000:0001", trusted
+    )
+    assert not is_trusted_proxy("10.0.1.9", trusted) and not is_trusted_proxy("unknown", trusted)

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.agent.responses import decode_order, decode_table
+from garrison.agent.responses import decode_active_response, parse_ar_conf
 from garrison.wire.response_order import (
     ResponseSubject,
-    encode_old_order,
-    encode_order,
-    encode_table,
+    encode_json_command,
+    encode_legacy_command,
+    format_ar_conf,
     select_payload_for_version,
 )
 
@@ -26,31 +26,31 @@ restart-wazuh0 - restart-wazuh.exe - 0
 """
 
 
-def test_the_table_begins_with_the_restarts_and_has_each_line_once() -> None:
-    assert encode_table() == FIXED
+def test_generated_ar_conf_starts_with_the_restart_commands_and_has_no_duplicate_lines() -> None:
+    assert format_ar_conf() == FIXED
     drop = ("firewall-drop600", "firewall-drop", 600)
-    text = encode_table([drop, ("off0", "off.sh", 0), drop])
+    text = format_ar_conf([drop, ("off0", "off.sh", 0), drop])
     assert text == FIXED + "firewall-drop600 - firewall-drop - 600\noff0 - off.sh - 0\n"
-    last = decode_table(text)[-2]
+    last = parse_ar_conf(text)[-2]
     assert (last.name, last.executable, last.timeout_s) == drop
 
 
 def test_a_command_is_encoded_as_one_compact_json_object() -> None:
     alert = b'{"rule":{"id":"5712"},"full_log":"\xc3\xa9"}'
-    order = encode_order("node01", "firewall-drop600", ("a", 'b"c'), alert)
+    order = encode_json_command("node01", "firewall-drop600", ("a", 'b"c'), alert)
     assert order == (
         b'{"version":1,"origin":{"name":"node01","module":"wazuh-analysisd"},"command":"firewall-drop600",'
         b'"parameters":{"extra_args":["a","b\\"c"],"alert":{"rule":{"id":"5712"},"full_log":"\xc3\xa9"}}}'
     )
-    read = decode_order(order)
+    read = decode_active_response(order)
     assert read is not None and read.command == "firewall-drop600"
 
 
-def test_the_legacy_format_has_a_placeholder_for_each_missing_field() -> None:
+def test_the_legacy_active_response_format_has_a_dash_for_each_missing_field() -> None:
     subject = ResponseSubject(
         address=b"1.2.3.4", alert_id=b"1795576979.4532", rule_id=5712, location=b"/var/log/auth.log"
     )
-    old = encode_old_order("firewall-drop600", (), subject)
+    old = encode_legacy_command("firewall-drop600", (), subject)
     assert old == b"firewall-drop600 - 1.2.3.4 1795576979.4532 5712 /var/log/auth.log - -"
 
 
@@ -58,7 +58,7 @@ def test_the_legacy_format_has_a_placeholder_for_each_missing_field() -> None:
 def test_log_content_cannot_inject_arguments_into_the_legacy_format(
     user: bytes, location: bytes, file: bytes
 ) -> None:
-    old = encode_old_order(
+    old = encode_legacy_command(
         "x0", ("a b",), ResponseSubject(user=user, location=location, file=file, rule_id=1)
     )
     assert len(old.split(b" ")) == 8 == len(old.split())
@@ -78,7 +78,9 @@ def test_log_content_cannot_inject_arguments_into_the_legacy_format(
         ("", None),
     ],
 )
-def test_each_agent_version_gets_its_command_format(version: str | None, expected: str | None) -> None:
+def test_the_agent_version_selects_the_json_or_legacy_active_response_format(
+    version: str | None, expected: str | None
+) -> None:
     found = select_payload_for_version(version, b'{"a":"it\'s $5!`"}', b"old")
     assert found == (None if expected is None else expected.encode())
     if found not in (None, b"old"):

@@ -50,7 +50,7 @@ FROM_AGENT = [
     (b"#!-agent startup {", control.Startup(problem="unparsable"), None),
     (b"#!-agent startup {}", control.Startup(problem="no version"), None),
     (b"#!-agent shutdown ", control.Shutdown(), control.SHUTDOWN),
-    (b"#!-req 2f ok {}", control.AgentAnswer("2f", b"ok {}"), control.encode_answer("2f", b"ok {}")),
+    (b"#!-req 2f ok {}", control.AgentAnswer("2f", b"ok {}"), control.encode_agent_response("2f", b"ok {}")),
     (
         f'#!-{UNAME} - Wazuh v4.9.2 / c0ffee\n"rack":b2\n{MD5} merged.mg\n#"_agent_ip":10.0.0.7\n'.encode(),
         Keepalive(
@@ -66,9 +66,9 @@ FROM_AGENT = [
 ]  # fmt: skip
 FROM_MANAGER = [
     (b"#!-agent ack ", control.Ack(), control.ACK),
-    (b'#!-err {"message":"too new"}', control.ManagerRefusal("too new"), control.encode_err("too new")),
+    (b'#!-err {"message":"too new"}', control.ManagerRefusal("too new"), control.encode_handshake_error("too new")),
     (b"#!-err {", control.ManagerRefusal(""), None),
-    (b'#!-execd {"command":"x"}', control.Execd(b'{"command":"x"}'), control.encode_execd(b'{"command":"x"}')),
+    (b'#!-execd {"command":"x"}', control.Execd(b'{"command":"x"}'), control.encode_active_response(b'{"command":"x"}')),
     (b"#!-force_reconnect", control.ForceReconnect(), control.FORCE_RECONNECT),
     (b"#!-force_reconnect stopping", control.ForceReconnect(), receipts.NODE_STOPS),
     (b"#!-syscheck restart", control.Syscheck(b"syscheck restart"), control.SYSCHECK_RESTART),
@@ -84,18 +84,18 @@ FROM_MANAGER = [
 
 
 @pytest.mark.parametrize(("message", "meaning", "encoded"), FROM_AGENT)
-def test_an_agents_control_message_is_read_and_written(
+def test_control_messages_from_agents_decode_and_encode_as_in_the_samples(
     message: bytes, meaning: object, encoded: bytes | None
 ) -> None:
-    assert control.is_control(message) and control.decode_from_agent(message) == meaning
+    assert control.is_control_message(message) and control.decode_from_agent(message) == meaning
     assert encoded in (None, message)
 
 
 @pytest.mark.parametrize(("message", "meaning", "encoded"), FROM_MANAGER)
-def test_a_managers_control_message_is_read_and_written(
+def test_control_messages_from_managers_decode_and_encode_as_in_the_samples(
     message: bytes, meaning: object, encoded: bytes | None
 ) -> None:
-    assert control.is_control(message) and control.decode_from_manager(message) == meaning
+    assert control.is_control_message(message) and control.decode_from_manager(message) == meaning
     assert encoded in (None, message)
 
 
@@ -104,7 +104,7 @@ def test_each_kind_of_control_message_has_a_sample() -> None:
     assert {type(meaning) for _, meaning, _ in FROM_MANAGER} == set(get_args(control.FromManager))
 
 
-def test_each_encoder_and_decoder_is_called_by_a_test_without_reference_data() -> None:
+def test_each_wire_encoder_and_decoder_is_covered_by_a_test_that_needs_no_external_data() -> None:
     own_tests = "".join(
         text
         for path in Path(__file__).parent.glob("test_*.py")
@@ -128,7 +128,9 @@ def test_each_encoder_and_decoder_is_called_by_a_test_without_reference_data() -
         ("SunOS db 5.11 i86pc", {"os_uname": "SunOS db 5.11 i86pc", "os_name": None, "os_arch": "i86pc"}),
     ],
 )  # fmt: skip
-def test_a_keepalive_names_the_operating_system(first_line: str, expected: dict[str, str | None]) -> None:
+def test_operating_system_fields_are_parsed_from_a_keepalive(
+    first_line: str, expected: dict[str, str | None]
+) -> None:
     keepalive = decode_keepalive(f"{first_line} - Wazuh v4.9.2\nx merged.mg\nignored")
     assert {name: getattr(keepalive, name) for name in expected} == expected
 
@@ -142,15 +144,15 @@ CIPHERTEXTS = {
 
 
 @pytest.mark.parametrize("method", CipherMethod)
-def test_an_envelope_has_the_bytes_of_the_sample(method: CipherMethod) -> None:
+def test_encrypted_message_equals_the_sample_ciphertext_and_decrypts_back(method: CipherMethod) -> None:
     key, envelope = agent_message.derive_channel_key(ENTRY), method.value + bytes.fromhex(CIPHERTEXTS[method])
     assert (
-        agent_message.seal_envelope(EVENT, key, method, Counters(7, 19), 321, prefix="042")
+        agent_message.encrypt_envelope(EVENT, key, method, Counters(7, 19), 321, prefix="042")
         == b"!042!" + envelope
     )
     assert agent_message.classify_envelope(b"!042!" + envelope) == agent_message.ById("042", envelope)
     assert agent_message.classify_envelope(envelope) == agent_message.ByAddress(envelope)
-    assert agent_message.open_envelope(envelope, key) == agent_message.OpenedMessage(
+    assert agent_message.decrypt_envelope(envelope, key) == agent_message.OpenedMessage(
         EVENT, method, Counters(7, 19), 321
     )
 
@@ -164,17 +166,31 @@ def with_checksum(body: bytes) -> bytes:
     [
         (b"no padding", 1404),
         (b"!not compressed", 2202),
-        (b"!" + zlib.compress(agent_message.encode_block(EVENT, Counters(7, 19), 321))[:-6], 2202),
+        (
+            b"!"
+            + zlib.compress(agent_message.add_checksum_and_counter_header(EVENT, Counters(7, 19), 321))[:-6],
+            2202,
+        ),
         (b"!" + zlib.compress(b"short"), 0),
-        (b"!" + zlib.compress(agent_message.encode_block(EVENT, Counters(7, 19), 321) + b"more"), 1406),
+        (
+            b"!"
+            + zlib.compress(
+                agent_message.add_checksum_and_counter_header(EVENT, Counters(7, 19), 321) + b"more"
+            ),
+            1406,
+        ),
         (b"!" + zlib.compress(with_checksum(b"003210000000007-0019-" + EVENT)), 1403),
         (b"!" + zlib.compress(with_checksum(b"00321000000000x:0019:" + EVENT)), 1403),
     ],
 )
-def test_a_damaged_envelope_is_refused_with_the_stock_log_number(plaintext: bytes, log_number: int) -> None:
+def test_corrupt_encrypted_message_is_rejected_with_the_wazuh_error_code(
+    plaintext: bytes, log_number: int
+) -> None:
     key, padding = agent_message.derive_channel_key(ENTRY), 16 - len(plaintext) % 16
     with pytest.raises(OpenFailure) as failure:
-        agent_message.open_envelope(b"#AES:" + key.encrypt_aes(plaintext + bytes([padding]) * padding), key)
+        agent_message.decrypt_envelope(
+            b"#AES:" + key.encrypt_aes(plaintext + bytes([padding]) * padding), key
+        )
     assert (failure.value.number, failure.value.wrong_key) == (log_number, log_number == 1404)
 
 
@@ -188,7 +204,7 @@ def test_a_damaged_envelope_is_refused_with_the_stock_log_number(plaintext: byte
 )
 def test_an_envelope_that_cannot_be_decrypted_is_refused(envelope: bytes, reason: str) -> None:
     with pytest.raises(OpenFailure, match=reason):
-        agent_message.open_envelope(envelope, agent_message.derive_channel_key(ENTRY))
+        agent_message.decrypt_envelope(envelope, agent_message.derive_channel_key(ENTRY))
 
 
 def test_a_frame_over_the_limit_is_refused_but_earlier_frames_are_kept() -> None:
@@ -197,55 +213,64 @@ def test_a_frame_over_the_limit_is_refused_but_earlier_frames_are_kept() -> None
     assert refusal.value.frames == [b"ok"]
 
 
-def test_names_and_addresses_get_their_registered_form() -> None:
-    assert names.clean_host_name("mail 7.example!") == "mail7.example"
-    assert address.parse_registered("10.1.0.0/255.255.0.0") == "10.1.0.0/16"
-    assert address.normalize_source("::ffff:10.0.0.7") == "10.0.0.7"
+def test_host_names_and_ip_addresses_are_normalized() -> None:
+    assert names.host_name_to_agent_name("mail 7.example!") == "mail7.example"
+    assert address.parse_registered_address("10.1.0.0/255.255.0.0") == "10.1.0.0/16"
+    assert address.normalize_source_address("::ffff:10.0.0.7") == "10.0.0.7"
 
 
-def test_counters_are_stored_and_refuse_a_replay() -> None:
+def test_message_counters_are_serialized_and_duplicate_or_older_counters_are_rejected() -> None:
     stored = counters.decode_counters("7:9997:2:")
     assert counters.encode_counters(stored.next()) == "8:1:"
-    verdicts = [counters.check_counters(stored, Counters(*pair)) for pair in ((8, 1), (7, 9997), (6, 9999))]
+    verdicts = [
+        counters.classify_counters_for_replay(stored, Counters(*pair))
+        for pair in ((8, 1), (7, 9997), (6, 9999))
+    ]
     assert verdicts == [CounterVerdict.ACCEPT, CounterVerdict.DUPLICATE, CounterVerdict.OLDER]
 
 
-def test_an_event_escapes_its_location_and_gets_the_agents_name() -> None:
+def test_event_location_is_escaped_and_prefixed_with_agent_id_and_name() -> None:
     message, event = b"1:D|:\\a||b.log:at 10:00", event_line.WireEvent("1", b"D:\\a|b.log", b"at 10:00")
     assert event_line.decode_event(message) == event and event_line.encode_event(event) == message
-    location = event_line.internal_location("042", "mail-7", "any", event.location)
+    location = event_line.format_agent_location("042", "mail-7", "any", event.location)
     assert (
-        event_line.encode_internal("1", location, event.text)
+        event_line.encode_internal_event("1", location, event.text)
         == b"1:[042] (mail-7) any->D|:\\a||b.log:at 10:00"
     )
     assert event_line.extract_agent_id(location) == "042"
 
 
-def test_a_numbered_event_splits_into_number_and_event() -> None:
-    assert receipts.split_number(b"#+00000000000000ff" + EVENT) == (receipts.encode_number(255), EVENT)
-    assert receipts.split_number(EVENT) == (b"", EVENT)
+def test_sequence_number_prefix_is_split_from_an_event_message() -> None:
+    assert receipts.split_sequence_number(b"#+00000000000000ff" + EVENT) == (
+        receipts.encode_sequence_number(255),
+        EVENT,
+    )
+    assert receipts.split_sequence_number(EVENT) == (b"", EVENT)
 
 
-def test_an_agent_reports_a_response_that_it_did_not_carry_out() -> None:
+def test_an_encoded_active_response_failure_event_decodes_to_its_command_and_reason() -> None:
     text = b"ossec: Active response not carried out: 'block': no such program."
-    assert response_order.encode_refusal("block", "no such program") == b"1:wazuh-execd:" + text
-    assert response_order.decode_refusal(text) == ("block", "no such program")
+    assert response_order.encode_failure_event("block", "no such program") == b"1:wazuh-execd:" + text
+    assert response_order.decode_failure_event(text) == ("block", "no such program")
 
 
-def test_a_ping_and_a_health_check_get_their_plain_answers() -> None:
+def test_ping_is_recognized_and_pong_and_health_check_responses_have_the_expected_bytes() -> None:
     assert agent_message.classify_envelope(b"#ping") == agent_message.ClearPing()
     assert health_check.FRAMED_PONG == b"\x05\0\0\0#pong"
-    assert [health_check.encode_weight(is_wanted=wanted) for wanted in (True, False)] == [b"100%\n", b"0%\n"]
+    assert [health_check.encode_haproxy_weight(accepts_traffic=wanted) for wanted in (True, False)] == [
+        b"100%\n",
+        b"0%\n",
+    ]
 
 
-def test_a_probe_learns_the_nodes_name_only_with_the_clusters_key() -> None:
+def test_probe_response_yields_the_node_name_only_if_the_cluster_key_matches() -> None:
     probe = node_probe.encode_probe("key", bytes(12))
-    answers = [node_probe.encode_answer(probe, key, "m1", b"n" * 12) for key in ("key", "other")]
-    assert [node_probe.decode_answer(answer, probe, "key") for answer in answers] == ["m1", None]
+    answers = [node_probe.encode_probe_response(probe, key, "m1", b"n" * 12) for key in ("key", "other")]
+    assert [node_probe.decode_probe_response(answer, probe, "key") for answer in answers] == ["m1", None]
 
 
-def test_a_bundle_of_two_groups_joins_agent_conf_and_takes_other_files_from_the_last() -> None:
-    files = merged.merge_groups(
+def test_merging_groups_concatenates_agent_conf_and_the_last_group_wins_for_other_files() -> None:
+    files = merged.merge_group_files(
         [("mail", {"agent.conf": b"a\n", "x.txt": b"1"}), ("eu", {"agent.conf": b"b\n", "x.txt": b"2"})]
     )
     bundle = (
@@ -262,8 +287,8 @@ def test_a_key_file_keeps_removed_entries_and_their_ids() -> None:
     parsed = client_keys.decode_key_file(f"# comment\n{text}broken\n")
     assert (parsed.entries, parsed.highest_id, len(parsed.faults)) == ((ENTRY,), 50, 1)
     assert client_keys.encode_key_file(parsed.entries, parsed.removed) == text
-    assert client_keys.decode_key_line(ENTRY.line()) == ENTRY
-    assert ENTRY.hash() == "35c73f4d5d5accd5dc14ed7b872a3e8d0281b926"
+    assert client_keys.decode_key_line(ENTRY.format_line()) == ENTRY
+    assert ENTRY.key_hash() == "35c73f4d5d5accd5dc14ed7b872a3e8d0281b926"
 
 
 decode_enrollment = partial(
@@ -279,7 +304,9 @@ decode_enrollment = partial(
         (" IP:'10.0.0.7'", {"ip": "10.0.0.7"}),
     ],
 )  # fmt: skip
-def test_an_enrollment_request_is_read_and_written(fields: str, expected: dict[str, Any]) -> None:
+def test_enrollment_request_decodes_and_encodes_as_in_the_samples(
+    fields: str, expected: dict[str, Any]
+) -> None:
     line = f"OSSEC PASS: pw OSSEC A:'mail-7'{fields}\n".encode()
     request = enroll_line.EnrollRequest(name="mail-7", password="pw", **expected)
     assert decode_enrollment(line) == request and enroll_line.encode_request(request) == line
@@ -305,15 +332,15 @@ def test_an_enrollment_request_is_read_and_written(fields: str, expected: dict[s
         pytest.param(f" OSSEC A:'mail-7' G:'{'g,' * 33_000}g'", "multigroup is too large", id="long list"),
     ],
 )
-def test_a_wrong_enrollment_request_is_refused_with_its_reason(rest: str, reason: str) -> None:
+def test_an_invalid_enrollment_request_is_rejected_with_its_reason(rest: str, reason: str) -> None:
     with pytest.raises(names.EnrollRefusal) as refusal:
         decode_enrollment(f"OSSEC PASS: pw{rest}\n".encode())
     assert reason in refusal.value.text
 
 
-def test_an_enrollment_reply_has_a_key_or_an_error() -> None:
+def test_encoded_enrollment_replies_decode_to_the_agent_key_or_the_error_text() -> None:
     success, error = f"OSSEC K:'042 mail-7 any {ENTRY.key}'".encode(), b"ERROR: No. Unable to add agent"
-    assert (enroll_line.encode_success(ENTRY), enroll_line.encode_refusal("No")) == (success, error)
+    assert (enroll_line.encode_success_reply(ENTRY), enroll_line.encode_refusal("No")) == (success, error)
     replies = [enroll_line.decode_reply(part) for part in (success, error, b"other")]
     assert replies == [ENTRY, enroll_line.EnrollmentError(text="No. Unable to add agent"), None]
 

@@ -26,7 +26,7 @@ SAMPLES: list[tuple[str, bytes, list[bytes]]] = [
 
 
 @pytest.mark.parametrize(("raw", "messages"), [row[1:] for row in SAMPLES], ids=[row[0] for row in SAMPLES])
-def test_samples_are_parsed_whole_byte_by_byte_and_with_trailing_data(
+def test_a_syslog_stream_yields_the_same_messages_whether_it_arrives_at_once_or_byte_by_byte(
     raw: bytes, messages: list[bytes]
 ) -> None:
     assert SyslogStream().feed(raw) == messages
@@ -34,28 +34,28 @@ def test_samples_are_parsed_whole_byte_by_byte_and_with_trailing_data(
     assert [found for at in range(len(raw)) for found in stream.feed(raw[at : at + 1])] == messages
     trailing = SyslogStream()
     assert trailing.feed(raw + b"<5>rest") == messages
-    assert trailing.end() == [b"rest"]
+    assert trailing.flush_at_eof() == [b"rest"]
 
 
-def test_a_connection_that_ends_inside_a_counted_message_keeps_the_partial_text() -> None:
+def test_partial_octet_counted_message_is_delivered_when_the_connection_closes() -> None:
     stream = SyslogStream()
-    assert stream.feed(b"40 <1>cut off") == [] and stream.end() == [b"cut off"]
+    assert stream.feed(b"40 <1>cut off") == [] and stream.flush_at_eof() == [b"cut off"]
 
 
 @pytest.mark.parametrize("head", [b"", b"%d " % (MAX_MESSAGE_BYTES + 5_000)])
-def test_a_long_message_is_cut(head: bytes) -> None:
+def test_oversized_message_is_truncated_and_the_next_message_is_intact(head: bytes) -> None:
     long = b"<1>" + b"x" * (MAX_MESSAGE_BYTES + 4_997)
     stream = SyslogStream()
     data = head + long + (b"" if head else b"\n") + b"<2>next\n"
     found = [each for at in range(0, len(data), 1000) for each in stream.feed(data[at : at + 1000])]
-    assert [len(found[0]), found[1:]] == [MAX_MESSAGE_BYTES - 3, [b"next"]] and stream.cut == 1
+    assert [len(found[0]), found[1:]] == [MAX_MESSAGE_BYTES - 3, [b"next"]] and stream.truncated == 1
 
 
-def test_a_line_without_end_costs_bounded_memory() -> None:
+def test_buffer_size_is_bounded_when_a_line_never_terminates() -> None:
     stream = SyslogStream()
     for _ in range(1_000):
         stream.feed(b"y" * 10_000)
-    assert len(stream._held) <= MAX_MESSAGE_BYTES and stream.cut == 1 and stream.end() == []
+    assert len(stream._buffer) <= MAX_MESSAGE_BYTES and stream.truncated == 1 and stream.flush_at_eof() == []
 
 
 DELIMITERS = {
@@ -67,7 +67,7 @@ DELIMITERS = {
 
 @pytest.mark.parametrize(("framing", "delimiter"), DELIMITERS.items())
 @pytest.mark.parametrize("text", ["Dec 18 15:02:58 host app: record %d", "record %d"])
-def test_a_sender_that_uses_one_delimiter_is_understood(
+def test_framing_is_auto_detected_when_a_sender_uses_one_delimiter_consistently(
     framing: Framing, delimiter: bytes, text: str
 ) -> None:
     texts = [(text % number).encode() for number in range(100)]
@@ -75,27 +75,27 @@ def test_a_sender_that_uses_one_delimiter_is_understood(
     for size in (1, 7, 50, len(raw)):
         stream = SyslogStream()
         found = [each for at in range(0, len(raw), size) for each in stream.feed(raw[at : at + size])]
-        assert found + stream.pause() + stream.end() == texts
+        assert found + stream.flush_after_idle() + stream.flush_at_eof() == texts
         assert stream.framing is framing
 
 
-def test_each_message_is_delivered_when_its_sender_pauses() -> None:
+def test_a_nul_terminated_or_undelimited_syslog_message_is_flushed_when_the_sender_goes_idle() -> None:
     for delimiter in (b"\0", b""):
         stream = SyslogStream()
         for number in range(3):
             text = b"record %d" % number
-            assert stream.feed(b"<14>" + text + delimiter) + stream.pause() == [text]
+            assert stream.feed(b"<14>" + text + delimiter) + stream.flush_after_idle() == [text]
 
 
-def test_a_pause_ends_neither_a_line_nor_a_counted_message() -> None:
+def test_sender_pause_does_not_flush_a_partial_line_or_octet_counted_message() -> None:
     stream = SyslogStream()
-    assert stream.feed(b"30 <1>half") == [] == stream.pause()
+    assert stream.feed(b"30 <1>half") == [] == stream.flush_after_idle()
     stream = SyslogStream()
-    assert stream.feed(b"<1>a\n<2>half") == [b"a"] and stream.pause() == []
+    assert stream.feed(b"<1>a\n<2>half") == [b"a"] and stream.flush_after_idle() == []
     assert stream.feed(b" and half\n") == [b"half and half"]
 
 
-def test_lines_of_a_record_that_ends_with_nul_stay_together() -> None:
+def test_nul_terminated_multiline_message_is_not_split_at_newlines() -> None:
     stream = SyslogStream()
     assert stream.feed(b"<14>a\0<11>Traceback:\n  File x\nValueError\0<14>b\0") == [
         b"a",
@@ -119,9 +119,9 @@ RAW = st.one_of(st.binary(max_size=300), st.lists(PIECES, max_size=30).map(b"".j
 
 
 @given(RAW, st.lists(st.integers(0, 300), max_size=5))
-def test_any_split_equals_the_whole(raw: bytes, cuts: list[int]) -> None:
+def test_parser_returns_the_same_messages_however_the_stream_is_chunked(raw: bytes, cuts: list[int]) -> None:
     whole, split = SyslogStream(), SyslogStream()
     places = sorted({0, len(raw), *(cut for cut in cuts if cut < len(raw))})
     pieces = [raw[a:b] for a, b in itertools.pairwise(places)]
-    expected = whole.feed(raw) + whole.end()
-    assert [found for piece in pieces for found in split.feed(piece)] + split.end() == expected
+    expected = whole.feed(raw) + whole.flush_at_eof()
+    assert [found for piece in pieces for found in split.feed(piece)] + split.flush_at_eof() == expected

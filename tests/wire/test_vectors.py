@@ -49,7 +49,7 @@ def test_derived_keys_match_the_vectors(case: dict[str, Any]) -> None:
     line = entry(case["client_keys_line"])
     key = agent_message.derive_channel_key(line)
     assert key.aes == case["aes_key"].encode() and key.blowfish == case["blowfish_key"].encode()
-    assert line.hash() == case["key_hash_sha1"] and line.line() == case["client_keys_line"]
+    assert line.key_hash() == case["key_hash_sha1"] and line.format_line() == case["client_keys_line"]
 
 
 def methods(case: dict[str, Any]) -> CipherMethod:
@@ -65,38 +65,44 @@ def test_message_encryption_and_decryption_match_the_vectors(case: dict[str, Any
     found = agent_message.classify_envelope(envelope)
     rest = found.rest if isinstance(found, ById | agent_message.ByAddress) else b""
     prefix = found.id if isinstance(found, ById) else None
-    opened = agent_message.open_envelope(rest, key)
+    opened = agent_message.decrypt_envelope(rest, key)
     assert (opened.message, opened.method, opened.counters) == (message, methods(case), pair)
     assert opened.random == case["random"]
     if "block" in case:
-        assert agent_message.encode_block(message, pair, case["random"]) == case["block"].encode("utf-8")
-    ours = agent_message.seal_envelope(message, key, methods(case), pair, case["random"], prefix=prefix)
-    again = agent_message.open_envelope(ours.removeprefix(f"!{prefix}!".encode() if prefix else b""), key)
+        assert agent_message.add_checksum_and_counter_header(message, pair, case["random"]) == case[
+            "block"
+        ].encode("utf-8")
+    ours = agent_message.encrypt_envelope(message, key, methods(case), pair, case["random"], prefix=prefix)
+    again = agent_message.decrypt_envelope(ours.removeprefix(f"!{prefix}!".encode() if prefix else b""), key)
     assert again == opened
     assert agent_frame.FrameReader().feed(bytes.fromhex(case["tcp_frame_hex"])) == [envelope]
     assert agent_frame.encode_frame(envelope).hex() == case["tcp_frame_hex"]
 
 
 @pytest.mark.parametrize("case", cases("secure-messages-reject"))
-def test_invalid_envelopes_are_refused_with_the_numbers_of_the_vectors(case: dict[str, Any]) -> None:
+def test_invalid_encrypted_messages_are_rejected_with_the_error_codes_in_the_vectors(
+    case: dict[str, Any],
+) -> None:
     key = agent_message.derive_channel_key(entry(case["client_keys_line"]))
     envelope = bytes.fromhex(case["envelope_without_id_prefix_hex"])
-    good = agent_message.seal_envelope(b"1:x:y", key, CipherMethod.AES, Counters(1, 1), 1)
+    good = agent_message.encrypt_envelope(b"1:x:y", key, CipherMethod.AES, Counters(1, 1), 1)
     if case["expect"] == "ACCEPT":
-        agent_message.open_envelope(envelope, key)
+        agent_message.decrypt_envelope(envelope, key)
     else:
         with pytest.raises(OpenFailure) as failure:
-            agent_message.open_envelope(envelope, key)
+            agent_message.decrypt_envelope(envelope, key)
         number = int(case["log_ids"][0]) if case["log_ids"] else 0
         assert failure.value.number == number
         assert failure.value.wrong_key == (case["expect"] == "REJECT_KEY")
-    assert agent_message.open_envelope(good, key).message == b"1:x:y", (
+    assert agent_message.decrypt_envelope(good, key).message == b"1:x:y", (
         "a failure must not spoil the next message"
     )
 
 
 @pytest.mark.parametrize("case", cases("counters", "sender"))
-def test_sent_counters_match_the_vectors(case: dict[str, Any]) -> None:
+def test_outgoing_message_counters_increment_and_are_saved_as_in_the_wazuh_test_vectors(
+    case: dict[str, Any],
+) -> None:
     pair = counters.decode_counters(case["file_before"] or "")
     emitted = []
     for _ in range(3):
@@ -114,7 +120,7 @@ def test_sent_counters_match_the_vectors(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("counters", "receiver"))
-def test_received_counters_get_the_verdicts_of_the_vectors(case: dict[str, Any]) -> None:
+def test_received_message_counters_are_accepted_or_rejected_as_in_the_vectors(case: dict[str, Any]) -> None:
     stored = Counters(*case["stored_before"]) if case["stored_before"] else None
     words = {
         "ACCEPT": CounterVerdict.ACCEPT,
@@ -124,7 +130,7 @@ def test_received_counters_get_the_verdicts_of_the_vectors(case: dict[str, Any])
     for numbers, result in zip(case["counters"], case["results"], strict=True):
         pair = Counters(*numbers)
         if case["verify_msg_id"]:
-            verdict = counters.check_counters(stored, pair)
+            verdict = counters.classify_counters_for_replay(stored, pair)
             assert verdict is words[result]
         if words[result] is CounterVerdict.ACCEPT:
             stored = pair
@@ -163,14 +169,14 @@ def test_key_files_are_parsed_and_rewritten_as_in_the_vectors(case: dict[str, An
 
 @pytest.mark.parametrize("case", cases("names-groups-versions", "names"))
 def test_name_validation_and_cleaning_match_the_vectors(case: dict[str, Any]) -> None:
-    assert names.is_valid_name(case["name"]) == case["valid"]
-    assert names.clean_host_name(case["name"]) == case["hostname_after_cleaning"]
+    assert names.is_valid_agent_name(case["name"]) == case["valid"]
+    assert names.host_name_to_agent_name(case["name"]) == case["hostname_after_cleaning"]
 
 
 @pytest.mark.parametrize("case", cases("names-groups-versions", "groups"))
 def test_group_lists_are_deduplicated_or_refused_as_in_the_vectors(case: dict[str, Any]) -> None:
     try:
-        kept = ",".join(names.check_group_syntax(case["groups"]))
+        kept = ",".join(names.parse_group_list(case["groups"]))
     except names.EnrollRefusal as refusal:
         assert not case["syntax_ok"] and f"ERROR: {refusal.text}" == case["reply_text"]
     else:
@@ -200,7 +206,7 @@ def test_keepalive_parsing_matches_the_vectors(case: dict[str, Any]) -> None:
 @pytest.mark.parametrize("case", cases("manager-control"))
 def test_control_messages_from_agents_decode_as_in_the_vectors(case: dict[str, Any]) -> None:
     message = case["message"].encode()
-    if not control.is_control(message):
+    if not control.is_control_message(message):
         assert "event" in case["kind"]
         return
     found = control.decode_from_agent(message)
@@ -246,11 +252,15 @@ def test_location_escaping_matches_the_vectors(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("location-escape", "queue"))
-def test_the_internal_event_format_matches_the_vectors(case: dict[str, Any]) -> None:
+def test_an_agent_event_is_encoded_for_the_analysis_queue_as_in_the_wazuh_test_vectors(
+    case: dict[str, Any],
+) -> None:
     agent = case["agent"]
     event = event_line.WireEvent(*event_line.decode_event(case["message_from_agent"].encode()))
-    place = event_line.internal_location(agent["id"], agent["name"], agent["registered_ip"], event.location)
-    datagram = event_line.encode_internal(event.queue, place, event.text)
+    place = event_line.format_agent_location(
+        agent["id"], agent["name"], agent["registered_ip"], event.location
+    )
+    datagram = event_line.encode_internal_event(event.queue, place, event.text)
     assert datagram == case["queue_datagram"].encode()
     assert event_line.decode_event(datagram) == event_line.WireEvent(
         event.queue, place, case["rest"].encode()
@@ -263,16 +273,18 @@ def test_bundle_encoding_matches_the_vectors(case: dict[str, Any]) -> None:
     data = merged.encode_bundle(case["first_line_tag"], files)
     assert data == case["merged_text"].encode()
     assert merged.decode_bundle(data) == files
-    assert b"".join(merged.bundle_chunks(data)) == data
+    assert b"".join(merged.split_bundle_into_chunks(data)) == data
 
 
 @pytest.mark.parametrize("case", cases("multigroup", "bundles"))
-def test_multigroup_bundles_match_the_vectors(case: dict[str, Any]) -> None:
+def test_merged_mg_for_an_agent_in_several_groups_matches_the_wazuh_test_vectors(
+    case: dict[str, Any],
+) -> None:
     folders = [
         (group, {path: text.encode() for path, text in files.items()})
         for group, files in case["input_files"].items()
     ]
-    files = sorted(merged.merge_groups(folders).items(), key=lambda pair: pair[0].encode())
+    files = sorted(merged.merge_group_files(folders).items(), key=lambda pair: pair[0].encode())
     tag = merged.group_hash(case["groups"])
     assert tag == case["hash8"]
     bundle = merged.encode_bundle(tag, [("ar.conf", case["ar_conf"].encode()), *files])
@@ -311,7 +323,7 @@ def test_enrollment_requests_and_replies_match_the_vectors(case: dict[str, Any])
         reply = outcome["reply_format"].replace("<64 lower-case hex>", "a" * 64)
         key = enroll_line.decode_reply(reply.encode())
         assert isinstance(key, client_keys.KeyEntry)
-        assert enroll_line.encode_success(key) == reply.encode()
+        assert enroll_line.encode_success_reply(key) == reply.encode()
     else:
         text = outcome["writes"][0].removeprefix("ERROR: ")
         assert text.startswith(STATEFUL) or request.name == case.get("manager_host_name", "manager01")
@@ -328,7 +340,7 @@ def recordings() -> list[Any]:
 
 
 @pytest.mark.parametrize("path", recordings())
-def test_recorded_messages_of_stock_peers_decrypt(path: Path) -> None:
+def test_recorded_messages_of_wazuh_agents_and_managers_decrypt(path: Path) -> None:
     recording = json.loads(path.read_text("utf-8"))
     line = recording.get("manager_client_keys_line") or recording.get("client_keys_line")
     key = agent_message.derive_channel_key(entry(line)) if line else None
@@ -369,7 +381,7 @@ def read_message(
     found = agent_message.classify_envelope(raw)
     assert not isinstance(found, agent_message.ClearPing)
     try:
-        opened = agent_message.open_envelope(found.rest, key)
+        opened = agent_message.decrypt_envelope(found.rest, key)
     except PeerError:
         assert "wrong" in recording["name"] or "unknown" in recording["name"]
         return 0
@@ -379,7 +391,7 @@ def read_message(
         assert opened.message == event["plaintext"].encode()
     elif "plaintext_hex" in event:
         assert opened.message.hex() == event["plaintext_hex"]
-    if control.is_control(opened.message):
+    if control.is_control_message(opened.message):
         decode = (
             control.decode_from_agent if event["dir"] == "agent->manager" else control.decode_from_manager
         )
@@ -390,7 +402,7 @@ def read_message(
     return 1
 
 
-def test_every_vector_file_is_read_here() -> None:
+def test_every_vector_file_is_covered_by_this_test_module() -> None:
     read = {
         "key-derivation", "secure-messages", "secure-messages-reject", "counters", "tcp-frames", "client-keys",
         "names-groups-versions", "keepalive-parse", "manager-control", "agent-receive", "location-escape",

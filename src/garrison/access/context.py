@@ -19,46 +19,51 @@ from typing import Any
 import re2
 
 MAX_DEPTH = 12
-"""Nesting of an authorization context."""
+"""Maximum nesting depth of an authorization context or a security rule."""
 
 MAX_NODES = 2000
-"""Values of an authorization context."""
+"""Maximum number of JSON values in an authorization context."""
 
-LOOKS = {"MATCH", "MATCH$", "FIND", "FIND$"}
+MATCH_OPERATORS = {"MATCH", "MATCH$", "FIND", "FIND$"}
 
 
-def is_rule(rule: Any, depth: int = 0) -> bool:
-    """True for a valid rule that is not too deep and not too large."""
+def is_valid_rule(rule: Any, depth: int = 0) -> bool:
+    """Return True if the security rule is well-formed and within the limits for depth and size."""
     if not isinstance(rule, dict) or len(rule) != 1 or depth > MAX_DEPTH:
         return False
-    ((word, inner),) = rule.items()
-    if word in ("AND", "OR"):
+    ((operator, inner),) = rule.items()
+    if operator in ("AND", "OR"):
         return (
             isinstance(inner, list)
             and 0 < len(inner) <= 100
-            and all(is_rule(operand, depth + 1) for operand in inner)
+            and all(is_valid_rule(operand, depth + 1) for operand in inner)
         )
-    if word == "NOT":
-        return is_rule(inner, depth + 1)
-    is_look = word in LOOKS and isinstance(inner, dict) and bool(inner) and _count_nodes(inner) <= MAX_NODES
-    return is_look and all(_is_pattern_good(text) for text in _iter_strings(inner))
+    if operator == "NOT":
+        return is_valid_rule(inner, depth + 1)
+    is_match_rule = (
+        operator in MATCH_OPERATORS
+        and isinstance(inner, dict)
+        and bool(inner)
+        and _count_nested_json_values(inner) <= MAX_NODES
+    )
+    return is_match_rule and all(_is_plain_or_valid_regex(text) for text in _iter_nested_strings(inner))
 
 
-def _iter_strings(value: Any) -> Iterator[str]:
+def _iter_nested_strings(value: Any) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list):
         for inner in value.values() if isinstance(value, dict) else value:
-            yield from _iter_strings(inner)
+            yield from _iter_nested_strings(inner)
 
 
-def _is_pattern(text: str) -> bool:
+def _is_regex_literal(text: str) -> bool:
     return len(text) > 2 and text.startswith("r'") and text.endswith("'")
 
 
-def _is_pattern_good(text: str) -> bool:
-    """True for plain text, and for a pattern that compiles."""
-    if not _is_pattern(text):
+def _is_plain_or_valid_regex(text: str) -> bool:
+    """Return True if the text is plain, or is an `r'...'` regex that compiles."""
+    if not _is_regex_literal(text):
         return True
     try:
         re2.compile(text[2:-1])
@@ -67,8 +72,8 @@ def _is_pattern_good(text: str) -> bool:
     return True
 
 
-def _count_nodes(value: Any) -> int:
-    """The number of nested values; MAX_NODES + 1 when `value` is deeper or larger than allowed."""
+def _count_nested_json_values(value: Any) -> int:
+    """Count the JSON values nested in `value`. Returns MAX_NODES + 1 if it is deeper or larger than allowed."""
     count, stack = 0, [(value, 0)]
     while stack:
         node, depth = stack.pop()
@@ -82,15 +87,18 @@ def _count_nodes(value: Any) -> int:
     return count
 
 
-def is_context(context: Any) -> bool:
-    """True for an object that is not too deep and not too large."""
-    return isinstance(context, dict) and _count_nodes(context) <= MAX_NODES
+def is_valid_context(context: Any) -> bool:
+    """Return True if the authorization context is a JSON object within the limits for depth and size."""
+    return isinstance(context, dict) and _count_nested_json_values(context) <= MAX_NODES
 
 
 def rule_matches(rule: dict[str, Any], context: dict[str, Any]) -> bool:
-    """True when the rule matches the context. Both must have passed `is_rule` and `is_context`."""
-    ((word, inner),) = rule.items()
-    match word:
+    """Return True if the security rule matches the authorization context.
+
+    Both must have passed `is_valid_rule` and `is_valid_context`.
+    """
+    ((operator, inner),) = rule.items()
+    match operator:
         case "AND":
             return all(rule_matches(operand, context) for operand in inner)
         case "OR":
@@ -98,50 +106,55 @@ def rule_matches(rule: dict[str, Any], context: dict[str, Any]) -> bool:
         case "NOT":
             return not rule_matches(inner, context)
         case "MATCH" | "MATCH$":
-            return _value_matches(inner, context, is_whole=word.endswith("$"))
+            return _context_value_matches(inner, context, is_strict=operator.endswith("$"))
     return all(
-        _contains_member(name, wanted, context, is_whole=word.endswith("$")) for name, wanted in inner.items()
+        _has_matching_field_at_any_depth(name, expected, context, is_strict=operator.endswith("$"))
+        for name, expected in inner.items()
     )
 
 
-def _contains_member(name: str, wanted: Any, context: Any, *, is_whole: bool) -> bool:
+def _has_matching_field_at_any_depth(
+    field_name: str, expected: Any, context: Any, *, is_strict: bool
+) -> bool:
     return any(
-        name in place and _value_matches(wanted, place[name], is_whole=is_whole)
-        for place in _iter_objects(context)
+        field_name in place and _context_value_matches(expected, place[field_name], is_strict=is_strict)
+        for place in _iter_nested_json_objects(context)
     )
 
 
-def _iter_objects(value: Any) -> Iterator[dict[str, Any]]:
+def _iter_nested_json_objects(value: Any) -> Iterator[dict[str, Any]]:
     if isinstance(value, dict):
         yield value
         for inner in value.values():
-            yield from _iter_objects(inner)
+            yield from _iter_nested_json_objects(inner)
     elif isinstance(value, list):
         for inner in value:
-            yield from _iter_objects(inner)
+            yield from _iter_nested_json_objects(inner)
 
 
-def _value_matches(wanted: Any, found: Any, *, is_whole: bool) -> bool:
-    if isinstance(wanted, dict):
-        return isinstance(found, dict) and all(
-            name in found and _value_matches(inner, found[name], is_whole=is_whole)
-            for name, inner in wanted.items()
+def _context_value_matches(expected: Any, actual: Any, *, is_strict: bool) -> bool:
+    if isinstance(expected, dict):
+        return isinstance(actual, dict) and all(
+            name in actual and _context_value_matches(inner, actual[name], is_strict=is_strict)
+            for name, inner in expected.items()
         )
-    if isinstance(wanted, list):
-        if not isinstance(found, list) or (is_whole and len(wanted) != len(found)):
+    if isinstance(expected, list):
+        if not isinstance(actual, list) or (is_strict and len(expected) != len(actual)):
             return False
         return all(
-            any(_value_matches(wanted_element, one, is_whole=is_whole) for one in found)
-            for wanted_element in wanted
+            any(_context_value_matches(expected_element, one, is_strict=is_strict) for one in actual)
+            for expected_element in expected
         )
-    if isinstance(found, list):
-        return not is_whole and any(_value_matches(wanted, one, is_whole=is_whole) for one in found)
-    if isinstance(wanted, str) and isinstance(found, str) and _is_pattern(wanted):
-        return re2.match(wanted[2:-1], found) is not None
-    return type(wanted) is type(found) and bool(wanted == found)
+    if isinstance(actual, list):
+        return not is_strict and any(
+            _context_value_matches(expected, one, is_strict=is_strict) for one in actual
+        )
+    if isinstance(expected, str) and isinstance(actual, str) and _is_regex_literal(expected):
+        return re2.match(expected[2:-1], actual) is not None
+    return type(expected) is type(actual) and bool(expected == actual)
 
 
-def digest_of(context: dict[str, Any]) -> str:
-    """The digest of a context in a token: BLAKE2b of 16 bytes in hex."""
+def hash_authorization_context(context: dict[str, Any]) -> str:
+    """Return the hash of an authorization context as tokens carry it: 16 bytes of BLAKE2b, in hex."""
     text = json.dumps(context, sort_keys=True, separators=(",", ":")).encode("utf-8", "surrogatepass")
     return hashlib.blake2b(text, digest_size=16).hexdigest()

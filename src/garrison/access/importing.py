@@ -1,7 +1,8 @@
-"""Decides which users, roles, policies and rules of a backup a cluster takes. Pure.
+"""Decides which API users, roles, policies and rules a cluster imports from a backup. Pure.
 
-A cluster that never had any of its own takes all of them. Any other cluster keeps its own, because a restore must not
-bring back a deleted user or a former password, unless the operator asks for that.
+A new cluster, which has only ever had the built-in accounts, imports everything. Any other cluster keeps its current
+accounts unless the operator asks to replace them. This prevents a restore from bringing back a deleted user or an old
+password.
 """
 
 from __future__ import annotations
@@ -15,42 +16,54 @@ from garrison.access.rights_table import RESERVED_BELOW
 from garrison.cluster.rpc.recovery import ImportedUsers
 
 
-def import_users(present: Security, saved: Security, *, is_replacing: bool) -> tuple[Security, ImportedUsers]:
-    """Return the data after the import, and the report. An import ends all tokens."""
-    differences = _list_differences(present, saved)
+def import_users(
+    current: Security, backup: Security, *, should_replace_existing: bool
+) -> tuple[Security, ImportedUsers]:
+    """Import a backup's users, roles, policies and rules, and return the resulting data and a report.
+
+    An import revokes all tokens.
+    """
+    differences = _list_differences(current, backup)
     if not differences:
-        return present, ImportedUsers()
-    is_new = all(present.highest[kind] < RESERVED_BELOW for kind in KINDS)
-    if not is_new and not is_replacing:
-        return present, ImportedUsers(differences=differences)
+        return current, ImportedUsers()
+    is_new = all(current.highest[kind] < RESERVED_BELOW for kind in KINDS)
+    if not is_new and not should_replace_existing:
+        return current, ImportedUsers(differences=differences)
     changed_here = (
-        {} if is_replacing else {user.id: user for user in present.users.values() if user.generation}
+        {}
+        if should_replace_existing
+        else {user.id: user for user in current.users.values() if user.generation}
     )
     imported = replace(
-        saved,
-        users={**saved.users, **changed_here},
-        highest={kind: max(present.highest[kind], saved.highest[kind]) for kind in KINDS},
-        generation=max(present.generation, saved.generation) + 1,
+        backup,
+        users={**backup.users, **changed_here},
+        highest={kind: max(current.highest[kind], backup.highest[kind]) for kind in KINDS},
+        generation=max(current.generation, backup.generation) + 1,
     )
     return imported, ImportedUsers(
-        users=len(saved.users), roles=len(saved.roles), kept=[user.name for user in changed_here.values()]
+        users=len(backup.users), roles=len(backup.roles), kept=[user.name for user in changed_here.values()]
     )
 
 
-def _list_differences(present: Security, saved: Security) -> list[str]:
-    """Return the names of all that differs, such as `users 'alice'`. A log-out is no difference."""
+def _list_differences(current: Security, backup: Security) -> list[str]:
+    """List the items that differ between the current data and the backup, such as `users 'alice'`.
+
+    Revoked tokens do not count as a difference.
+    """
     names = []
-    for kind, here, there in zip(KINDS, _tables_of(present), _tables_of(saved), strict=True):
+    for kind, here, there in zip(
+        KINDS, _get_entity_collections(current), _get_entity_collections(backup), strict=True
+    ):
         for number in sorted({*here, *there}):
             one, other = here.get(number), there.get(number)
             if kind in ("users", "roles") and one is not None and other is not None:
                 other = replace(other, generation=one.generation)
             if one != other:
                 names.append(f"{kind} '{(there if number in there else here)[number].name}'")
-    if (present.token_s, present.mode) != (saved.token_s, saved.mode):
+    if (current.token_s, current.mode) != (backup.token_s, backup.mode):
         names.append("the lifetime of tokens or the mode of rights")
     return names
 
 
-def _tables_of(security: Security) -> tuple[Mapping[int, Any], ...]:
+def _get_entity_collections(security: Security) -> tuple[Mapping[int, Any], ...]:
     return security.users, security.roles, security.policies, security.rules

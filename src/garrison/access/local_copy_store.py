@@ -23,29 +23,40 @@ from garrison.core.files import make_folder, write_atomic
 log = logging.getLogger(__name__)
 
 
-class SecurityCopy:
-    """Reads and writes the files in `folder`. `StoreError` when the disk fails."""
+class LocalSecurityFiles:
+    """Reads and writes this node's on-disk copy of the API's users, roles and token keys.
+
+    Raises `StoreError` if the disk fails.
+    """
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._saving = threading.Lock()
+        self._save_lock = threading.Lock()
 
-    def save(self, security: Security | None, copy: TableCopy, keys: KeyPair | None) -> None:
-        """Write the known parts."""
-        with self._saving:
+    def save(self, security: Security | None, origin: TableCopy, token_keys: KeyPair | None) -> None:
+        """Write the API's users and roles (`security`) and the token key pair to disk; either is skipped if it is None.
+
+        `origin` records the key-value bucket and revision that `security` came from.
+        """
+        with self._save_lock:
             if security is not None:
                 values = {
-                    "revision": copy.position,
-                    "table": encode_table_id(copy.table).decode(),
+                    "revision": origin.position,
+                    "table": encode_table_id(origin.table).decode(),
                     "document": encode_security(security).decode(),
                 }
-                self._write("security.json", json.dumps(values).encode())
-            if keys is not None:
-                self._write("private_key.pem", keys.private_pem())
-                self._write("public_key.pem", keys.public_pem())
+                self._write_private_file("security.json", json.dumps(values).encode())
+            if token_keys is not None:
+                self._write_private_file("private_key.pem", token_keys.private_pem())
+                self._write_private_file("public_key.pem", token_keys.public_pem())
 
     def load(self) -> tuple[Security, KeyPair, TableCopy] | None:
-        """The saved data and its origin, whose table has no id in a file of 0.3.0; None when it is missing or damaged."""
+        """Return the saved users and roles, the token key pair, and the bucket revision that they came from.
+
+        Returns None if a file is missing or damaged.
+
+        Files written by version 0.3.0 do not record the bucket's id.
+        """
         document, keys = self._folder / "security.json", self._folder / "private_key.pem"
         try:
             if not document.is_file() or not keys.is_file():
@@ -59,16 +70,16 @@ class SecurityCopy:
             )
             return None
 
-    def save_first_passwords(self, passwords: Mapping[str, str]) -> Path:
-        """Write the passwords by user, and return the path."""
+    def save_initial_passwords(self, passwords: Mapping[str, str]) -> Path:
+        """Write the initial password of each API user to `first-passwords.txt`, and return the file's path."""
         text = "".join(f"{name}: {password}\n" for name, password in passwords.items())
-        return self._write("first-passwords.txt", text.encode())
+        return self._write_private_file("first-passwords.txt", text.encode())
 
-    def drop_first_passwords(self) -> None:
-        """Delete the first passwords, because they are no longer valid."""
+    def delete_initial_passwords(self) -> None:
+        """Delete the file with the initial passwords, because they are no longer valid."""
         (self._folder / "first-passwords.txt").unlink(missing_ok=True)
 
-    def _write(self, name: str, content: bytes) -> Path:
+    def _write_private_file(self, name: str, content: bytes) -> Path:
         make_folder(self._folder, 0o700)
         write_atomic(self._folder / name, content, 0o600)
         return self._folder / name

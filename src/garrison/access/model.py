@@ -1,8 +1,8 @@
 """Users, roles, policies and security rules of the API, as one value for the whole cluster. Pure.
 
-The value is sent and stored as one document, so that each node has all of a change or nothing. `generation` ends tokens:
-a change of a user, a role or the configuration invalidates all tokens that depend on it, on every node, whatever the
-clocks show. Source: docs/protocol/http-api.md 1.3, 1.4, 2.9.
+The value is sent and stored as one document, so that each node has all of a change or nothing. `generation` revokes
+tokens: a change of a user, a role or the configuration invalidates all tokens that depend on it, on every node,
+whatever the clocks show. Source: docs/protocol/http-api.md 1.3, 1.4, 2.9.
 """
 
 from __future__ import annotations
@@ -18,24 +18,27 @@ from garrison.access.rights import Policy, Rights
 from garrison.core.errors import PeerError, Refused
 
 MAX_BYTES = 900_000
-"""Longest document. The engine takes at most 1 MiB; half of it halves the possible number of users."""
+"""Maximum size of the encoded security document.
 
-TOKEN_S = 900
+The cluster engine accepts at most 1 MiB; halving this limit halves the possible number of users.
+"""
+
+DEFAULT_TOKEN_LIFETIME_S = 900
 MIN_TOKEN_S, MAX_TOKEN_S = 30, 30 * 86400
 """The lifetime of a token: the stock default and its range."""
 KINDS = ("users", "roles", "policies", "rules")
 
 
 class TooManyItems(Refused):
-    """The document would be longer than MAX_BYTES."""
+    """The encoded users, roles, policies and rules would exceed MAX_BYTES."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class User:
-    """A user. Later entries in `roles` override earlier ones.
+    """An API user. Later entries in `roles` override earlier ones.
 
-    With `is_run_as_limited`, an authorization context gives no role that may change security, because the person who
-    allowed the context had no such right.
+    With `is_run_as_limited`, a `run_as` login gets no role that can edit roles, policies or security rules. The flag is
+    set when the person who enabled `run_as` lacked that permission.
     """
 
     id: int
@@ -60,7 +63,10 @@ class SecurityRole:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityRule:
-    """A security rule; see `context`."""
+    """A rule that grants roles to a log-in whose authorization context matches it.
+
+    The `context` module describes the syntax.
+    """
 
     id: int
     name: str
@@ -69,9 +75,11 @@ class SecurityRule:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Security:
-    """The complete security data. `highest` holds the last number of each kind, because numbers are not reused.
+    """All users, roles, policies, security rules and token settings of the API.
 
-    `change` identifies the change that made this value, so that its author recognizes it.
+    `highest` holds the last id assigned for each entity type, because ids are never reused.
+
+    `change` is the id of the edit that produced this value; the writing node uses it to recognize its own write.
     """
 
     users: Mapping[int, User]
@@ -80,16 +88,16 @@ class Security:
     rules: Mapping[int, SecurityRule]
     highest: Mapping[str, int]
     generation: int = 0
-    token_s: int = TOKEN_S
+    token_s: int = DEFAULT_TOKEN_LIFETIME_S
     mode: str = "white"
     change: str = ""
 
-    def user_named(self, name: str) -> User | None:
-        """The user with exactly this name."""
+    def find_user(self, name: str) -> User | None:
+        """Return the user with exactly this name, or None if there is none."""
         return next((user for user in self.users.values() if user.name == name), None)
 
-    def rights(self, roles: Iterable[int]) -> Rights:
-        """The combined rights of the roles, in their order."""
+    def rights_for_roles(self, roles: Iterable[int]) -> Rights:
+        """Return the combined permissions of these roles; later roles override earlier ones."""
         policies = [
             self.policies[policy]
             for role in roles
@@ -99,40 +107,51 @@ class Security:
         ]
         return Rights(policies, self.mode)
 
-    def administers(self, roles: Iterable[int]) -> bool:
-        """True when a policy of these roles allows changes of roles, policies or security rules, and so any right.
+    def roles_can_edit_permissions(self, role_ids: Iterable[int]) -> bool:
+        """Return True if a policy of these roles allows editing roles, policies or security rules.
 
-        Only policies count: in the mode `black` every user may do so until a policy denies it.
+        A user with such a role can obtain any permission.
+
+        Only explicit policies count, although the RBAC mode `black` allows every action that no policy denies.
         """
-        rights = Rights(self.rights(roles).policies, "white")
-        things = (("role:id", self.roles), ("policy:id", self.policies), ("rule:id", self.rules))
+        rights = Rights(self.rights_for_roles(role_ids).policies, "white")
+        tables = (("role:id", self.roles), ("policy:id", self.policies), ("rule:id", self.rules))
         return any(
-            rights.allows("security:update", {resource: (str(number),)})
-            for resource, numbers in things
-            for number in numbers
+            rights.allows("security:update", {resource: (str(item_id),)})
+            for resource, item_ids in tables
+            for item_id in item_ids
         )
 
-    def roles_of_context(self, user: User, given: dict[str, Any]) -> tuple[int, ...]:
-        """The roles that the context gives to the user: those with a matching security rule."""
+    def roles_granted_by_context(self, user: User, auth_context: dict[str, Any]) -> tuple[int, ...]:
+        """Return the ids of the roles that have a security rule matching the user's authorization context."""
         return tuple(
             role
-            for role in self._roles_with_rules(user)
+            for role in self._roles_grantable_by_context(user)
             if any(
-                rule in self.rules and context.rule_matches(self.rules[rule].rule, given)
+                rule in self.rules and context.rule_matches(self.rules[rule].rule, auth_context)
                 for rule in self.roles[role].rules
             )
         )
 
-    def reachable_roles(self, user: User) -> tuple[int, ...]:
-        """The roles that the user can get by any kind of log-in."""
-        return (*user.roles, *(self._roles_with_rules(user) if user.allow_run_as else ()))
+    def list_obtainable_roles(self, user: User) -> tuple[int, ...]:
+        """Return the ids of all roles that the user can obtain: the assigned roles, and those that an authorization
+        context could grant.
+        """
+        return (*user.roles, *(self._roles_grantable_by_context(user) if user.allow_run_as else ()))
 
-    def _roles_with_rules(self, user: User) -> list[int]:
+    def _roles_grantable_by_context(self, user: User) -> list[int]:
         role_ids = [role.id for role in self.roles.values() if role.rules]
-        return [role for role in role_ids if not (user.is_run_as_limited and self.administers([role]))]
+        return [
+            role
+            for role in role_ids
+            if not (user.is_run_as_limited and self.roles_can_edit_permissions([role]))
+        ]
 
-    def stamp(self, user: User, roles: Sequence[int]) -> str:
-        """A digest of the data behind a token. The token is invalid as soon as the digest changes."""
+    def token_validity_digest(self, user: User, roles: Sequence[int]) -> str:
+        """Return a digest of the user, role and configuration versions that a token depends on.
+
+        The token is invalid as soon as the digest changes.
+        """
         parts = [self.generation, self.token_s, self.mode, user.id, user.generation]
         parts += [f"{role}.{self.roles[role].generation if role in self.roles else 'gone'}" for role in roles]
         return hashlib.blake2b(json.dumps(parts).encode(), digest_size=8).hexdigest()
@@ -147,8 +166,8 @@ def _built_in_policies() -> dict[int, Policy]:
     }
 
 
-def first_security(passwords: Mapping[str, str]) -> Security:
-    """The security data of a new cluster; `passwords` are hashes by user name."""
+def build_initial_security(password_hashes: Mapping[str, str]) -> Security:
+    """Build the built-in users, roles, policies and rules of a new cluster. `password_hashes` is keyed by user name."""
     policies = _built_in_policies()
     rules = {
         number: SecurityRule(id=number, name=name, rule=dict(rule))
@@ -162,7 +181,7 @@ def first_security(passwords: Mapping[str, str]) -> Security:
                 policy.id
                 for family in families.split()
                 for policy in policies.values()
-                if policy.name.startswith(f"{family}_") and _is_policy_of_family(policy.name, family)
+                if policy.name.startswith(f"{family}_") and _is_policy_in_family(policy.name, family)
             ),
             rules=tuple(rules) if number == rights_table.ADMINISTRATOR else (),
         )
@@ -172,7 +191,7 @@ def first_security(passwords: Mapping[str, str]) -> Security:
         number: User(
             id=number,
             name=name,
-            password=passwords[name],
+            password=password_hashes[name],
             allow_run_as=True,
             roles=(rights_table.ADMINISTRATOR,),
         )
@@ -182,15 +201,15 @@ def first_security(passwords: Mapping[str, str]) -> Security:
     return Security(users=users, roles=roles, policies=policies, rules=rules, highest=highest)
 
 
-def _is_policy_of_family(policy: str, family: str) -> bool:
-    return "_" not in policy.removeprefix(f"{family}_")
+def _is_policy_in_family(policy_name: str, family_prefix: str) -> bool:
+    return "_" not in policy_name.removeprefix(f"{family_prefix}_")
 
 
 # -- encoding ---------------------------------------------------------------------------------------------------
 
 
 def encode_security(security: Security) -> bytes:
-    """Encode the data as a JSON document."""
+    """Encode the users, roles, policies, rules and token settings as a JSON document."""
     values = {
         **{kind: [asdict(entry) for entry in getattr(security, kind).values()] for kind in KINDS},
         "highest": dict(security.highest),
@@ -203,17 +222,17 @@ def encode_security(security: Security) -> bytes:
 
 
 def decode_security(text: bytes) -> Security:
-    """Decode a document; `PeerError` when it is invalid. Unknown members are ignored.
+    """Decode the JSON security document, ignoring unknown fields. Raises `PeerError` if it is invalid.
 
     The built-in policies always come from this version, because nobody can change them. New rights thereby reach the
     built-in roles at once.
     """
     try:
         values: Any = json.loads(text)
-        users = [_decode_record(User, entry, _USER) for entry in values["users"]]
-        roles = [_decode_record(SecurityRole, entry, _ROLE) for entry in values["roles"]]
-        policies = [_decode_record(Policy, entry, _POLICY) for entry in values["policies"]]
-        rules = [_decode_record(SecurityRule, entry, _RULE) for entry in values["rules"]]
+        users = [_build_type_checked_dataclass(User, entry, _USER) for entry in values["users"]]
+        roles = [_build_type_checked_dataclass(SecurityRole, entry, _ROLE) for entry in values["roles"]]
+        policies = [_build_type_checked_dataclass(Policy, entry, _POLICY) for entry in values["policies"]]
+        rules = [_build_type_checked_dataclass(SecurityRule, entry, _RULE) for entry in values["rules"]]
         security = Security(
             users={entry.id: entry for entry in users},
             roles={entry.id: entry for entry in roles},
@@ -227,7 +246,7 @@ def decode_security(text: bytes) -> Security:
         )
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise PeerError("the security document is damaged") from error
-    if not all(context.is_rule(rule.rule) for rule in security.rules.values()) or security.mode not in (
+    if not all(context.is_valid_rule(rule.rule) for rule in security.rules.values()) or security.mode not in (
         "white",
         "black",
     ):
@@ -244,22 +263,26 @@ _USER = {
     "generation": int,
     "is_run_as_limited": bool,
 }
-_LATER = {"is_run_as_limited": False}
-"""Members that older documents lack, with their default values."""
+_ADDED_FIELD_DEFAULTS = {"is_run_as_limited": False}
+"""Default values for the fields that documents from older versions lack."""
 
 _ROLE = {"id": int, "name": str, "policies": tuple, "rules": tuple, "generation": int}
 _POLICY = {"id": int, "name": str, "actions": tuple, "resources": tuple, "effect": str}
 _RULE = {"id": int, "name": str, "rule": dict}
 
 
-def _decode_record(kind: type[Any], values: Any, types: Mapping[str, type]) -> Any:
-    members, values = {}, {**_LATER, **values}
-    for name, wanted in types.items():
-        value = tuple(values[name]) if wanted is tuple and isinstance(values[name], list) else values[name]
-        if type(value) is not wanted:
+def _build_type_checked_dataclass(
+    record_type: type[Any], values: Any, field_types: Mapping[str, type]
+) -> Any:
+    members, values = {}, {**_ADDED_FIELD_DEFAULTS, **values}
+    for name, expected_type in field_types.items():
+        value = (
+            tuple(values[name]) if expected_type is tuple and isinstance(values[name], list) else values[name]
+        )
+        if type(value) is not expected_type:
             raise ValueError(name)
         members[name] = value
-    return kind(**members)
+    return record_type(**members)
 
 
 def _require_int(value: Any) -> int:
@@ -268,10 +291,13 @@ def _require_int(value: Any) -> int:
     return value
 
 
-def end_tokens(
-    security: Security, *, users: Iterable[int] = (), roles: Iterable[int] = (), everybody: bool = False
+def revoke_tokens(
+    security: Security, *, users: Iterable[int] = (), roles: Iterable[int] = (), revoke_all: bool = False
 ) -> Security:
-    """End the tokens of these users, the tokens with these roles, or all tokens."""
+    """Return a copy of `security` in which the API tokens of the given users and roles are invalid.
+
+    With `revoke_all`, every token becomes invalid.
+    """
     changed_users = dict(security.users)
     for number in users:
         if number in changed_users:
@@ -286,5 +312,5 @@ def end_tokens(
         security,
         users=changed_users,
         roles=changed_roles,
-        generation=security.generation + int(everybody),
+        generation=security.generation + int(revoke_all),
     )

@@ -1,7 +1,7 @@
-"""The note of a node that has newer users than the engine. Pure.
+"""A marker by which a node announces that its local copy of the API users is newer than the cluster engine's. Pure.
 
-After the engine lost its data, a master may fill it from an old copy. A node with a newer copy then stores this note.
-Until `garrison cluster recover` gives the table a new id, all nodes admit only the users that the note confirms.
+After the engine lost its data, a master may fill it from an old copy. A node with a newer copy then stores this marker.
+Until `garrison cluster recover` gives the table a new id, all nodes admit only the users that the marker confirms.
 """
 
 from __future__ import annotations
@@ -20,30 +20,36 @@ from garrison.core.rpc import decode
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewerCopy:
-    """`table` is the id of the engine's outdated table. `users` has a digest of each user of the newer `copy`."""
+    """A marker which announces that a node's local copy of the API users is newer than the copy in NATS JetStream.
+
+    `table` is the id of the outdated key-value bucket. `users` holds a digest of each user in the newer `copy`.
+    """
 
     table: str
     copy: TableCopy
     users: frozenset[str]
 
-    def confirms(self, security: Security, user: User) -> bool:
-        """True when the newer copy has this user, with the same password and rights."""
+    def has_identical_user(self, security: Security, user: User) -> bool:
+        """Return True if the node with newer API users has this user too, with the same password and permissions."""
         return _user_digest(security, user) in self.users
 
 
-def newer_copy_of(security: Security, copy: TableCopy, table: str) -> NewerCopy:
-    """Return the note about a node's own data."""
+def build_newer_copy_marker(security: Security, local_copy: TableCopy, outdated_table_id: str) -> NewerCopy:
+    """Build the marker which announces that this node has newer API users than NATS JetStream."""
     users = frozenset(_user_digest(security, user) for user in security.users.values())
-    return NewerCopy(table=table, copy=copy, users=users)
+    return NewerCopy(table=outdated_table_id, copy=local_copy, users=users)
 
 
-def encode_newer_copy(note: NewerCopy) -> bytes:
-    """Return the entry's text."""
-    return msgspec.json.encode(note)
+def encode_newer_copy_marker(marker: NewerCopy) -> bytes:
+    """Encode the marker as JSON for the NATS key-value bucket."""
+    return msgspec.json.encode(marker)
 
 
-def decode_newer_copy(text: bytes) -> NewerCopy | None:
-    """Return the note; None for a withdrawn one (`{}`) and for a damaged one."""
+def decode_newer_copy_marker(text: bytes) -> NewerCopy | None:
+    """Decode the JSON marker which announces that a node has newer API users.
+
+    Returns None if the marker is withdrawn (`{}`) or damaged.
+    """
     try:
         return decode(text, NewerCopy)
     except PeerError:
@@ -51,5 +57,5 @@ def decode_newer_copy(text: bytes) -> NewerCopy | None:
 
 
 def _user_digest(security: Security, user: User) -> str:
-    parts = [user.name, user.password, user.allow_run_as, security.stamp(user, user.roles)]
+    parts = [user.name, user.password, user.allow_run_as, security.token_validity_digest(user, user.roles)]
     return hashlib.blake2b(json.dumps(parts).encode(), digest_size=16).hexdigest()

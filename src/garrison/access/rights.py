@@ -18,29 +18,32 @@ from garrison.core.errors import Refused
 T = TypeVar("T")
 
 Facts = Mapping[str, Sequence[str]]
-"""The properties of one resource: `{"agent:id": ["004"], "agent:group": ["default"]}`."""
+"""The attributes of one resource that policies match on: `{"agent:id": ["004"], "agent:group": ["default"]}`."""
 
-NOTHING: Facts = {"*:*": ("*",)}
-"""The properties for actions without a resource."""
+NO_RESOURCE: Facts = {"*:*": ("*",)}
+"""The placeholder attributes for actions that apply to no resource."""
 
 _RESOURCE = re.compile(r"[\w*]+:[\w*]+:[\w*\-.%]+", re.ASCII)
 _ACTION = re.compile(r"[a-z-]+:[a-z_]+")
 MAX_PARTS = 4
-"""Conditions that one resource of a policy may combine."""
+"""Maximum number of conditions joined with `&` in one policy resource."""
 
-DENIED = 4000
-"""The error number of a missing right."""
+PERMISSION_DENIED_CODE = 4000
+"""The API error code for a missing permission."""
 
 
 class FailedItems(Protocol):
-    """Collects the items of a request that failed while others went on."""
+    """Collects the items of a bulk request that failed, while the remaining items are still processed."""
 
-    def add(self, identity: str, code: int, detail: str = "") -> None: ...
+    def add(self, item_id: str, code: int, detail: str = "") -> None: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Policy:
-    """A policy. `resources` are unparsed; `effect` is `allow` or `deny`."""
+    """An RBAC policy that allows or denies actions on resources.
+
+    `resources` are unparsed strings; `effect` is `allow` or `deny`.
+    """
 
     id: int
     name: str
@@ -49,14 +52,14 @@ class Policy:
     effect: str
 
 
-def is_resource(text: str) -> bool:
-    """True for `type:attribute:value`, or up to MAX_PARTS of them joined with `&`."""
+def is_valid_resource(text: str) -> bool:
+    """Return True if the text has the format `type:attribute:value`, or up to MAX_PARTS such parts joined with `&`."""
     parts = text.split("&")
     return len(parts) <= MAX_PARTS and all(_RESOURCE.fullmatch(part) for part in parts)
 
 
-def is_action(text: str) -> bool:
-    """True for a text in the format of an action."""
+def is_valid_action(text: str) -> bool:
+    """Return True if the text has the format of an RBAC action, such as `agent:read`."""
     return _ACTION.fullmatch(text) is not None
 
 
@@ -65,20 +68,23 @@ class _Statement:
     parts: tuple[tuple[str, str], ...]
     is_allowed: bool
 
-    def fits(self, facts: Facts) -> bool:
+    def matches_resource(self, attributes: Facts) -> bool:
         for key, value in self.parts:
-            fact_values = facts.get(key, ())
-            if not fact_values or (value != "*" and value not in fact_values):
+            attribute_values = attributes.get(key, ())
+            if not attribute_values or (value != "*" and value not in attribute_values):
                 return False
         return True
 
-    def covers(self, kind: str) -> bool:
-        """True when the statement applies to all resources of the kind."""
-        return self.parts == ((kind, "*"),)
+    def covers_all_resources_of_type(self, resource_type: str) -> bool:
+        """Return True if the policy statement is a wildcard for all resources of this type, such as `agent:id:*`."""
+        return self.parts == ((resource_type, "*"),)
 
 
 class Rights:
-    """The rights of one caller; `policies` are in the order of the roles and within each role."""
+    """The RBAC permissions of one API caller.
+
+    `policies` are ordered by role and within each role; later policies override earlier ones.
+    """
 
     def __init__(self, policies: Iterable[Policy], mode: str) -> None:
         self.mode = mode
@@ -92,73 +98,85 @@ class Rights:
                     for resource in policy.resources
                 )
 
-    def allows(self, action: str, facts: Facts = NOTHING) -> bool:
-        """True when the action is allowed on that resource."""
+    def allows(self, action: str, attributes: Facts = NO_RESOURCE) -> bool:
+        """Return True if the action is allowed on the resource with these attributes."""
         for statement in reversed(self._statements.get(action, ())):
-            if statement.fits(facts):
+            if statement.matches_resource(attributes):
                 return statement.is_allowed
         return self._default
 
-    def allows_all(self, action: str, kind: str) -> bool:
-        """True when the action is allowed on all resources of the kind, such as `agent:id`.
+    def allows_on_all_resources(self, action: str, resource_type: str) -> bool:
+        """Return True if the action is allowed on every resource of this type, such as `agent:id`.
 
-        The caller can then skip the check of each resource. A statement on all resources of another kind does not
-        count.
+        The caller can then skip checking each resource. A wildcard for a different resource type does not count.
         """
         statements = self._statements.get(action, [])
         if not statements:
             return self._default
         return all(statement.is_allowed for statement in statements) and (
-            self._default or any(statement.covers(kind) for statement in statements)
+            self._default
+            or any(statement.covers_all_resources_of_type(resource_type) for statement in statements)
         )
 
-    def allows_any(self, action: str) -> bool:
-        """False when the action is allowed on no resource at all."""
+    def allows_on_any_resource(self, action: str) -> bool:
+        """Return True if the action may be allowed on at least one resource."""
         statements, kinds = self._statements.get(action, []), ACTIONS[action][1]
         if any(
             statement.is_allowed and {kind for kind, _ in statement.parts} <= set(kinds)
             for statement in statements
         ):
             return True
-        things = [kind for kind in kinds if not kind.endswith(":group")]
+        item_kinds = [kind for kind in kinds if not kind.endswith(":group")]
         return self._default and not all(
-            any(statement.covers(kind) for statement in statements) for kind in things
+            any(statement.covers_all_resources_of_type(kind) for statement in statements)
+            for kind in item_kinds
         )
 
-    def require(self, action: str, facts: Facts = NOTHING) -> None:
-        """Error 4000 unless the action is allowed on that resource."""
-        if not self.allows(action, facts):
-            raise Refused(f"you may not {action} this", DENIED)
+    def require_permission(self, action: str, attributes: Facts = NO_RESOURCE) -> None:
+        """Raise API error 4000 (permission denied) unless the action is allowed on the resource with these attributes."""
+        if not self.allows(action, attributes):
+            raise Refused(f"you may not {action} this", PERMISSION_DENIED_CODE)
 
-    def require_on_any_resource(self, action: str) -> None:
-        """Error 4000 when the action is allowed on no resource at all."""
-        if not self.allows_any(action):
-            raise Refused(f"you may not {action} anything", DENIED)
+    def require_permission_on_any_resource(self, action: str) -> None:
+        """Raise API error 4000 (permission denied) if the action is allowed on no resource at all."""
+        if not self.allows_on_any_resource(action):
+            raise Refused(f"you may not {action} anything", PERMISSION_DENIED_CODE)
 
-    def visible(self, action: str, things: Sequence[T], facts: Callable[[T], Facts]) -> Sequence[T]:
-        """The resources on which the action is allowed. General lists leave the others out without an error."""
-        kinds = [kind for kind in facts(things[0]) if not kind.endswith(":group")] if things else []
-        if any(self.allows_all(action, kind) for kind in kinds):
-            return things
-        return [thing for thing in things if self.allows(action, facts(thing))]
+    def filter_allowed_resources(
+        self, action: str, resources: Sequence[T], get_attributes: Callable[[T], Facts]
+    ) -> Sequence[T]:
+        """Return the resources on which the action is allowed. The others are omitted without an error."""
+        kinds = (
+            [kind for kind in get_attributes(resources[0]) if not kind.endswith(":group")]
+            if resources
+            else []
+        )
+        if any(self.allows_on_all_resources(action, kind) for kind in kinds):
+            return resources
+        return [resource for resource in resources if self.allows(action, get_attributes(resource))]
 
-    def chosen(
-        self, action: str, ids: Iterable[str], facts: Callable[[str], Facts], failures: FailedItems
+    def filter_allowed_ids(
+        self, action: str, ids: Iterable[str], get_attributes: Callable[[str], Facts], failures: FailedItems
     ) -> list[str]:
-        """The given ids on which the action is allowed, once each; the others are failures with code 4000.
+        """Return the ids on which the action is allowed, without duplicates.
 
-        Error 4000 when all ids are denied.
+        Denied ids go into `failures` with code 4000.
+
+        Raises API error 4000 if all ids are denied.
         """
-        is_allowed = {identity: self.allows(action, facts(identity)) for identity in dict.fromkeys(ids)}
+        is_allowed = {item_id: self.allows(action, get_attributes(item_id)) for item_id in dict.fromkeys(ids)}
         if is_allowed and not any(is_allowed.values()):
-            raise Refused(f"you may not {action} any of these", DENIED)
-        for identity, allowed in is_allowed.items():
+            raise Refused(f"you may not {action} any of these", PERMISSION_DENIED_CODE)
+        for item_id, allowed in is_allowed.items():
             if not allowed:
-                failures.add(identity, DENIED, f"you may not {action} this")
-        return [identity for identity, allowed in is_allowed.items() if allowed]
+                failures.add(item_id, PERMISSION_DENIED_CODE, f"you may not {action} this")
+        return [item_id for item_id, allowed in is_allowed.items() if allowed]
 
-    def listed(self) -> dict[str, dict[str, str]]:
-        """Action -> resource -> effect; the last policy decides for equal resources."""
+    def effects_by_action(self) -> dict[str, dict[str, str]]:
+        """Return the permissions as `{action: {resource: effect}}`.
+
+        If policies name the same resource, the last policy wins.
+        """
         effects: dict[str, dict[str, str]] = {}
         for policy in self.policies:
             for action in policy.actions:

@@ -92,7 +92,7 @@ RESOURCES: dict[str, str] = {
     "rule:id": "a security rule by its id",
 }
 
-EXAMPLES = {
+EXAMPLE_RESOURCE_VALUES = {
     "*:*": "*",
     "agent:id": "001",
     "agent:group": "default",
@@ -106,7 +106,7 @@ EXAMPLES = {
     "policy:id": "1",
     "rule:id": "1",
 }
-"""Kind of resource -> a sample value for the examples of policies."""
+"""A sample value for each resource type, used in example policies."""
 
 _SECURITY = ("role:id:*", "policy:id:*", "user:id:*", "rule:id:*")
 
@@ -168,7 +168,10 @@ POLICIES: tuple[tuple[str, str, tuple[str, ...]], ...] = (
     ("task_status_task", "task:status", ("*:*:*",)),
     ("events_ingest_events", "event:ingest", ("*:*:*",)),
 )
-"""(name, actions, resources); ids count from 1 in this order. All allow."""
+"""The built-in policies as (name, actions, resources).
+
+Ids count from 1 in this order. Each policy has the effect `allow`.
+"""
 
 ROLES: tuple[tuple[str, str], ...] = (
     (
@@ -187,7 +190,7 @@ ROLES: tuple[tuple[str, str], ...] = (
     ("cluster_readonly", "cluster_read"),
     ("cluster_admin", "cluster_all"),
 )
-"""(name, families of policies); ids count from 1 in this order."""
+"""The built-in roles as (name, name prefixes of the role's policies). Ids count from 1 in this order."""
 
 RULES = (
     ("wui_elastic_admin", {"FIND": {"username": "elastic"}}),

@@ -8,13 +8,13 @@ The master creates missing entries, from its local copy if it has one. The key i
 another key therefore knows that the engine lost its data. It keeps its copy until `garrison cluster recover` restores it,
 or adds the digest of its key to `replaces`.
 
-A node with the same key may have a newer copy than the one that filled the engine. `table` tells it so (see
+A node with the same key may have a newer copy than the one that filled the engine. It detects this from `table` (see
 `coordination.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as
 its id.
 
-Every change is a compare-and-set of the whole document. A random mark in the document lets its author recognize the
-change when the engine's answer was lost. Each node keeps a copy on its disk (mode 0600) and uses it while the engine is
-away.
+Every change is a compare-and-set of the whole document. A random mark in the document lets the writer recognize its
+change when the engine's response was lost. Each node keeps a copy on its disk (mode 0600) and uses it while the engine
+is unavailable.
 """
 
 from __future__ import annotations
@@ -31,17 +31,22 @@ from typing import Any, TypeVar
 
 from garrison.access import passwords, rights_table
 from garrison.access.importing import import_users
-from garrison.access.local_copy_store import SecurityCopy
+from garrison.access.local_copy_store import LocalSecurityFiles
 from garrison.access.model import (
     MAX_BYTES,
     Security,
     TooManyItems,
     User,
+    build_initial_security,
     decode_security,
     encode_security,
-    first_security,
 )
-from garrison.access.newer_copy import NewerCopy, decode_newer_copy, encode_newer_copy, newer_copy_of
+from garrison.access.newer_copy import (
+    NewerCopy,
+    build_newer_copy_marker,
+    decode_newer_copy_marker,
+    encode_newer_copy_marker,
+)
 from garrison.access.token import KeyPair, new_key_pair
 from garrison.cluster.recovery.stores import NEWER_USERS_KEY
 from garrison.cluster.rpc.recovery import ImportedUsers
@@ -51,9 +56,9 @@ from garrison.coordination.table_id import (
     TableCopy,
     TableId,
     encode_table_id,
+    get_stored_table_id,
+    new_id_for_table_restored_from_copy,
     renew_table_id,
-    stored_table_id,
-    table_id_from_copy,
 )
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -69,21 +74,27 @@ from garrison.core.errors import (
     WrongRevision,
 )
 from garrison.core.limits.rate import RateLimit
-from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
+from garrison.core.tasks import (
+    Stop,
+    TaskSet,
+    keep_bucket_watch_running,
+    run_with_restart_on_error,
+    sleep_or_stop,
+)
 
 log = logging.getLogger(__name__)
 
 BUCKET, DOCUMENT, KEYS, REPLACES, TABLE = "security", "document", "keys", "replaces", "table"
-MAX_REPLACED = 100
-"""Digests of former keys."""
+MAX_REPLACED_KEYS = 100
+"""Maximum number of stored digests of former token keys."""
 
-CHANGE_WITHIN_S = 12.0
-"""Time to wait for the engine."""
+CHANGE_TIMEOUT_S = 12.0
+"""How long a change is retried while the cluster engine is unavailable."""
 
 RETRY_S = 0.2
 
 LOOKUPS_PER_S = 20
-"""Lookups in the engine for tokens that this node does not know, which any caller can cause."""
+"""Rate limit for the cluster engine reads that unknown tokens trigger, because any caller can send such tokens."""
 
 
 _LOST = "the cluster engine lost the API's users, and this node keeps them: run garrison cluster recover"
@@ -96,24 +107,29 @@ R = TypeVar("R")
 
 
 class SecurityStore:
-    """The cluster's security data as this node reads and changes it. `is_master` is called each time."""
+    """Reads and changes the cluster-wide API users, roles and token signing key, and caches them on this node's disk.
+
+    The `is_master` callback is evaluated on every use, because the master can change.
+    """
 
     def __init__(
         self,
         link: ClusterLink,
         root: Path,
-        first_settings: Mapping[str, Any],
+        initial_settings: Mapping[str, Any],
         clock: Clock,
         entropy: Entropy,
         is_master: Callable[[], bool],
         show_passwords: Callable[[dict[str, str]], None] = lambda new_passwords: None,
     ) -> None:
-        """`first_settings` are those of `security.yaml`. `show_passwords` gets the passwords of a new cluster once, by
-        user."""
+        """Create the store. `initial_settings` holds the token lifetime and RBAC mode from `security.yaml`.
+
+        `show_passwords` is called once with a new cluster's initial passwords, keyed by user name.
+        """
         self._link = link
-        self._files = SecurityCopy(Home(root).api_yaml.parent / "security")
-        self._saved = Home(root).restored_users
-        self._first_settings = first_settings
+        self._files = LocalSecurityFiles(Home(root).api_yaml.parent / "security")
+        self._restored_users_path = Home(root).restored_users
+        self._initial_settings = initial_settings
         self._clock = clock
         self._entropy = entropy
         self._is_master = is_master
@@ -121,99 +137,122 @@ class SecurityStore:
         self._current: tuple[Security, int] | None = None
         self._keys: KeyPair | None = None
         self.copy = TableCopy()
-        """The origin of this node's data."""
+        """The id and revision of the NATS key-value bucket from which this node's local copy of the API users was read.
+        """
         self._table = TableId()
-        """The id of the engine's table when this node last found that it may follow it."""
-        self._open: Bucket | None = None
+        """The id of the `security` bucket when this node last accepted the bucket's data."""
+        self._bucket: Bucket | None = None
         self._lookups = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
         self._copy_is_stale = asyncio.Event()
         self._is_lost = False
         self._are_first_passwords_stale = False
         self.is_loss_expected: Callable[[], bool] = lambda: False
-        """True while this node fills a new engine, so that the log has no alarm."""
+        """A callback that returns True while this node restores data into a new NATS JetStream cluster.
+
+        The data loss alarm is not logged during that time.
+        """
         self._newer: NewerCopy | None = None
         self.ready = asyncio.Event()
         """Set when this node has users and keys, from the engine or from its local copy."""
 
     # -- reading ------------------------------------------------------------------------------------------------
 
-    def security(self) -> Security:
-        """The present security data; error 4021 before this node has it."""
+    def current_security(self) -> Security:
+        """Return the current users, roles, policies and rules.
+
+        Raises API error 4021 if this node has not loaded them yet.
+        """
         if self._current is None:
             raise Refused("this node has not read the security configuration from the cluster yet", 4021)
         return self._current[0]
 
-    def admitted_user(self, name: str) -> User | None:
-        """The user of this name; None also when another node's newer copy has deleted or changed the user."""
-        security = self.security()
-        user = security.user_named(name)
-        return user if user is None or self._newer is None or self._newer.confirms(security, user) else None
+    def find_user_for_login(self, name: str) -> User | None:
+        """Return the user with this name.
 
-    def keys(self) -> KeyPair:
-        """The key pair of the tokens; error 6003 before this node has it."""
+        Returns None if the user is unknown. Also returns None if a node has newer API users than NATS JetStream, and
+        this user is missing or different there.
+        """
+        security = self.current_security()
+        user = security.find_user(name)
+        return (
+            user
+            if user is None or self._newer is None or self._newer.has_identical_user(security, user)
+            else None
+        )
+
+    def token_key_pair(self) -> KeyPair:
+        """Return the key pair that signs tokens. Raises API error 6003 if this node has not loaded it yet."""
         if self._keys is None:
             raise Refused("this node has not read the key of the tokens from the cluster yet", 6003)
         return self._keys
 
-    async def refresh(self) -> bool:
-        """Read the engine again. False when it is away or was read too often."""
-        if not self._lookups.allows("engine", self._clock.monotonic()):
+    async def reload_from_cluster(self) -> bool:
+        """Reload the API users, roles and token key from NATS JetStream, and return True on success.
+
+        Returns False if JetStream is unavailable or has lost its data. Also returns False if reloads exceed the rate
+        limit.
+        """
+        if not self._lookups.try_acquire("engine", self._clock.monotonic()):
             return False
         try:
             bucket = await self._open_bucket()
-            if not await self._has_our_data(bucket):
+            if not await self._verify_cached_users_not_lost(bucket):
                 return False
             for name in (KEYS, DOCUMENT):
                 if (entry := await bucket.get(name)) is not None:
-                    self._apply_entry(entry)
+                    self._apply_bucket_entry_to_local_copy(entry)
         except CoordinationError:
             return False
         return True
 
     # -- changing -----------------------------------------------------------------------------------------------
 
-    async def change(self, make: Callable[[Security], tuple[Security, R]]) -> R:
-        """Apply `make` to the present data and return its result after the new data is stored.
+    async def update_security_data(self, transform: Callable[[Security], tuple[Security, R]]) -> R:
+        """Update the cluster's API users, roles and policies with compare-and-set.
 
-        `make` runs again when another change came first. The call waits briefly while the engine elects a leader, and
-        then raises `ClusterUnavailable`.
+        `transform` maps the current data to (new data, result), and that result is returned.
+
+        `transform` runs again if a concurrent update wins. While NATS JetStream is unavailable, the call retries for
+        CHANGE_TIMEOUT_S and then raises `ClusterUnavailable`.
         """
-        until = self._clock.monotonic() + CHANGE_WITHIN_S
-        mark = self._entropy.bytes(8).hex()
+        deadline = self._clock.monotonic() + CHANGE_TIMEOUT_S
+        change_id = self._entropy.bytes(8).hex()
         outcome: R | None = None
-        is_tried = False
+        was_write_attempted = False
         while True:
             try:
                 bucket = await self._open_bucket()
-                if not await self._has_our_data(bucket):
-                    raise ClusterDataLost(self.alarm())
+                if not await self._verify_cached_users_not_lost(bucket):
+                    raise ClusterDataLost(self.data_loss_alarm())
                 if self._newer is not None:  # the recovery would undo the change
                     raise ClusterDataLost(_OUTDATED)
                 entry = await bucket.get(DOCUMENT)
                 if entry is None:
                     raise ClusterUnavailable("the security configuration has not been made yet")
                 before = decode_security(entry.value)
-                if is_tried and before.change == mark:
-                    self._apply_entry(entry)
+                if was_write_attempted and before.change == change_id:
+                    self._apply_bucket_entry_to_local_copy(entry)
                     return outcome  # type: ignore[return-value]
-                after, outcome = make(before)
+                after, outcome = transform(before)
                 if after == before:
                     return outcome
-                text = self._encode_within_limit(replace(after, change=mark))
-                is_tried = True
+                text = self._encode_security_within_size_limit(replace(after, change=change_id))
+                was_write_attempted = True
                 revision = await bucket.update(DOCUMENT, text, entry.revision)
-                self._apply_entry(BucketEntry(key=DOCUMENT, value=text, revision=revision))
+                self._apply_bucket_entry_to_local_copy(
+                    BucketEntry(key=DOCUMENT, value=text, revision=revision)
+                )
                 return outcome
             except WrongRevision:
                 continue
             except ClusterDataLost:
                 raise
             except ClusterUnavailable:
-                if self._clock.monotonic() >= until:
+                if self._clock.monotonic() >= deadline:
                     raise
                 await self._clock.sleep(RETRY_S)
 
-    def _encode_within_limit(self, security: Security) -> bytes:
+    def _encode_security_within_size_limit(self, security: Security) -> bytes:
         text = encode_security(security)
         if len(text) > MAX_BYTES:
             raise TooManyItems("there are too many users, roles and policies: delete some first", 1000)
@@ -221,102 +260,137 @@ class SecurityStore:
 
     # -- backups ------------------------------------------------------------------------------------------------
 
-    def export(self) -> bytes:
-        """This node's document; empty before it has one."""
+    def export_security_json(self) -> bytes:
+        """Return this node's security data as JSON for a backup, or empty bytes if it is not loaded yet."""
         return encode_security(self._current[0]) if self._current is not None else b""
 
-    async def import_saved(self, *, is_tried: bool, is_replacing: bool) -> ImportedUsers:
-        """Import the users that `garrison restore` left for this node; see `importing`. `StoreError` for a bad file."""
+    async def import_backup_users(self, *, is_dry_run: bool, should_replace_existing: bool) -> ImportedUsers:
+        """Import the API users from the file that `garrison restore` left on this node, and return a report.
+
+        Raises `StoreError` for a bad file.
+        """
         try:
-            saved = decode_security(await asyncio.to_thread(self._saved.read_bytes))
+            saved = decode_security(await asyncio.to_thread(self._restored_users_path.read_bytes))
         except (OSError, PeerError) as error:
-            raise StoreError(str(self._saved), str(error)) from error
-        if is_tried and self._current is not None:
-            return import_users(self.security(), saved, is_replacing=is_replacing)[1]
-        outcome = await self.change(lambda present: import_users(present, saved, is_replacing=is_replacing))
+            raise StoreError(str(self._restored_users_path), str(error)) from error
+        if is_dry_run and self._current is not None:
+            return import_users(
+                self.current_security(), saved, should_replace_existing=should_replace_existing
+            )[1]
+        outcome = await self.update_security_data(
+            lambda present: import_users(present, saved, should_replace_existing=should_replace_existing)
+        )
         if outcome.users:
             log.info("Restored %d users of the API. They have the passwords of the backup.", outcome.users)
             if not outcome.kept:
-                await asyncio.to_thread(self._files.drop_first_passwords)
+                await asyncio.to_thread(self._files.delete_initial_passwords)
         return outcome
 
-    async def _import_pending_restore(self, stop: Stop) -> None:
-        """Import the users of a restore that ran before the node's first start."""
-        while not stop.is_set() and await asyncio.to_thread(self._saved.exists):
+    async def _import_users_from_offline_restore(self, stop: Stop) -> None:
+        """Import the API users from a backup that `garrison restore` unpacked before this node's first start."""
+        while not stop.is_set() and await asyncio.to_thread(self._restored_users_path.exists):
             await self.ready.wait()
             try:
-                outcome = await self.import_saved(is_tried=False, is_replacing=False)
+                outcome = await self.import_backup_users(is_dry_run=False, should_replace_existing=False)
             except CoordinationError as error:
                 log.warning("The users of the backup are not restored yet: %s", error)
-                await pause(self._clock, CHANGE_WITHIN_S, stop)
+                await sleep_or_stop(self._clock, CHANGE_TIMEOUT_S, stop)
                 continue
             if outcome.differences:
                 log.error(
                     "This cluster has users of its own, so those of the backup are left out: see garrison restore"
                 )
-            await asyncio.to_thread(self._saved.unlink, missing_ok=True)
+            await asyncio.to_thread(self._restored_users_path.unlink, missing_ok=True)
 
     # -- following the engine -----------------------------------------------------------------------------------
 
     async def run(self, stop: Stop) -> None:
-        """Follow the engine until `stop`. While this node is the master, it creates missing data."""
+        """Keep this node's copy of the API users and roles in sync with NATS JetStream until `stop` is set.
+
+        On the master, also create the token key and the users if they are missing.
+        """
         if (saved := await asyncio.to_thread(self._files.load)) is not None:
             security, self._keys, copy = saved
             self.copy = (
-                copy if copy.table.id else replace(copy, table=_first_table_id(self._keys.private_pem()))
+                copy
+                if copy.table.id
+                else replace(copy, table=_table_id_from_token_key(self._keys.private_pem()))
             )
             self._current = (security, 0)
             self.ready.set()
         task_set = TaskSet("security")
-        task_set.start(keep_running(self._clock, self._save_copies, stop, name="security view"), name="view")
         task_set.start(
-            keep_running(self._clock, self._create_missing_as_master, stop, name="first security"),
+            run_with_restart_on_error(
+                self._clock, self._save_local_copy_on_change, stop, name="security view"
+            ),
+            name="view",
+        )
+        task_set.start(
+            run_with_restart_on_error(
+                self._clock, self._initialize_security_data_on_master, stop, name="first security"
+            ),
             name="first",
         )
         task_set.start(
-            keep_running(self._clock, self._import_pending_restore, stop, name="saved users"), name="saved"
+            run_with_restart_on_error(
+                self._clock, self._import_users_from_offline_restore, stop, name="saved users"
+            ),
+            name="saved",
         )
         try:
-            await follow(self._clock, self._watch_table, stop, name="security data")
+            await keep_bucket_watch_running(
+                self._clock, self._follow_security_bucket_changes, stop, name="security data"
+            )
         finally:
-            await task_set.end()
+            await task_set.cancel_all()
             if self._copy_is_stale.is_set():
-                await self._save_copy()
+                await self._save_local_copy()
 
-    async def _watch_table(self, stop: Stop) -> None:
-        async for change in (await self._open_bucket()).watch(stop, begins=self._watch_from_start):
+    async def _follow_security_bucket_changes(self, stop: Stop) -> None:
+        async for change in (await self._open_bucket()).watch(stop, on_connect=self._reset_watch_revision):
             if isinstance(change, BucketEntry):
-                if change.key in (KEYS, TABLE, NEWER_USERS_KEY) and not await self._has_our_data(
-                    await self._open_bucket()
-                ):
+                if change.key in (
+                    KEYS,
+                    TABLE,
+                    NEWER_USERS_KEY,
+                ) and not await self._verify_cached_users_not_lost(await self._open_bucket()):
                     break
-                self._apply_entry(change)
+                self._apply_bucket_entry_to_local_copy(change)
             elif not isinstance(change, CaughtUp):
                 log.error("The engine's security data was deleted; this node keeps its copy")
 
-    async def _watch_from_start(self) -> bool:
-        """Forget the stored revision, because a new connection may lead to another engine with other revisions."""
-        if not await self._has_our_data(await self._open_bucket()):
+    async def _reset_watch_revision(self) -> bool:
+        """Reset the last seen bucket revision after a reconnect, because a rebuilt NATS JetStream cluster numbers its
+        revisions anew.
+
+        Returns False, without a reset, if JetStream has lost this node's API users.
+        """
+        if not await self._verify_cached_users_not_lost(await self._open_bucket()):
             return False
         if self._current is not None:
             self._current = (self._current[0], 0)
         return True
 
-    async def _has_our_data(self, bucket: Bucket) -> bool:
-        """False when the engine lost its data, and another node created new users or filled it from an older copy."""
+    async def _verify_cached_users_not_lost(self, bucket: Bucket) -> bool:
+        """Return False if NATS JetStream has lost the API users that this node has cached, and True otherwise.
+
+        Also sets or clears the data loss alarm.
+
+        The users count as lost if the bucket was refilled with new users or from an older copy.
+        """
         if (entry := await bucket.get(KEYS)) is None:
             return True
         table = await _read_table_id(bucket, entry)
         is_newer = False
         if self._keys is None:
             is_ours = True
-        elif (own := _key_digest(self._keys.private_pem())) != _key_digest(entry.value):
-            is_ours = own in _decode_digests(await bucket.get(REPLACES))
+        elif (local_digest := _token_key_digest(self._keys.private_pem())) != _token_key_digest(entry.value):
+            is_ours = local_digest in _decode_replaced_key_digests(await bucket.get(REPLACES))
         else:
             is_ours = (
                 self._current is None
                 or table.is_continuation_of(self.copy)
-                or await self._matches_stored_document(bucket)
+                or await self._local_copy_equals_bucket_document(bucket)
             )
             is_newer = not is_ours
         if not is_ours and not self._is_lost and not self.is_loss_expected():
@@ -324,84 +398,106 @@ class SecurityStore:
         self._is_lost = not is_ours
         if is_ours:
             self._table = table
-        await self._compare_copies(bucket, table, is_newer=is_newer)
+        await self._sync_newer_copy_marker(bucket, table, is_local_newer=is_newer)
         return is_ours
 
-    async def _compare_copies(self, bucket: Bucket, table: TableId, *, is_newer: bool) -> None:
-        """Read the note about a newer copy than the engine's. Write it when this node has the newest one."""
+    async def _sync_newer_copy_marker(self, bucket: Bucket, table: TableId, *, is_local_newer: bool) -> None:
+        """Read the bucket's marker which announces that some node has newer API users than NATS JetStream.
+
+        Write the marker if this node's local copy is the newest.
+        """
         entry = await bucket.get(NEWER_USERS_KEY)
-        note = decode_newer_copy(entry.value) if entry is not None else None
-        if note is not None and note.table != table.id:
-            note = None
-        if is_newer and (note is None or self.copy.is_newer_than(note.copy)):
-            note = newer_copy_of(self.security(), self.copy, table.id)
+        marker = decode_newer_copy_marker(entry.value) if entry is not None else None
+        if marker is not None and marker.table != table.id:
+            marker = None
+        if is_local_newer and (marker is None or self.copy.is_newer_than(marker.copy)):
+            marker = build_newer_copy_marker(self.current_security(), self.copy, table.id)
             write = BucketWrite(
-                key=NEWER_USERS_KEY, value=encode_newer_copy(note), revision=entry.revision if entry else 0
+                key=NEWER_USERS_KEY,
+                value=encode_newer_copy_marker(marker),
+                revision=entry.revision if entry else 0,
             )
             with suppress(Conflict, Refused):  # the next round compares again; a restricted node only reads
                 await bucket.write([write])
-        if note is not None and self._newer is None and not is_newer:
+        if marker is not None and self._newer is None and not is_local_newer:
             log.critical("%s. Until then, users that differ there cannot log in.", _OUTDATED)
-        self._newer = note
+        self._newer = marker
 
-    async def _matches_stored_document(self, bucket: Bucket) -> bool:
+    async def _local_copy_equals_bucket_document(self, bucket: Bucket) -> bool:
         entry = await bucket.get(DOCUMENT)
-        return entry is not None and decode_security(entry.value) == self.security()
+        return entry is not None and decode_security(entry.value) == self.current_security()
 
-    def alarm(self) -> str:
-        """The reason why this node ignores the engine's data, and the remedy; empty when it does not."""
+    def data_loss_alarm(self) -> str:
+        """Return an alarm message if NATS JetStream has lost the API users that this node has cached.
+
+        The message names the recovery command. Returns an empty string if nothing is lost.
+        """
         return _LOST if self._is_lost else ""
 
-    async def is_in_engine(self) -> bool:
-        """True when the engine has users, and they continue this node's copy. False before that copy is loaded."""
+    async def are_users_stored_in_cluster(self) -> bool:
+        """Return True if NATS JetStream holds this node's cached API users, or a later version of them.
+
+        Returns False until the local copy is loaded.
+        """
         bucket = await self._open_bucket()
         return (
             self.ready.is_set()
             and await bucket.get(DOCUMENT) is not None
-            and await self._has_our_data(bucket)
+            and await self._verify_cached_users_not_lost(bucket)
         )
 
-    async def restore(self) -> None:
-        """Write this node's users, roles and key to the engine, so that all other nodes take them."""
+    async def restore_local_users_to_cluster(self) -> None:
+        """Write this node's users, roles and token key to NATS JetStream, so that all other nodes adopt them."""
         bucket, entry = await self._open_bucket(), await (await self._open_bucket()).get(KEYS)
         if self._current is None or self._keys is None:
             raise ClusterUnavailable("this node has no users to restore")
         table = TableId()
         if entry is not None:
-            await self._replace(bucket, _key_digest(entry.value))
+            await self._record_replaced_token_key(bucket, _token_key_digest(entry.value))
             table = await _read_table_id(bucket, entry)
         writes = []
-        for key, value in self._encode_entries(renew_table_id(table, [self.copy], self._entropy)).items():
+        for key, value in self._encode_security_bucket_entries(
+            renew_table_id(table, [self.copy], self._entropy)
+        ).items():
             present = await bucket.get(key)
             writes.append(BucketWrite(key=key, value=value, revision=present.revision if present else 0))
         await bucket.write(writes)
 
-    def _encode_entries(self, table: TableId) -> dict[str, bytes]:
-        """This node's data as entries. They are written together, so that `table` always describes the document."""
-        document = encode_security(self.security())
-        return {TABLE: encode_table_id(table), KEYS: self.keys().private_pem(), DOCUMENT: document}
+    def _encode_security_bucket_entries(self, table_id: TableId) -> dict[str, bytes]:
+        """Encode the table id, the token key and the security document as bucket entries.
 
-    async def give_up(self) -> None:
-        """Accept the engine's users in place of this node's own."""
+        They are written together, so that `table_id` always describes the document.
+        """
+        document = encode_security(self.current_security())
+        return {
+            TABLE: encode_table_id(table_id),
+            KEYS: self.token_key_pair().private_pem(),
+            DOCUMENT: document,
+        }
+
+    async def replace_local_users_with_cluster_users(self) -> None:
+        """Replace this node's copy of the API users with the users stored in NATS JetStream."""
         bucket = await self._open_bucket()
         if self._keys is None or (entry := await bucket.get(KEYS)) is None:
             return
-        if (own := _key_digest(self._keys.private_pem())) != _key_digest(entry.value):
-            await self._replace(bucket, own)
+        if (local_digest := _token_key_digest(self._keys.private_pem())) != _token_key_digest(entry.value):
+            await self._record_replaced_token_key(bucket, local_digest)
         elif not (table := await _read_table_id(bucket, entry)).is_continuation_of(self.copy):
             await bucket.put(TABLE, encode_table_id(renew_table_id(table, [self.copy], self._entropy)))
 
-    async def _replace(self, bucket: Bucket, digest: str) -> None:
-        known = _decode_digests(await bucket.get(REPLACES))
-        if digest not in known:
-            await bucket.put(REPLACES, json.dumps([*known, digest][-MAX_REPLACED:]).encode())
+    async def _record_replaced_token_key(self, bucket: Bucket, key_digest: str) -> None:
+        replaced_digests = _decode_replaced_key_digests(await bucket.get(REPLACES))
+        if key_digest not in replaced_digests:
+            await bucket.put(
+                REPLACES, json.dumps([*replaced_digests, key_digest][-MAX_REPLACED_KEYS:]).encode()
+            )
 
     async def _open_bucket(self) -> Bucket:
-        if self._open is None:
-            self._open = await self._link.bucket(BUCKET)
-        return self._open
+        if self._bucket is None:
+            self._bucket = await self._link.open_bucket(BUCKET)
+        return self._bucket
 
-    def _apply_entry(self, entry: BucketEntry) -> None:
+    def _apply_bucket_entry_to_local_copy(self, entry: BucketEntry) -> None:
         try:
             if entry.key == KEYS:
                 former, self._keys = self._keys, KeyPair(entry.value)
@@ -424,63 +520,70 @@ class SecurityStore:
         if self._current is not None and self._keys is not None:
             self.ready.set()
 
-    async def _create_missing_as_master(self, stop: Stop) -> None:
+    async def _initialize_security_data_on_master(self, stop: Stop) -> None:
         while not stop.is_set():
             if self._is_master():
                 try:
-                    await self._create_key_and_document()
+                    await self._create_token_key_and_users_if_missing()
                     return
                 except CoordinationError as error:
                     log.debug("the first security data was not created yet: %s", error)
-            await pause(self._clock, 0.5, stop)
+            await sleep_or_stop(self._clock, 0.5, stop)
 
-    async def _create_key_and_document(self) -> None:
-        """Create the key and the document unless another node did."""
+    async def _create_token_key_and_users_if_missing(self) -> None:
+        """Create the token key and the initial API users in NATS JetStream, unless another node already did."""
         bucket = await self._open_bucket()
         if await bucket.get(KEYS) is None:
             if self.ready.is_set():
-                entries = self._encode_entries(table_id_from_copy(self.copy, self._entropy))
+                entries = self._encode_security_bucket_entries(
+                    new_id_for_table_restored_from_copy(self.copy, self._entropy)
+                )
                 with suppress(Conflict):
                     await bucket.write(
                         [BucketWrite(key=key, value=value, revision=0) for key, value in entries.items()]
                     )
             else:
-                await self._create_if_absent(
+                await self._create_bucket_entry_if_absent(
                     bucket, KEYS, (await asyncio.to_thread(new_key_pair)).private_pem()
                 )
-        if not await self._has_our_data(bucket):
+        if not await self._verify_cached_users_not_lost(bucket):
             return
         if await bucket.get(DOCUMENT) is None:
             if self._current is not None:
-                await self._create_if_absent(bucket, DOCUMENT, encode_security(self._current[0]))
+                await self._create_bucket_entry_if_absent(bucket, DOCUMENT, encode_security(self._current[0]))
             else:
-                await self._create_first_users(bucket)
+                await self._create_initial_users(bucket)
         for name in (KEYS, DOCUMENT):
             if (entry := await bucket.get(name)) is not None:
-                self._apply_entry(entry)
+                self._apply_bucket_entry_to_local_copy(entry)
 
-    async def _create_if_absent(self, bucket: Bucket, key: str, value: bytes) -> bool:
+    async def _create_bucket_entry_if_absent(self, bucket: Bucket, key: str, value: bytes) -> bool:
         try:
             await bucket.create(key, value)
         except KeyTaken:
             return False
         return True
 
-    async def _create_first_users(self, bucket: Bucket) -> None:
-        """Create the first users. Their passwords are on this disk first, so that no crash locks everybody out."""
+    async def _create_initial_users(self, bucket: Bucket) -> None:
+        """Create the initial API users with random passwords.
+
+        The passwords are written to disk first, so that a crash cannot lock everybody out.
+        """
         new_passwords = {
-            name: passwords.make_password(self._entropy.bytes(24)) for name in rights_table.USERS
+            name: passwords.generate_password(self._entropy.bytes(24)) for name in rights_table.USERS
         }
         hashes = {
             name: await asyncio.to_thread(passwords.hash_password, password, self._entropy.bytes(16))
             for name, password in new_passwords.items()
         }
-        path = await asyncio.to_thread(self._files.save_first_passwords, new_passwords)
-        first = first_security(hashes)
-        given = self._first_settings
-        if given:
-            first = replace(first, token_s=given["auth_token_exp_timeout"], mode=given["rbac_mode"].lower())
-        if not await self._create_if_absent(bucket, DOCUMENT, encode_security(first)):
+        path = await asyncio.to_thread(self._files.save_initial_passwords, new_passwords)
+        first = build_initial_security(hashes)
+        settings = self._initial_settings
+        if settings:
+            first = replace(
+                first, token_s=settings["auth_token_exp_timeout"], mode=settings["rbac_mode"].lower()
+            )
+        if not await self._create_bucket_entry_if_absent(bucket, DOCUMENT, encode_security(first)):
             await asyncio.to_thread(path.unlink, missing_ok=True)
             return
         log.info("The API's first users have random passwords: they are in %s on this node", path)
@@ -488,14 +591,14 @@ class SecurityStore:
 
     # -- the local copy -----------------------------------------------------------------------------------------
 
-    async def _save_copies(self, stop: Stop) -> None:
+    async def _save_local_copy_on_change(self, stop: Stop) -> None:
         while not stop.is_set():
             await self._copy_is_stale.wait()
-            if not await self._save_copy():
-                await pause(self._clock, 1.0, stop)
+            if not await self._save_local_copy():
+                await sleep_or_stop(self._clock, 1.0, stop)
 
-    async def _save_copy(self) -> bool:
-        """False after a failure, which is logged."""
+    async def _save_local_copy(self) -> bool:
+        """Write the local copy of the security data to disk, and return True on success. A failure is logged."""
         self._copy_is_stale.clear()
         try:
             await asyncio.to_thread(
@@ -504,7 +607,7 @@ class SecurityStore:
             if self._are_first_passwords_stale:  # the users of another node have replaced those of this one
                 self._are_first_passwords_stale = False
                 with suppress(OSError):  # the file only misleads, and the copy is saved
-                    await asyncio.to_thread(self._files.drop_first_passwords)
+                    await asyncio.to_thread(self._files.delete_initial_passwords)
         except asyncio.CancelledError:
             self._copy_is_stale.set()  # the thread may not have written yet, so `run` saves again at its end
             raise
@@ -515,21 +618,23 @@ class SecurityStore:
         return True
 
 
-def _first_table_id(pem: bytes) -> TableId:
-    return TableId(id=_key_digest(pem)[:32])
+def _table_id_from_token_key(pem: bytes) -> TableId:
+    return TableId(id=_token_key_digest(pem)[:32])
 
 
-async def _read_table_id(bucket: Bucket, keys: BucketEntry) -> TableId:
-    table = await stored_table_id(bucket, TABLE)
-    return table if table.id else _first_table_id(keys.value)
+async def _read_table_id(bucket: Bucket, token_key_entry: BucketEntry) -> TableId:
+    table = await get_stored_table_id(bucket, TABLE)
+    return table if table.id else _table_id_from_token_key(token_key_entry.value)
 
 
-def _key_digest(pem: bytes) -> str:
+def _token_key_digest(pem: bytes) -> str:
     return hashlib.sha256(pem.strip()).hexdigest()
 
 
-def _decode_digests(entry: BucketEntry | None) -> list[str]:
-    """The digests under `replaces`; an empty list when the entry is damaged."""
+def _decode_replaced_key_digests(entry: BucketEntry | None) -> list[str]:
+    """Return the digests of replaced token keys from the `replaces` entry, or an empty list if it is missing or
+    damaged.
+    """
     try:
         values: Any = json.loads(entry.value) if entry is not None else []
     except (ValueError, RecursionError):

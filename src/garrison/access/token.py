@@ -1,6 +1,7 @@
-"""The callers' tokens: JWS with ES512, and their key pair. Pure.
+"""API access tokens (JWS with ES512) and the key pair that signs them. Pure.
 
-`stamp` is the digest of the data behind the token (`model.Security.stamp`). A token with an old stamp is invalid.
+`stamp` is the digest of the data behind the token (`model.Security.token_validity_digest`). A token with an old stamp
+is invalid.
 Source: docs/protocol/http-api.md 1.3.
 """
 
@@ -25,7 +26,7 @@ MAX_CLOCK_DIFFERENCE_S = 60
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TokenClaims:
-    """The content of a token."""
+    """The claims of an API access token (JWT)."""
 
     user: str
     is_run_as: bool
@@ -38,7 +39,7 @@ class TokenClaims:
 
 
 class KeyPair:
-    """Signs and checks tokens. `pem` is a private key on P-521."""
+    """Signs and verifies API tokens. `pem` is a private key on the curve P-521."""
 
     def __init__(self, pem: bytes) -> None:
         try:
@@ -62,13 +63,13 @@ class KeyPair:
             serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
         )
 
-    def sign(self, claims: TokenClaims, at: datetime, lives_s: int) -> str:
-        """The signed token, valid from `at` for `lives_s` seconds."""
+    def sign_token(self, claims: TokenClaims, issued_at: datetime, lifetime_s: int) -> str:
+        """Return a signed JWT that is valid from `issued_at` for `lifetime_s` seconds."""
         values: dict[str, Any] = {
             "iss": ISSUER,
             "aud": AUDIENCE,
-            "nbf": int(at.timestamp()),
-            "exp": int(at.timestamp()) + lives_s,
+            "nbf": int(issued_at.timestamp()),
+            "exp": int(issued_at.timestamp()) + lifetime_s,
             "sub": claims.user,
             "run_as": claims.is_run_as,
             "rbac_roles": list(claims.roles),
@@ -80,8 +81,11 @@ class KeyPair:
             values["hash_auth_context"] = claims.context_digest
         return jwt.encode(values, self._key, algorithm=ALGORITHM)
 
-    def read(self, token: str, at: datetime) -> TokenClaims:
-        """The content of the token; `PeerError` with the reason when it is invalid, expired or not yet valid."""
+    def verify_token(self, token: str, current_time: datetime) -> TokenClaims:
+        """Verify the token and return its claims.
+
+        Raises `PeerError` with the reason if it is invalid, expired or not yet valid.
+        """
         if len(token) > MAX_TOKEN_CHARS:
             raise PeerError("the token is too long")
         try:
@@ -100,14 +104,14 @@ class KeyPair:
             )
         except jwt.InvalidTokenError as error:
             raise PeerError("the token is malformed or not signed by this cluster") from error
-        _check_time(values, at)
+        _require_within_validity_period(values, current_time)
         try:
             return TokenClaims(
-                user=_require_member(values, "sub", str),
-                is_run_as=_require_member(values, "run_as", bool),
-                roles=tuple(int(role_id) for role_id in _require_member(values, "rbac_roles", list)),
-                mode=_require_member(values, "rbac_mode", str),
-                stamp=_require_member(values, "stamp", str),
+                user=_require_claim(values, "sub", str),
+                is_run_as=_require_claim(values, "run_as", bool),
+                roles=tuple(int(role_id) for role_id in _require_claim(values, "rbac_roles", list)),
+                mode=_require_claim(values, "rbac_mode", str),
+                stamp=_require_claim(values, "stamp", str),
                 since=int(values.get("since", values["nbf"])),
                 context_digest=str(values.get("hash_auth_context", "")),
             )
@@ -116,7 +120,7 @@ class KeyPair:
 
 
 def new_key_pair() -> KeyPair:
-    """Generate a key pair."""
+    """Generate a new ECDSA P-521 key pair for signing API tokens."""
     key = ec.generate_private_key(ec.SECP521R1())
     pem = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -124,18 +128,18 @@ def new_key_pair() -> KeyPair:
     return KeyPair(pem)
 
 
-def _check_time(values: dict[str, Any], at: datetime) -> None:
-    begin, end = values["nbf"], values["exp"]
+def _require_within_validity_period(claims: dict[str, Any], current_time: datetime) -> None:
+    begin, end = claims["nbf"], claims["exp"]
     if not isinstance(begin, int | float) or not isinstance(end, int | float):
         raise PeerError("the token has no time")
-    if at.timestamp() >= end:
+    if current_time.timestamp() >= end:
         raise PeerError("the token has expired")
-    if begin > (at + timedelta(seconds=MAX_CLOCK_DIFFERENCE_S)).timestamp():
+    if begin > (current_time + timedelta(seconds=MAX_CLOCK_DIFFERENCE_S)).timestamp():
         raise PeerError("the token is from the future: the clocks of the nodes differ")
 
 
-def _require_member(values: dict[str, Any], name: str, kind: type) -> Any:
-    value = values[name]
-    if type(value) is not kind:
+def _require_claim(claims: dict[str, Any], name: str, expected_type: type) -> Any:
+    value = claims[name]
+    if type(value) is not expected_type:
         raise TypeError(name)
     return value

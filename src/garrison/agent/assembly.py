@@ -1,25 +1,25 @@
-"""Settings of each part of the agent, made from its configuration. Pure."""
+"""Builds the settings of each agent component from the agent's configuration. Pure."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
 from garrison.agent.connection.buffer import BufferSettings
-from garrison.agent.connection.session_settings import AgentFacts, SessionSettings
-from garrison.agent.enroll import EnrollmentRequest, agent_name, ip_field
+from garrison.agent.connection.session_settings import KeepaliveMetadata, SessionSettings
+from garrison.agent.enroll import EnrollmentRequest, build_ip_field, choose_agent_name
 from garrison.agent.requests import RetryRule
 from garrison.agent.sources.tail import MAX_FILES, SAMPLE_CHARS
 from garrison.config.model import AgentConfig, InternalOptions
-from garrison.config.stock_options import with_stock_options
+from garrison.config.stock_options import merge_stock_defaults
 from garrison.core.version import PROTOCOL
 from garrison.wire.client_keys import KeyEntry
 
 VERSION = f"v{PROTOCOL}"
-"""The protocol level that the agent reports."""
+"""The Wazuh protocol version that the agent reports to managers."""
 
 
-def session_settings(config: AgentConfig, version: str) -> SessionSettings:
-    """The settings of the session."""
+def build_session_settings(config: AgentConfig, version: str) -> SessionSettings:
+    """Build the settings of the agent's manager session from the `<client>` section and the internal options."""
     client, internal = config.client, config.internal
     return SessionSettings(
         servers=client.servers,
@@ -40,8 +40,8 @@ def session_settings(config: AgentConfig, version: str) -> SessionSettings:
     )
 
 
-def buffer_settings(config: AgentConfig) -> BufferSettings:
-    """The settings of the event buffer."""
+def build_buffer_settings(config: AgentConfig) -> BufferSettings:
+    """Build the event buffer's settings from the `<client_buffer>` section and the internal options."""
     buffer, internal = config.client_buffer, config.internal
     return BufferSettings(
         enabled=not buffer.disabled,
@@ -53,21 +53,23 @@ def buffer_settings(config: AgentConfig) -> BufferSettings:
     )
 
 
-def keepalive_facts(uname: str, config: AgentConfig, sums: tuple[str | None, str | None]) -> AgentFacts:
-    """The content of a keepalive; `sums` are the checksums of agent.conf and merged.mg."""
-    config_sum, merged_sum = sums
+def build_keepalive_metadata(
+    uname: str, config: AgentConfig, checksums: tuple[str | None, str | None]
+) -> KeepaliveMetadata:
+    """Build the host metadata and labels that keepalives report. `checksums` are those of agent.conf and merged.mg."""
+    config_sum, merged_sum = checksums
     labels = tuple(
-        f'{"!" if label.hidden else ""}"{_join_lines(label.key)}":{_join_lines(label.value)}'
+        f'{"!" if label.hidden else ""}"{_to_one_line(label.key)}":{_to_one_line(label.value)}'
         for label in config.labels
     )
-    return AgentFacts(uname=uname, config_sum=config_sum, merged_sum=merged_sum, labels=labels)
+    return KeepaliveMetadata(uname=uname, config_sum=config_sum, merged_sum=merged_sum, labels=labels)
 
 
-def _join_lines(text: str) -> str:
+def _to_one_line(text: str) -> str:
     return " ".join(text.splitlines())
 
 
-def enrollment_request(
+def build_enrollment_request(
     config: AgentConfig,
     address: str,
     *,
@@ -77,34 +79,40 @@ def enrollment_request(
     password: str | None,
     home: Path,
 ) -> EnrollmentRequest:
-    """The configured enrollment. Raises `PeerError` for an invalid name or address."""
+    """Build the enrollment request from the `<enrollment>` settings.
+
+    Raises `PeerError` for an invalid agent name or address.
+    """
     enrollment = config.client.enrollment
 
-    def inside(path: str | None) -> str | None:
+    def resolve_in_home(path: str | None) -> str | None:
         return str(home / path) if path else None
 
     return EnrollmentRequest(
         address=address,
         port=enrollment.port,
-        name=agent_name(enrollment.agent_name, host_name, allows_localhost=False),
+        name=choose_agent_name(enrollment.agent_name, host_name, allows_localhost=False),
         version=version,
         groups=tuple(enrollment.groups),
-        ip=ip_field(enrollment.agent_address, use_source_ip=enrollment.use_source_ip),
-        key_hash=key.hash() if key else None,
+        ip=build_ip_field(enrollment.agent_address, use_source_ip=enrollment.use_source_ip),
+        key_hash=key.key_hash() if key else None,
         password=password,
         ciphers=enrollment.ssl_cipher,
-        ca_path=inside(enrollment.server_ca_path),
-        certificate_path=inside(enrollment.agent_certificate_path),
-        key_path=inside(enrollment.agent_key_path),
+        ca_path=resolve_in_home(enrollment.server_ca_path),
+        certificate_path=resolve_in_home(enrollment.agent_certificate_path),
+        key_path=resolve_in_home(enrollment.agent_key_path),
         auto_method=enrollment.auto_method,
         timeout_s=config.internal.agent_recv_timeout_s,
     )
 
 
 def format_internal_options(options: InternalOptions) -> dict[str, dict[str, int]]:
-    """The internal options for `getconfig`: the values in use, and the stock values of options without effect here."""
+    """Return the internal options as a `getconfig` response shows them.
+
+    Options that Garrison ignores appear with Wazuh's default values.
+    """
     return {
-        "monitord": with_stock_options(
+        "monitord": merge_stock_defaults(
             "monitord", {}, "rotate_log compress keep_log_days day_wait size_rotate daily_rotations"
         ),
         "agent": {
@@ -123,9 +131,9 @@ def format_internal_options(options: InternalOptions) -> dict[str, dict[str, int
             "request_rto_msec": options.remoted_request_rto_msec,
             "max_attempts": options.remoted_max_attempts,
             "verify_msg_id": int(options.remoted_verify_msg_id == 1),
-            **with_stock_options("remoted", {}, "comp_average_printout recv_counter_flush"),
+            **merge_stock_defaults("remoted", {}, "comp_average_printout recv_counter_flush"),
         },
-        "logcollector": with_stock_options(
+        "logcollector": merge_stock_defaults(
             "logcollector",
             {
                 "remote_commands": options.logcollector_remote_commands,

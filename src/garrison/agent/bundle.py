@@ -1,4 +1,4 @@
-"""Files that the manager pushes: their transfer, and the check of a bundle before it is unpacked. Pure.
+"""Receives the files that the manager pushes, and validates the `merged.mg` bundle before it is unpacked. Pure.
 
     #!-up file MD5 merged.mg\\n        begin
     CHUNK … CHUNK                      no control messages; known control messages may come in between
@@ -18,20 +18,20 @@ from dataclasses import dataclass
 from garrison.agent.commands import AgentLogLine, Command, RemoveFile, StoreFile, UnpackBundle
 from garrison.core.errors import PeerError
 from garrison.core.log import printable
-from garrison.wire.control import resumed_name
+from garrison.wire.control import format_resumed_file_name
 from garrison.wire.merged import decode_bundle
 
-BUNDLE = "merged.mg"
+BUNDLE_FILE_NAME = "merged.mg"
 MAX_BUNDLE_BYTES = 64 * 1024 * 1024
-"""All files of the agent's groups together."""
+"""Maximum size of a pushed file. The `merged.mg` bundle holds the files of all the agent's groups."""
 
 MAX_NAME_CHARS = 200
 
 MAX_FILES = 10_000
 
 
-class Transfer:
-    """The file transfer of a connection; at most one is open."""
+class IncomingFileTransfer:
+    """Reassembles a file that the manager pushes in chunks. At most one transfer is open at a time."""
 
     def __init__(self) -> None:
         self._name: str | None = None
@@ -44,23 +44,36 @@ class Transfer:
         return self._name is not None
 
     @property
-    def bundle_part(self) -> tuple[str, int] | None:
-        """The checksum of a bundle that arrived in part, and the size of this part."""
-        return (self._md5, len(self._received)) if self._received and self._name in (BUNDLE, None) else None
+    def partial_bundle_md5_and_size(self) -> tuple[str, int] | None:
+        """The MD5 and the received byte count of a partly received bundle, or None if there is none."""
+        return (
+            (self._md5, len(self._received))
+            if self._received and self._name in (BUNDLE_FILE_NAME, None)
+            else None
+        )
 
     def suspend(self) -> None:
-        """The connection ended. The received part of a bundle is kept, so that a Garrison node can send the rest."""
-        if self.bundle_part is None:
+        """Interrupt the transfer after a disconnect.
+
+        A partly received bundle is retained, so that a Garrison node can resume it.
+        """
+        if self.partial_bundle_md5_and_size is None:
             self.abort()
         self._name = None
 
-    def begin(self, md5: str, name: str) -> list[Command]:
-        """The manager announces a file, or the rest of `bundle_part`. A new file ends an open transfer."""
-        if (part := self.bundle_part) and (md5, name) == (part[0], resumed_name(BUNDLE, part[1])):
-            self._name = BUNDLE
+    def begin_file(self, md5: str, name: str) -> list[Command]:
+        """Start receiving the file that the manager announced, or resume a partly received `merged.mg`.
+
+        Announcing a new file aborts any transfer in progress.
+        """
+        if (part := self.partial_bundle_md5_and_size) and (md5, name) == (
+            part[0],
+            format_resumed_file_name(BUNDLE_FILE_NAME, part[1]),
+        ):
+            self._name = BUNDLE_FILE_NAME
             return []
         self.abort()
-        plain = safe_file_name(name)
+        plain = sanitize_file_name(name)
         if plain is None:
             shown = printable(name)
             return [
@@ -71,10 +84,14 @@ class Transfer:
         self._name, self._md5 = plain, md5
         return []
 
-    def chunk(self, data: bytes) -> list[Command]:
-        """The next piece of the open file. A piece without an open file is logged once until the next control message."""
+    def append_chunk(self, data: bytes) -> list[Command]:
+        """Append a chunk to the file that is being received from the manager.
+
+        If no transfer is in progress, the chunk is dropped with a warning. The warning is not repeated until the next
+        control message.
+        """
         if self._name is None:
-            return self._warn_stray_chunk()
+            return self._warn_once_about_unexpected_chunk()
         if len(self._received) + len(data) > MAX_BUNDLE_BYTES:
             name = self._name
             self.abort()
@@ -83,8 +100,11 @@ class Transfer:
         self._received += data
         return []
 
-    def end(self) -> list[Command]:
-        """The transfer is complete. A file with a wrong checksum is removed."""
+    def finish_file(self) -> list[Command]:
+        """Finish the transfer, and return the command that stores or unpacks the file.
+
+        A file with a wrong checksum is removed.
+        """
         name, content, md5 = self._name, bytes(self._received), self._md5
         self.abort()
         if name is None:
@@ -92,26 +112,29 @@ class Transfer:
         if hashlib.md5(content, usedforsecurity=False).hexdigest() != md5.lower():
             text = f"File '{name}' from the manager arrived damaged: its checksum differs. Ignoring."
             return [RemoveFile(name), AgentLogLine("WARNING", text)]
-        return [UnpackBundle(content)] if name == BUNDLE else [StoreFile(name, content)]
+        return [UnpackBundle(content)] if name == BUNDLE_FILE_NAME else [StoreFile(name, content)]
 
     def abort(self) -> None:
-        """Forget the open transfer."""
+        """Discard the open transfer and the bytes received so far."""
         self._name = None
         self._received = bytearray()
 
-    def reset_stray_warning(self) -> None:
-        """A control message arrived, so the next stray piece is logged again."""
+    def reset_unexpected_chunk_warning(self) -> None:
+        """Re-enable the warning about chunks that arrive without an open file. Called for each control message."""
         self._reported_stray = False
 
-    def _warn_stray_chunk(self) -> list[Command]:
+    def _warn_once_about_unexpected_chunk(self) -> list[Command]:
         if self._reported_stray:
             return []
         self._reported_stray = True
         return [AgentLogLine("WARNING", "Unknown message received. No action defined.")]
 
 
-def safe_file_name(name: str) -> str | None:
-    """`name` as a file directly in etc/shared: `/` and a leading `.` become `-`. None for a name that is refused."""
+def sanitize_file_name(name: str) -> str | None:
+    """Return a file name that stays directly in etc/shared: slashes and a leading `.` become `-`.
+
+    Returns None for an unsafe name.
+    """
     if ".." in name or not name or len(name) > MAX_NAME_CHARS or not name.isprintable():
         return None
     flat = name.replace("/", "-").replace("\\", "-")
@@ -129,13 +152,16 @@ class Unpacked:
         return self.files.get("agent.conf")
 
 
-def unpack(content: bytes) -> Unpacked:
-    """The files of a bundle. Raises `PeerError` when it is malformed or a path leaves the shared folder."""
+def unpack_bundle(content: bytes) -> Unpacked:
+    """Split a `merged.mg` bundle into its files.
+
+    Raises `PeerError` if it is malformed or a path leaves the shared folder.
+    """
     files: dict[str, bytes] = {}
     for path, data in decode_bundle(content):
         if not is_inside_shared_folder(path):
             raise PeerError("a path in the bundle leads out of the shared folder")
-        if path == BUNDLE:
+        if path == BUNDLE_FILE_NAME:
             raise PeerError("the bundle holds itself")
         if len(files) >= MAX_FILES:
             raise PeerError("the bundle holds too many files")
@@ -147,7 +173,10 @@ def unpack(content: bytes) -> Unpacked:
 
 
 def is_inside_shared_folder(path: str) -> bool:
-    """True when the relative `path` names a file below the shared folder and nothing else."""
+    """Return True if the relative path stays inside `etc/shared` and is safe to write.
+
+    It must be short and printable, and have no backslash and no empty or dot-prefixed component.
+    """
     parts = path.split("/")
     return (
         bool(path)
@@ -158,6 +187,6 @@ def is_inside_shared_folder(path: str) -> bool:
     )
 
 
-def find_obsolete_files(present: Iterable[str], bundle: Unpacked) -> list[str]:
-    """The relative paths among `present` that are not in `bundle` and must be removed."""
-    return sorted(path for path in present if path != BUNDLE and path not in bundle.files)
+def find_obsolete_files(existing_paths: Iterable[str], bundle: Unpacked) -> list[str]:
+    """Return the existing shared files that the new bundle does not contain, and that must therefore be deleted."""
+    return sorted(path for path in existing_paths if path != BUNDLE_FILE_NAME and path not in bundle.files)

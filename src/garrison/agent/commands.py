@@ -1,4 +1,4 @@
-"""Commands of the session to its driver, which performs them in their order."""
+"""Commands that the agent's session state machine returns to its I/O driver, which executes them in order."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Status(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Connect:
-    """Open a connection to `server`; report `connected` or `connect_failed`."""
+    """Command: open a connection to `server`, then report success or failure to the session."""
 
     server: ServerConfig
 
@@ -37,14 +37,16 @@ class SendNow:
 
 @dataclass(frozen=True, slots=True)
 class SendPing:
-    """Send `#ping` in clear text; report the answer with `ponged`."""
+    """Command: send `#ping` in clear text, and report the manager's response to the session."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentLogLine:
-    """A line for logs/ossec.log. `level` is a level name of `logging`; `program` is the stock daemon with this duty.
+    """Command: write a line to `logs/ossec.log`.
 
-    `is_loss` marks a line about data that the manager does not get. The manager gets the line instead.
+    `level` is a `logging` level name. `program` is the Wazuh daemon name shown in the line.
+
+    `is_loss` marks a line that reports lost data. Such a line is also sent to the manager.
     """
 
     level: str
@@ -55,14 +57,14 @@ class AgentLogLine:
 
 @dataclass(frozen=True, slots=True)
 class Enroll:
-    """Request a key from the enrollment service at `address`; report `enrolled`."""
+    """Command: request a key from the enrollment service at `address`, then report the outcome to the session."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class LoadKey:
-    """Read client.keys again; report `key_loaded`."""
+    """Command: read client.keys again, and pass the key to the session."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +77,7 @@ class StoreFile:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFile:
-    """Remove etc/shared/`name`, because its transfer failed."""
+    """Command: delete the file `name` from `etc/shared`, because its transfer from the manager failed."""
 
     name: str
 
@@ -89,7 +91,10 @@ class UnpackBundle:
 
 @dataclass(frozen=True, slots=True)
 class AskAgentModule:
-    """Answer a request of the manager; report `answered` with the same counter."""
+    """Command: pass a manager's request to the agent module `target`, and return the module's response to the session.
+
+    `counter` is the request id that pairs the response with the request.
+    """
 
     counter: str
     target: str
@@ -98,21 +103,21 @@ class AskAgentModule:
 
 @dataclass(frozen=True, slots=True)
 class RunResponse:
-    """Run an active response."""
+    """Command: run the active response that the manager sent in `payload`."""
 
     payload: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class OrderScanModule:
-    """Pass an order or a reply of the manager to a scanning module; `text` is the message without `#!-`."""
+    """Command: pass a manager's command or reply to a scan module. `text` is the message without `#!-`."""
 
     text: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class EndAgent:
-    """End the process with `exit_code`."""
+    """Command: exit the agent process with `exit_code`."""
 
     exit_code: int
 

@@ -1,4 +1,4 @@
-"""The agent's configuration while it runs: read again on request, and after a manager pushed files.
+"""Reloads the running agent's configuration, on request or after a manager pushed files.
 
 Source: docs/protocol/agent-channel.md 6.5, 6.6.
 """
@@ -7,14 +7,19 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.agent.assembly import VERSION, buffer_settings, keepalive_facts, session_settings
-from garrison.agent.bundle import unpack
+from garrison.agent.assembly import (
+    VERSION,
+    build_buffer_settings,
+    build_keepalive_metadata,
+    build_session_settings,
+)
+from garrison.agent.bundle import unpack_bundle
 from garrison.agent.commands import RemoveFile, StoreFile, UnpackBundle
 from garrison.agent.config_reader import load_config
 from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.log import AgentLog
-from garrison.agent.responder import Responder
-from garrison.agent.sources.collector import Collector
+from garrison.agent.responder import ActiveResponseRunner
+from garrison.agent.sources.collector import LogCollector
 from garrison.agent.states.service import ScanModules
 from garrison.agent.store import AgentStore
 from garrison.config.agent_conf import InvalidAgentConf
@@ -24,7 +29,9 @@ from garrison.core.errors import ConfigError, PeerError, StoreError
 
 
 class ConfigurationSync:
-    """Holds the configuration in use as `config`, and hands a changed one to the parts of the agent."""
+    """Holds the agent's active configuration in `config`, and applies a changed configuration to the agent's
+    components.
+    """
 
     def __init__(
         self,
@@ -33,8 +40,8 @@ class ConfigurationSync:
         config: AgentConfig,
         *,
         driver: AgentSessionDriver,
-        collector: Collector,
-        responder: Responder,
+        collector: LogCollector,
+        responder: ActiveResponseRunner,
         scans: ScanModules,
         store: AgentStore,
         clock: Clock,
@@ -51,10 +58,13 @@ class ConfigurationSync:
         self._clock = clock
         self._log = log
         scans.configure(config)
-        self._configure_responder()
+        self._configure_active_response_runner()
 
     def reload(self) -> None:
-        """Read the configuration again and use it; a faulty one changes nothing."""
+        """Read the configuration from disk and apply it.
+
+        If it has errors, they are logged and the old configuration stays active.
+        """
         try:
             config, warnings = load_config(self._home, self._agent_name(), self._uname)
         except (ConfigError, StoreError, OSError) as error:
@@ -66,24 +76,24 @@ class ConfigurationSync:
             self._log.warning(str(warning))
         self._log.info("Configuration has been read again.")
         self._apply_config(config)
-        self._report_facts()
+        self._send_config_checksums_to_manager()
 
-    def receive_file(self, command: StoreFile | RemoveFile | UnpackBundle) -> None:
+    def apply_pushed_file(self, command: StoreFile | RemoveFile | UnpackBundle) -> None:
         """Store or remove a file that a manager pushed."""
         try:
             match command:
                 case StoreFile(name=name, content=content):
-                    self._store.store_shared(name, content)
+                    self._store.write_shared_file(name, content)
                 case RemoveFile(name=name):
-                    self._store.remove_shared(name)
+                    self._store.remove_shared_file(name)
                 case UnpackBundle(content=content):
-                    self._unpack_bundle(content)
+                    self._install_shared_config_bundle(content)
         except (StoreError, OSError) as error:
             self._log.error(f"A file from the manager could not be stored: {error}")
 
-    def _unpack_bundle(self, content: bytes) -> None:
+    def _install_shared_config_bundle(self, content: bytes) -> None:
         try:
-            bundle = unpack(content)
+            bundle = unpack_bundle(content)
         except PeerError as error:
             self._log.warning(f"Could not unmerge shared file: {error.reason}")
             self._driver.link.send(b"1:wazuh-agent:wazuh: Could not unmerge shared file.")
@@ -93,8 +103,8 @@ class ConfigurationSync:
         try:
             config, warnings = load_config(self._home, self._agent_name(), self._uname, strict=True)
         except ConfigError as error:
-            for fault in error.faults:
-                self._log.error(str(fault))
+            for diagnostic in error.faults:
+                self._log.error(str(diagnostic))
             if isinstance(error, InvalidAgentConf):
                 event = f"1:wazuh-agent:wazuh: Invalid remote configuration: '{error.section}'. "
                 self._driver.link.send(event.encode())
@@ -104,34 +114,38 @@ class ConfigurationSync:
             if self.config.client.auto_restart and config != self.config:
                 self._log.info("Agent is reloading due to shared configuration changes.")
                 self._apply_config(config)
-            self._scans.shared_files_changed()
-        self._report_facts()
+            self._scans.trigger_sca_rescan()
+        self._send_config_checksums_to_manager()
 
     def _agent_name(self) -> str:
         entry = self._driver.session.entry
         return entry.name if entry else ""
 
-    def _report_facts(self) -> None:
-        """Tell the manager the checksums of the files that the agent has now."""
-        current = keepalive_facts(self._uname, self.config, self._store.shared_checksums())
-        self._driver.do(self._driver.session.facts_changed(current, self._clock.monotonic()))
+    def _send_config_checksums_to_manager(self) -> None:
+        """Report the current checksums of agent.conf and merged.mg to the manager."""
+        current = build_keepalive_metadata(self._uname, self.config, self._store.shared_config_checksums())
+        self._driver.execute_commands(
+            self._driver.session.update_keepalive_metadata(current, self._clock.monotonic())
+        )
 
     def _apply_config(self, config: AgentConfig) -> None:
         self.config = config
         now = self._clock.monotonic()
-        self._driver.buffer.reconfigure(buffer_settings(config))
-        self._configure_responder()
+        self._driver.buffer.reconfigure(build_buffer_settings(config))
+        self._configure_active_response_runner()
         self._collector.configure(config.localfiles)
         self._scans.configure(config)
-        self.use_key()
-        self._driver.do(self._driver.session.reconfigure(session_settings(config, VERSION), now))
+        self.apply_encryption_key()
+        self._driver.execute_commands(
+            self._driver.session.reconfigure(build_session_settings(config, VERSION), now)
+        )
 
-    def _configure_responder(self) -> None:
+    def _configure_active_response_runner(self) -> None:
         is_disabled = self.config.client.disable_active_response or self.config.responding.disabled
         self._responder.is_enabled = not is_disabled
         self._responder.repeated_min = self.config.responding.repeated_offenders_min
 
-    def use_key(self) -> None:
-        """Encrypt with the session's key and the configured method from now on."""
+    def apply_encryption_key(self) -> None:
+        """Set the agent's current key and the configured cipher on the connection to the manager."""
         if (entry := self._driver.session.entry) is not None:
-            self._driver.link.use(entry, self.config.client.crypto_method)
+            self._driver.link.set_key(entry, self.config.client.crypto_method)

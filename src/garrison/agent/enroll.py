@@ -1,4 +1,4 @@
-"""Enrollment on the agent's side: the request, and the meaning of the reply. Pure.
+"""The agent's side of enrollment: builds the request's fields and interprets the manager's reply. Pure.
 
     OSSEC PASS: secret OSSEC A:'web01' V:'v4.14.7' G:'web' IP:'10.0.0.5' K:'…'\\n
     OSSEC K:'001 web01 any KEY'            or            ERROR: TEXT   (one part or several)
@@ -16,16 +16,16 @@ from cryptography import x509
 
 from garrison.core.errors import PeerError
 from garrison.core.log import printable
-from garrison.wire.address import parse_registered
+from garrison.wire.address import parse_registered_address
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import SOURCE, decode_reply
-from garrison.wire.names import clean_host_name, is_valid_name
+from garrison.wire.names import host_name_to_agent_name, is_valid_agent_name
 
 DEFAULT_CIPHERS = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
 DEFAULT_PORT = 1515
 MAX_REPLY_BYTES = 16384
-ERROR = b"ERROR: "
-KEY = b"OSSEC K:'"
+ERROR_PREFIX = b"ERROR: "
+KEY_PREFIX = b"OSSEC K:'"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,41 +46,47 @@ class EnrollmentRequest:
     certificate_path: str | None = None
     key_path: str | None = None
     auto_method: bool = False
-    """True also allows TLS below 1.2."""
+    """If True, TLS versions below 1.2 are also allowed."""
     interface_index: int | None = None
     timeout_s: float = 60
 
 
 @dataclass(frozen=True, slots=True)
 class OperatorLine:
-    """A line for the operator: level name and text."""
+    """A log message about the enrollment, with its level name."""
 
     level: str
     text: str
 
 
-def agent_name(configured: str | None, host_name: str, *, allows_localhost: bool) -> str:
-    """The name to enroll with. Raises `PeerError` for an invalid one, with the log text of stock agents as its reason."""
-    name = configured or clean_host_name(host_name)
-    if not is_valid_name(name) or (name == "localhost" and not allows_localhost):
+def choose_agent_name(configured_name: str | None, host_name: str, *, allows_localhost: bool) -> str:
+    """Return the name to enroll with: the configured name, or else the host name.
+
+    Raises `PeerError`, with Wazuh's log text, if it is invalid.
+    """
+    name = configured_name or host_name_to_agent_name(host_name)
+    if not is_valid_agent_name(name) or (name == "localhost" and not allows_localhost):
         raise PeerError(f'Invalid agent name "{printable(name)}". Please pick a valid name.')
     return name
 
 
-def ip_field(address: str | None, *, use_source_ip: bool) -> str | None:
-    """Value of the IP field; None for no field. Raises `PeerError` for an invalid address."""
+def build_ip_field(address: str | None, *, use_source_ip: bool) -> str | None:
+    """Return the value for the enrollment request's `IP:` field, or None to omit the field.
+
+    Raises `PeerError` for an invalid address.
+    """
     if use_source_ip:
         return SOURCE
     if address is None:
         return None
     try:
-        return parse_registered(address)
+        return parse_registered_address(address)
     except PeerError as error:
         raise PeerError(f"Invalid IP address: '{printable(address)}'.") from error
 
 
 def parse_password(text: str) -> str | None:
-    """The password of an authd.pass file: its first line, None when that is empty."""
+    """Return the password in an authd.pass file: its first line, or None if that line is empty."""
     line = text.split("\n", 1)[0].rstrip("\r")
     return line or None
 
@@ -94,16 +100,18 @@ class EnrollmentOutcome:
 
 
 def is_reply_complete(reply: bytes) -> bool:
-    """True when the reply holds a key with its closing quote, so that no more has to be read."""
-    start = reply.find(KEY)
-    return start >= 0 and reply.find(b"'", start + len(KEY)) >= 0
+    """Return True if the enrollment reply contains a whole agent key, up to its closing quote."""
+    start = reply.find(KEY_PREFIX)
+    return start >= 0 and reply.find(b"'", start + len(KEY_PREFIX)) >= 0
 
 
-def read_reply(reply: bytes) -> EnrollmentOutcome:
-    """The outcome of a complete reply."""
-    if reply.startswith(KEY):
-        return _read_key(reply)
-    refusals = [part for part in reply.split(ERROR)[1:] if part] if reply.startswith(ERROR) else []
+def parse_enrollment_reply(reply: bytes) -> EnrollmentOutcome:
+    """Parse the enrollment service's complete reply into a key entry (None after a failure) and log lines."""
+    if reply.startswith(KEY_PREFIX):
+        return _parse_key_reply(reply)
+    refusals = (
+        [part for part in reply.split(ERROR_PREFIX)[1:] if part] if reply.startswith(ERROR_PREFIX) else []
+    )
     if refusals:
         lines = [OperatorLine("ERROR", f"{printable(part.rstrip())} (from manager)") for part in refusals]
         return EnrollmentOutcome(entry=None, lines=tuple(lines))
@@ -119,7 +127,7 @@ def read_reply(reply: bytes) -> EnrollmentOutcome:
     )
 
 
-def _read_key(reply: bytes) -> EnrollmentOutcome:
+def _parse_key_reply(reply: bytes) -> EnrollmentOutcome:
     try:
         entry = decode_reply(reply) if is_reply_complete(reply) else None
     except PeerError as error:
@@ -140,32 +148,40 @@ def certificate_matches_address(certificate: bytes, address: str) -> bool:
         names += alternatives.get_values_for_type(x509.DNSName)
         names += [str(ip) for ip in alternatives.get_values_for_type(x509.IPAddress)]
     commons = parsed_certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
-    return names_match(names + [str(common.value) for common in commons], _normalize_address(address))
+    return any_name_matches_host(
+        names + [str(common.value) for common in commons], _normalize_if_ip_address(address)
+    )
 
 
-def _normalize_address(address: str) -> str:
+def _normalize_if_ip_address(address: str) -> str:
     try:
         return str(ipaddress.ip_address(address))
     except ValueError:
         return address
 
 
-def names_match(names: Sequence[str], host: str) -> bool:
-    """True when one of a certificate's `names` matches `host`, without regard to case. `*` matches one whole first
-    label."""
-    return any(_name_matches(name.lower(), host.lower()) for name in names)
+def any_name_matches_host(certificate_names: Sequence[str], host: str) -> bool:
+    """Return True if any of a certificate's names matches `host`, ignoring case.
+
+    `*` matches exactly the first DNS label.
+    """
+    return any(_name_matches_host(name.lower(), host.lower()) for name in certificate_names)
 
 
-def _name_matches(name: str, host: str) -> bool:
+def _name_matches_host(name: str, host: str) -> bool:
     if name == host:
         return True
-    wanted, given = host.split("."), name.split(".")
-    if len(wanted) != len(given) or len(given) < 2 or given[0] != "*":
+    host_labels, name_labels = host.split("."), name.split(".")
+    if len(host_labels) != len(name_labels) or len(name_labels) < 2 or name_labels[0] != "*":
         return False
-    return all(_is_label(label) for label in wanted) and wanted[1:] == given[1:] and not host[0].isdigit()
+    return (
+        all(_is_valid_dns_label(label) for label in host_labels)
+        and host_labels[1:] == name_labels[1:]
+        and not host[0].isdigit()
+    )
 
 
-def _is_label(label: str) -> bool:
+def _is_valid_dns_label(label: str) -> bool:
     return (
         0 < len(label) <= 63
         and label.isascii()

@@ -16,7 +16,7 @@ from garrison.agent.enroll import (
     OperatorLine,
     certificate_matches_address,
     is_reply_complete,
-    read_reply,
+    parse_enrollment_reply,
 )
 from garrison.core.connect import open_stream
 from garrison.wire.client_keys import KeyEntry
@@ -26,38 +26,41 @@ CONNECT_TIMEOUT_S = 10
 Report = Callable[[OperatorLine], None]
 
 
-async def request_key(request: EnrollmentRequest, report: Report) -> KeyEntry | None:
-    """The key entry from the service; None after a failure, which `report` received as log lines."""
+async def request_key(request: EnrollmentRequest, log_line: Report) -> KeyEntry | None:
+    """Enroll with the manager over TLS, and return the agent's new client.keys entry.
+
+    Returns None after a failure, whose reason goes to `log_line`.
+    """
     try:
         context = _make_tls_context(request)
     except (ssl.SSLError, OSError) as error:
-        report(
+        log_line(
             OperatorLine("ERROR", f"SSL error. The certificate, key or cipher list cannot be used: {error}")
         )
         return None
-    connection = await _connect(request, context, report)
+    connection = await _connect(request, context, log_line)
     if connection is None:
         return None
     reader, writer = connection
     try:
-        if request.ca_path and not _is_verified(writer, request.address, report):
+        if request.ca_path and not _verify_server_certificate(writer, request.address, log_line):
             return None
-        report(OperatorLine("INFO", f"Using agent name as: {request.name}"))
-        writer.write(encode_request(_to_wire_request(request)))
+        log_line(OperatorLine("INFO", f"Using agent name as: {request.name}"))
+        writer.write(encode_request(_to_enrollment_protocol_request(request)))
         await asyncio.wait_for(writer.drain(), request.timeout_s)
-        report(OperatorLine("INFO", "Waiting for server reply"))
+        log_line(OperatorLine("INFO", "Waiting for server reply"))
         reply = await _read_reply(reader, request.timeout_s)
     except (OSError, ssl.SSLError, TimeoutError):
         reply = b""
     finally:
         writer.transport.abort()
-    outcome = read_reply(reply)
+    outcome = parse_enrollment_reply(reply)
     for line in outcome.lines:
-        report(line)
+        log_line(line)
     return outcome.entry
 
 
-def _to_wire_request(request: EnrollmentRequest) -> EnrollRequest:
+def _to_enrollment_protocol_request(request: EnrollmentRequest) -> EnrollRequest:
     return EnrollRequest(
         name=request.name,
         version=request.version,
@@ -83,13 +86,13 @@ def _make_tls_context(request: EnrollmentRequest) -> ssl.SSLContext:
 
 
 async def _connect(
-    request: EnrollmentRequest, context: ssl.SSLContext, report: Report
+    request: EnrollmentRequest, context: ssl.SSLContext, log_line: Report
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
     host = request.address
     if request.interface_index is not None and host.lower().startswith("fe80:"):
         host = f"{host}%{request.interface_index}"
     if request.ca_path:
-        report(OperatorLine("INFO", "Verifying manager's certificate"))
+        log_line(OperatorLine("INFO", "Verifying manager's certificate"))
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             return await open_stream(
@@ -100,14 +103,14 @@ async def _connect(
                 limit=MAX_REPLY_BYTES,
             )
     except ssl.SSLCertVerificationError:
-        report(OperatorLine("ERROR", "Unable to verify server certificate"))
+        log_line(OperatorLine("ERROR", "Unable to verify server certificate"))
     except (ssl.SSLError, ConnectionResetError, asyncio.IncompleteReadError) as error:
         number = getattr(error, "errno", None) or 1
         text = "Connection refused by the manager. Maybe the port specified is incorrect."
-        report(OperatorLine("ERROR", f"SSL error ({number}). {text}"))
+        log_line(OperatorLine("ERROR", f"SSL error ({number}). {text}"))
     except (OSError, TimeoutError):
         place = f"[{request.address}]:{request.port}"
-        report(OperatorLine("ERROR", f"(1208): Unable to connect to enrollment service at '{place}'"))
+        log_line(OperatorLine("ERROR", f"(1208): Unable to connect to enrollment service at '{place}'"))
     return None
 
 
@@ -119,18 +122,20 @@ def _sni_host_name(address: str) -> str:
     return ""
 
 
-def _is_verified(writer: asyncio.StreamWriter, address: str, report: Report) -> bool:
+def _verify_server_certificate(writer: asyncio.StreamWriter, address: str, log_line: Report) -> bool:
     tls: ssl.SSLObject = writer.get_extra_info("ssl_object")
     der = tls.getpeercert(binary_form=True)
     if der is None or not certificate_matches_address(der, address):
-        report(OperatorLine("ERROR", "Unable to verify server certificate"))
+        log_line(OperatorLine("ERROR", "Unable to verify server certificate"))
         return False
-    report(OperatorLine("INFO", "Manager has been verified successfully"))
+    log_line(OperatorLine("INFO", "Manager has been verified successfully"))
     return True
 
 
 async def _read_reply(reader: asyncio.StreamReader, timeout_s: float) -> bytes:
-    """The reply, read until it holds a key, the service closes, or the reply is too long."""
+    """Read the enrollment reply until it contains a key, the service closes the connection, or MAX_REPLY_BYTES is
+    reached.
+    """
     reply = b""
     async with asyncio.timeout(timeout_s):
         while len(reply) < MAX_REPLY_BYTES and not is_reply_complete(reply):

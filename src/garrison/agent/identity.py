@@ -1,4 +1,4 @@
-"""Description of this host for keepalives. Pure: the caller brings the values of the system.
+"""Formats the operating system description that keepalives report. Pure. The caller supplies the system's values.
 
     Linux |web01 |6.1.0 |#1 SMP … |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7
 Source: docs/protocol/agent-channel.md 4.3.
@@ -11,13 +11,13 @@ import shlex
 from dataclasses import dataclass
 
 MAX_UNAME_BYTES = 511
-"""Limit of stock managers, which cut a longer text."""
+"""Maximum size of the operating system description in a keepalive; Wazuh managers truncate a longer text."""
 
 _NUMBER = re.compile(r"(?P<major>\d+)(?:\.\d+)?", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class System:
+class UnameInfo:
     """The fields of `uname`."""
 
     sysname: str
@@ -36,8 +36,8 @@ class Distribution:
     version: str
 
 
-def os_release_values(text: str) -> dict[str, str]:
-    """The variables of an os-release file, without their quotes."""
+def parse_os_release_variables(text: str) -> dict[str, str]:
+    """Return the variables of an os-release file, without their quotes."""
     values: dict[str, str] = {}
     for line in text.splitlines():
         name, equals, value = line.strip().partition("=")
@@ -47,8 +47,8 @@ def os_release_values(text: str) -> dict[str, str]:
 
 
 def decode_os_release(text: str) -> Distribution | None:
-    """The distribution that an os-release file names; None when it names none."""
-    values = os_release_values(text)
+    """Return the Linux distribution that an os-release file describes, or None if `NAME` or `ID` is missing."""
+    values = parse_os_release_variables(text)
     version = values.get("VERSION") or values.get("VERSION_ID", "")
     codename = values.get("VERSION_CODENAME")
     if codename and "(" not in version:
@@ -62,8 +62,10 @@ def decode_os_release(text: str) -> Distribution | None:
     )
 
 
-def config_profile(distribution: Distribution | None) -> str:
-    """Names of this host for `<agent_config profile="...">`: `ubuntu, ubuntu22, ubuntu22.04`."""
+def format_config_profile(distribution: Distribution | None) -> str:
+    """Return the distribution's profile names for `<agent_config profile="...">`, such as `ubuntu, ubuntu22,
+    ubuntu22.04`.
+    """
     if distribution is None:
         return ""
     match = _NUMBER.match(distribution.version)
@@ -81,12 +83,17 @@ def _unquote(value: str) -> str:
 
 
 def _remove_separators(text: str) -> str:
-    """`text` without the characters that separate the fields of the line."""
+    """Remove square brackets, vertical bars and unprintable characters, which would break the uname line of a
+    keepalive.
+    """
     return "".join(char for char in text if char.isprintable() and char not in "[]|")
 
 
-def uname_text(system: System, distribution: Distribution | None, version: str) -> str:
-    """The first line of a keepalive; `version` is the protocol level with its `v`."""
+def format_uname_line(system: UnameInfo, distribution: Distribution | None, version: str) -> str:
+    """Format the first line of a keepalive, which describes the operating system.
+
+    `version` is the protocol version, such as `v4.14.7`.
+    """
     fields = [
         _remove_separators(part).replace(" - ", " ").strip()
         for part in (system.sysname, system.nodename, system.release, system.version, system.machine)

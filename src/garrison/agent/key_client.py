@@ -8,7 +8,7 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
-from garrison.agent.assembly import VERSION, enrollment_request
+from garrison.agent.assembly import VERSION, build_enrollment_request
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.config_sync import ConfigurationSync
 from garrison.agent.connection.session_driver import AgentSessionDriver
@@ -21,7 +21,7 @@ from garrison.core.errors import PeerError, StoreError
 
 
 class KeyClient:
-    """Gets keys and reports them to the session."""
+    """Obtains the agent's key, from client.keys or by enrollment, and passes it to the session."""
 
     def __init__(
         self,
@@ -39,24 +39,24 @@ class KeyClient:
         self._clock = clock
         self._log = log
 
-    def load(self) -> None:
-        """Read client.keys again."""
+    def reload_key(self) -> None:
+        """Read the agent's key from client.keys, and pass it to the session."""
         self._log.info("(1410): Reading authentication keys file.")
         try:
             entry = self._store.read_key()
         except StoreError as error:
             self._log.error(str(error))
             entry = None
-        commands = self._driver.session.key_loaded(entry, self._clock.monotonic())
-        self._configuration.use_key()
-        self._driver.do(commands)
+        commands = self._driver.session.connect_with_loaded_key(entry, self._clock.monotonic())
+        self._configuration.apply_encryption_key()
+        self._driver.execute_commands(commands)
 
     async def enroll(self, address: str) -> None:
-        """Request a key from the service at `address` and store it."""
+        """Request an agent key from the enrollment service at `address`, and store the key."""
         self._log.info(f"Requesting a key from server: {address}")
         entry = None
         try:
-            order = enrollment_request(
+            request = build_enrollment_request(
                 self._configuration.config,
                 address,
                 host_name=socket.gethostname(),
@@ -65,15 +65,17 @@ class KeyClient:
                 password=self._read_password(),
                 home=self._home,
             )
-            entry = await request_key(order, self._write)
+            entry = await request_key(request, self._log_enrollment_line)
             if entry is not None:
                 self._store.write_key(entry)
         except (PeerError, StoreError, UnicodeError) as error:
             self._log.error(str(error))
             entry = None
-        self._driver.do(self._driver.session.enrolled(entry, self._clock.monotonic()))
+        self._driver.execute_commands(
+            self._driver.session.schedule_connect_or_enrollment_retry(entry, self._clock.monotonic())
+        )
 
-    def _write(self, line: OperatorLine) -> None:
+    def _log_enrollment_line(self, line: OperatorLine) -> None:
         self._log.write(AgentLogLine(line.level, line.text))
 
     def _read_password(self) -> str | None:

@@ -1,9 +1,9 @@
-"""Requests of the manager to the agent, and their answers. Pure.
+"""Builds the agent's responses to the manager's requests, such as `getconfig` and `getstate`. Pure.
 
-    manager: #!-req COUNTER TARGET PAYLOAD        agent: #!-req COUNTER ANSWER
-    over UDP both are acknowledged with `#!-req COUNTER ack`, and the agent repeats its answer until then
+    manager: #!-req COUNTER TARGET PAYLOAD        agent: #!-req COUNTER RESPONSE
+    over UDP both are acknowledged with `#!-req COUNTER ack`, and the agent repeats its response until then
 
-An answer is `ok {json}`, `err TEXT` or plain JSON, with the texts of stock agents, because programs compare them.
+A response is `ok {json}`, `err TEXT` or plain JSON, with the texts of stock agents, because programs compare them.
 Source: docs/protocol/agent-channel.md 7.1, 8.5.
 """
 
@@ -14,27 +14,27 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
-from garrison.agent.states.shown import scan_sections
+from garrison.agent.states.shown import format_scan_config_sections
 from garrison.config.model import AgentConfig, ClientConfig, EnrollmentConfig, LocalfileConfig
 
 KNOWN_TARGETS = frozenset({"agent", "com", "logcollector", "syscheck", "wmodules"})
-"""Modules of this agent. Requests to others get the error of a missing socket."""
+"""The agent modules that accept requests. A request to any other module gets the error for a missing socket."""
 
 MAX_OPEN_REQUESTS = 1024
-"""Requests of the manager that wait for their answer."""
-NOT_THERE = b"err No such file or directory"
-NO_SECTION = b"err Could not get requested section"
-NOT_A_COMMAND = b"err Unrecognized command"
+"""Maximum number of manager requests that may wait for a response."""
+UNKNOWN_TARGET_RESPONSE = b"err No such file or directory"
+UNKNOWN_SECTION_RESPONSE = b"err Could not get requested section"
+UNKNOWN_COMMAND_RESPONSE = b"err Unrecognized command"
 
 
 def is_known_target(target: str) -> bool:
-    """True when this agent has the module `target`."""
+    """Return True if `target` names an agent module that accepts requests from the manager."""
     return target in KNOWN_TARGETS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryRule:
-    """Interval and number of repetitions of an answer over UDP."""
+    """How often, and how many times, the agent resends an unacknowledged response over UDP."""
 
     interval_s: float = 1
     max_attempts: int = 4
@@ -47,64 +47,80 @@ class _OpenAnswer:
     next_at: float = 0.0
 
 
-class PendingAnswers:
-    """Requests without an answer, and answers over UDP that the manager did not acknowledge yet."""
+class PendingResponses:
+    """Tracks the manager's requests until the agent has responded.
 
-    def __init__(self, rule: RetryRule) -> None:
-        self._rule = rule
+    Over UDP, it also keeps each response for resending until the manager acknowledges the response.
+    """
+
+    def __init__(self, retry_rule: RetryRule) -> None:
+        self._rule = retry_rule
         self._open: dict[str, _OpenAnswer] = {}
 
-    def knows(self, counter: str) -> bool:
-        """True for an open request, and for one whose answer is not acknowledged."""
-        return counter in self._open
+    def has_request(self, request_id: str) -> bool:
+        """Return True if the manager's request is still open: either the agent has not responded yet, or the manager
+        has not acknowledged the response.
+        """
+        return request_id in self._open
 
-    def open(self, counter: str) -> bool:
-        """Add a new request; False when too many are open."""
+    def add_request(self, request_id: str) -> bool:
+        """Start tracking a new request. Returns False if MAX_OPEN_REQUESTS are already open."""
         if len(self._open) >= MAX_OPEN_REQUESTS:
             return False
-        self._open[counter] = _OpenAnswer()
+        self._open[request_id] = _OpenAnswer()
         return True
 
-    def finish(self, counter: str, body: bytes, now: float, is_udp: bool) -> bool:
-        """Store the answer `body`; True when it has to be sent now. Over UDP it is kept until its acknowledgment."""
-        waiting = self._open.get(counter)
+    def record_response(self, request_id: str, response_body: bytes, now: float, is_udp: bool) -> bool:
+        """Record the agent's response to an open request, and return True.
+
+        Returns False if the request is unknown; the response must then not be sent.
+
+        Over UDP, the response is kept for resending until the manager acknowledges it.
+        """
+        waiting = self._open.get(request_id)
         if waiting is None:
             return False
         if is_udp:
-            waiting.body, waiting.sends, waiting.next_at = body, 1, now + self._rule.interval_s
+            waiting.body, waiting.sends, waiting.next_at = response_body, 1, now + self._rule.interval_s
         else:
-            del self._open[counter]
+            del self._open[request_id]
         return True
 
-    def acknowledge(self, counter: str) -> None:
-        """The manager received the answer."""
-        waiting = self._open.get(counter)
+    def record_response_acknowledged(self, request_id: str) -> None:
+        """Stop resending a response, because the manager acknowledged it."""
+        waiting = self._open.get(request_id)
         if waiting is not None and waiting.body is not None:
-            del self._open[counter]
+            del self._open[request_id]
 
     def next_deadline(self) -> float | None:
-        """The time at which the next answer must be repeated or dropped."""
-        return min((one.next_at for one in self._open.values() if one.body is not None), default=None)
+        """Return the monotonic time at which the next unacknowledged response must be resent or dropped, or None."""
+        return min(
+            (pending.next_at for pending in self._open.values() if pending.body is not None), default=None
+        )
 
-    def expire(self, now: float) -> tuple[list[tuple[str, bytes]], int]:
-        """The answers (counter, body) to repeat at `now`, and the number of dropped ones."""
-        again: list[tuple[str, bytes]] = []
-        given_up = 0
-        for counter, one in list(self._open.items()):
-            if one.body is None or now < one.next_at:
+    def collect_due_resends(self, now: float) -> tuple[list[tuple[str, bytes]], int]:
+        """Find the unacknowledged UDP responses whose retry time has come.
+
+        Returns the (request id, body) pairs to resend, and the number of responses dropped because they have no
+        attempts left.
+        """
+        resends: list[tuple[str, bytes]] = []
+        dropped_count = 0
+        for counter, pending in list(self._open.items()):
+            if pending.body is None or now < pending.next_at:
                 continue
-            if one.sends >= self._rule.max_attempts:
+            if pending.sends >= self._rule.max_attempts:
                 del self._open[counter]
-                given_up += 1
+                dropped_count += 1
                 continue
-            one.sends += 1
-            one.next_at = now + self._rule.interval_s
-            again.append((counter, one.body))
-        return again, given_up
+            pending.sends += 1
+            pending.next_at = now + self._rule.interval_s
+            resends.append((counter, pending.body))
+        return resends, dropped_count
 
 
 class ActionAfterReply(Enum):
-    """Action of the agent after it sent its answer."""
+    """The action that the agent takes after it has sent its response to a request."""
 
     NOTHING = "nothing"
     RESTART = "restart"
@@ -114,7 +130,10 @@ class ActionAfterReply(Enum):
 
 @dataclass(frozen=True, slots=True)
 class AgentReply:
-    """The body of an answer. `lock_s` delays restarts by this time; None changes nothing."""
+    """The agent's response to a manager's request, with a follow-up action.
+
+    `lock_s` blocks restarts for that many seconds; None leaves the lock unchanged.
+    """
 
     body: bytes
     after: ActionAfterReply = ActionAfterReply.NOTHING
@@ -141,7 +160,7 @@ class CollectorStatistics:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentState:
-    """Values of `agent getstate` and of the state file."""
+    """The connection status and message counters that `agent getstate` and the state file report."""
 
     status: str
     last_keepalive: str
@@ -156,47 +175,51 @@ class AgentState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentView:
-    """The data for all answers."""
+    """A snapshot of the agent's configuration and statistics, from which the responses to requests are built."""
 
     config: AgentConfig
     internal: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """`{"agent": {"warn_level": 90, …}, "logcollector": …}`: the internal options in use."""
     state: AgentState
     collected: tuple[CollectorStatistics, CollectorStatistics] | None = None
-    """(since the start, last interval); None before the first interval ends."""
+    """The log collector's statistics as (since the start, last interval); None before the first interval ends."""
 
 
-def answer_request(target: str, payload: str, view: AgentView) -> AgentReply:
-    """The answer to a request of the manager."""
+def build_response_to_manager_request(
+    target_module: str, payload: str, agent_snapshot: AgentView
+) -> AgentReply:
+    """Return the response to a manager's request for the agent module `target_module`."""
     words = payload.split()
     command, arguments = (words[0], words[1:]) if words else ("", [])
-    if target == "agent":
-        return AgentReply(_answer_agent_request(command, arguments, view))
-    if target == "com":
-        return _answer_com_request(command, arguments, view)
-    if target == "logcollector":
-        return AgentReply(_answer_logcollector_request(command, arguments, view))
-    if not (sections := scan_sections(target, view.config.scans)):
-        return AgentReply(NOT_THERE)
-    if (target, command) == ("syscheck", "restart"):
-        # as stock agents answer a success
+    if target_module == "agent":
+        return AgentReply(_build_agent_module_response(command, arguments, agent_snapshot))
+    if target_module == "com":
+        return _build_execd_module_response(command, arguments, agent_snapshot)
+    if target_module == "logcollector":
+        return AgentReply(_build_logcollector_response(command, arguments, agent_snapshot))
+    if not (sections := format_scan_config_sections(target_module, agent_snapshot.config.scans)):
+        return AgentReply(UNKNOWN_TARGET_RESPONSE)
+    if (target_module, command) == ("syscheck", "restart"):
+        # stock agents respond this way on success
         return AgentReply(b"err Empty response", ActionAfterReply.SCAN_FILES)
     return AgentReply(
-        _encode_section(sections, "".join(arguments[:1]), b"ok ") if command == "getconfig" else NOT_A_COMMAND
+        _encode_getconfig_response(sections, "".join(arguments[:1]), b"ok ")
+        if command == "getconfig"
+        else UNKNOWN_COMMAND_RESPONSE
     )
 
 
-def _answer_agent_request(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
+def _build_agent_module_response(command: str, arguments: Sequence[str], snapshot: AgentView) -> bytes:
     if command == "getstate":
-        return _encode_json({"error": 0, "data": state_object(view.state)})
+        return _encode_json({"error": 0, "data": agent_state_to_dict(snapshot.state)})
     if command != "getconfig":
-        return NOT_A_COMMAND
+        return UNKNOWN_COMMAND_RESPONSE
     if not arguments:
         return b"err AGCOM getconfig needs arguments"
-    config = view.config
+    config = snapshot.config
     buffer = config.client_buffer
     sections: dict[str, object] = {
-        "client": {"client": client_object(config.client)},
+        "client": {"client": client_config_to_dict(config.client)},
         "buffer": {
             "buffer": {
                 "disabled": _format_yes_no(buffer.disabled),
@@ -212,25 +235,25 @@ def _answer_agent_request(command: str, arguments: Sequence[str], view: AgentVie
         },
         "internal": {
             "internal": {
-                name: dict(view.internal[name])
+                name: dict(snapshot.internal[name])
                 for name in ("agent", "monitord", "remoted")
-                if name in view.internal
+                if name in snapshot.internal
             }
         },
         "anti_tampering": {"package_uninstallation": ["no"]},
     }
-    return _encode_section(sections, arguments[0], b"ok ")
+    return _encode_getconfig_response(sections, arguments[0], b"ok ")
 
 
-def _answer_com_request(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
+def _build_execd_module_response(command: str, arguments: Sequence[str], snapshot: AgentView) -> AgentReply:
     if command in ("restart", "restart-wazuh"):
         return AgentReply(b"ok ", ActionAfterReply.RESTART)
     if command == "reload":
         return AgentReply(b"ok ", ActionAfterReply.RELOAD)
     if command == "lock_restart":
-        return _lock_restart(arguments)
+        return _build_lock_restart_response(arguments)
     if command != "getconfig":
-        return AgentReply(NOT_A_COMMAND)
+        return AgentReply(UNKNOWN_COMMAND_RESPONSE)
     if not arguments:
         return AgentReply(b"err WCOM getconfig needs arguments")
     if arguments[0] == "cluster":
@@ -239,54 +262,67 @@ def _answer_com_request(command: str, arguments: Sequence[str], view: AgentView)
         "active-response": {
             "active-response": {
                 "disabled": _format_yes_no(
-                    view.config.client.disable_active_response or view.config.responding.disabled
+                    snapshot.config.client.disable_active_response or snapshot.config.responding.disabled
                 )
             }
         },
         "logging": {"logging": {"plain": "yes", "json": "no"}},
         "internal": {"internal": {"execd": {"request_timeout": 0, "max_restart_lock": 0}}},
     }
-    return AgentReply(_encode_section(sections, arguments[0], b"ok  "))
+    return AgentReply(_encode_getconfig_response(sections, arguments[0], b"ok  "))
 
 
-MAX_LOCK_S = 3600
-"""Time for which the manager may block restarts of the agent."""
+MAX_RESTART_LOCK_S = 3600
+"""Maximum time for which the manager may block restarts of the agent."""
 
 
-def _lock_restart(arguments: Sequence[str]) -> AgentReply:
+def _build_lock_restart_response(arguments: Sequence[str]) -> AgentReply:
     text = arguments[0] if arguments else ""
-    if not text.lstrip("-").isascii() or not text.lstrip("-").isdigit() or len(text) > 9:
+    if not text.isascii() or not text.removeprefix("-").isdigit() or len(text) > 9:
         return AgentReply(b"err Could not set restart lock")
     seconds = int(text)
-    return AgentReply(b"ok ", lock_s=MAX_LOCK_S if seconds < 0 else min(seconds, MAX_LOCK_S))
+    return AgentReply(b"ok ", lock_s=MAX_RESTART_LOCK_S if seconds < 0 else min(seconds, MAX_RESTART_LOCK_S))
 
 
-def _answer_logcollector_request(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
+def _build_logcollector_response(command: str, arguments: Sequence[str], snapshot: AgentView) -> bytes:
     if command == "getstate":
-        if view.collected is None:
+        if snapshot.collected is None:
             return _encode_json({"error": 1, "data": {}, "message": "Statistics unavailable"})
-        since_start, interval = view.collected
-        data = {"global": _statistics_object(since_start), "interval": _statistics_object(interval)}
+        since_start, interval = snapshot.collected
+        data = {
+            "global": _logcollector_statistics_to_dict(since_start),
+            "interval": _logcollector_statistics_to_dict(interval),
+        }
         return _encode_json({"error": 0, "remaining": False, "json_updated": False, "data": data})
     if command != "getconfig":
-        return NOT_A_COMMAND
+        return UNKNOWN_COMMAND_RESPONSE
     if not arguments:
         return b"err LOGCOM getconfig needs arguments"
-    internal = {name: dict(view.internal[name]) for name in ("logcollector",) if name in view.internal}
+    internal = {
+        name: dict(snapshot.internal[name]) for name in ("logcollector",) if name in snapshot.internal
+    }
     sections: dict[str, object] = {
-        "localfile": {"localfile": [localfile_object(one) for one in view.config.localfiles]},
+        "localfile": {
+            "localfile": [localfile_config_to_dict(localfile) for localfile in snapshot.config.localfiles]
+        },
         "socket": {},
         "internal": {"internal": internal},
     }
-    return _encode_section(sections, arguments[0], b"ok ")
+    return _encode_getconfig_response(sections, arguments[0], b"ok ")
 
 
-def _encode_section(sections: Mapping[str, object], name: str, prefix: bytes) -> bytes:
-    return prefix + _encode_json(sections[name]) if name in sections else NO_SECTION
+def _encode_getconfig_response(
+    sections: Mapping[str, object], section_name: str, status_prefix: bytes
+) -> bytes:
+    return (
+        status_prefix + _encode_json(sections[section_name])
+        if section_name in sections
+        else UNKNOWN_SECTION_RESPONSE
+    )
 
 
-def client_object(client: ClientConfig) -> dict[str, object]:
-    """`<client>` in the form of stock agents; options that are not set are absent."""
+def client_config_to_dict(client: ClientConfig) -> dict[str, object]:
+    """Return the `<client>` section as Wazuh agents report it to `getconfig`. Unset options are omitted."""
     servers = [
         {
             "address": server.address,
@@ -299,7 +335,7 @@ def client_object(client: ClientConfig) -> dict[str, object]:
         for server in client.servers
     ]
     return {
-        **_drop_unset_members({"config-profile": client.config_profile}),
+        **_drop_unset_fields({"config-profile": client.config_profile}),
         "notify_time": client.notify_time_s,
         "time-reconnect": client.time_reconnect_s,
         "force_reconnect_interval": client.force_reconnect_interval_s,
@@ -308,19 +344,19 @@ def client_object(client: ClientConfig) -> dict[str, object]:
         "remote_conf": "yes",
         "crypto_method": client.crypto_method,
         "server": servers,
-        "enrollment": _enrollment_object(client.enrollment),
+        "enrollment": _enrollment_config_to_dict(client.enrollment),
     }
 
 
-def _enrollment_object(enrollment: EnrollmentConfig) -> dict[str, object]:
+def _enrollment_config_to_dict(enrollment: EnrollmentConfig) -> dict[str, object]:
     return {
         "enabled": _format_yes_no(enrollment.enabled),
         "delay_after_enrollment": enrollment.delay_after_enrollment_s,
-        **_drop_unset_members({"manager_address": enrollment.manager_address}),
+        **_drop_unset_fields({"manager_address": enrollment.manager_address}),
         "port": enrollment.port,
-        **_drop_unset_members({"agent_name": enrollment.agent_name, "group": ",".join(enrollment.groups)}),
+        **_drop_unset_fields({"agent_name": enrollment.agent_name, "group": ",".join(enrollment.groups)}),
         "ssl_cipher": enrollment.ssl_cipher,
-        **_drop_unset_members(
+        **_drop_unset_fields(
             {
                 "server_certificate_path": enrollment.server_ca_path,
                 "agent_certificate_path": enrollment.agent_certificate_path,
@@ -332,28 +368,28 @@ def _enrollment_object(enrollment: EnrollmentConfig) -> dict[str, object]:
     }
 
 
-def localfile_object(one: LocalfileConfig) -> dict[str, object]:
-    """One `<localfile>` in the form of stock agents."""
-    if one.command is not None:
+def localfile_config_to_dict(localfile: LocalfileConfig) -> dict[str, object]:
+    """Return one `<localfile>` section as Wazuh agents report it to `getconfig`."""
+    if localfile.command is not None:
         return {
-            "logformat": one.log_format,
-            "command": one.command,
-            **_drop_unset_members({"alias": one.alias}),
-            "frequency": one.frequency_s,
+            "logformat": localfile.log_format,
+            "command": localfile.command,
+            **_drop_unset_fields({"alias": localfile.alias}),
+            "frequency": localfile.frequency_s,
             "ignore_binaries": "no",
             "target": ["agent"],
         }
     return {
-        "file": one.location,
-        "logformat": one.log_format,
+        "file": localfile.location,
+        "logformat": localfile.log_format,
         "ignore_binaries": "no",
-        "only-future-events": _format_yes_no(one.only_future_events),
+        "only-future-events": _format_yes_no(localfile.only_future_events),
         "target": ["agent"],
     }
 
 
-def state_object(state: AgentState) -> dict[str, object]:
-    """The data of `agent getstate`."""
+def agent_state_to_dict(state: AgentState) -> dict[str, object]:
+    """Return the `data` object of the response to `agent getstate`."""
     return {
         "status": state.status,
         "last_keepalive": state.last_keepalive,
@@ -366,7 +402,7 @@ def state_object(state: AgentState) -> dict[str, object]:
 
 
 def format_state_file(state: AgentState) -> bytes:
-    """The text of var/run/wazuh-agentd.state (docs/protocol/agent-channel.md 4.4)."""
+    """Format the agent's state as the text of var/run/wazuh-agentd.state (docs/protocol/agent-channel.md 4.4)."""
     buffered = str(state.msg_buffer) if state.buffer_enabled else ""
     values = {
         "status": state.status,
@@ -381,21 +417,21 @@ def format_state_file(state: AgentState) -> bytes:
     return ("# State file of the agent\n\n" + "\n".join(lines)).encode()
 
 
-def _statistics_object(span: CollectorStatistics) -> dict[str, object]:
+def _logcollector_statistics_to_dict(statistics: CollectorStatistics) -> dict[str, object]:
     files = [
         {
-            "location": one.location,
-            "events": one.events,
-            "bytes": one.bytes,
+            "location": file_count.location,
+            "events": file_count.events,
+            "bytes": file_count.bytes,
             "targets": [{"name": "agent", "drops": 0}],
         }
-        for one in span.files
+        for file_count in statistics.files
     ]
-    return {"start": span.start, "end": span.end, "files": files}
+    return {"start": statistics.start, "end": statistics.end, "files": files}
 
 
-def _drop_unset_members(members: Mapping[str, object]) -> dict[str, object]:
-    return {name: value for name, value in members.items() if value not in (None, "", ())}
+def _drop_unset_fields(fields: Mapping[str, object]) -> dict[str, object]:
+    return {name: value for name, value in fields.items() if value not in (None, "", ())}
 
 
 def _format_yes_no(value: bool) -> str:

@@ -1,9 +1,9 @@
-"""Runs active responses: starts the program, sends it the order over its pipes, and reverts the response after its
-timeout.
+"""Runs active responses: starts the program, passes it the manager's request on standard input, and reverts the
+response after its timeout.
 
     program "add" ──▶ its keys ──▶ "continue", or "abort" when the same response is active ──timeout──▶ program "delete"
 
-Orders wait in a queue for a free program. A program that does not end within PROGRAM_TIMEOUT_S is killed.
+Requests wait in a queue for a free worker. A program that does not end within PROGRAM_TIMEOUT_S is killed.
 Source: docs/protocol/agent-channel.md 7.2.
 """
 
@@ -17,53 +17,68 @@ from collections.abc import Callable
 from pathlib import Path
 
 from garrison.agent.commands import AgentLogLine
-from garrison.agent.response_store import MAX_TIMED_RESPONSES, ResponseStore, TimedResponse
+from garrison.agent.response_store import MAX_TIMED_RESPONSES, ActiveResponseStore, TimedResponse
 from garrison.agent.responses import (
     ResponseEntry,
     ResponseRequest,
-    decode_keys,
-    decode_order,
-    decode_table,
-    find_candidates,
-    is_listed_executable,
-    program_input,
+    decode_active_response,
+    decode_check_keys,
+    encode_program_input,
+    find_candidate_programs,
+    is_safe_executable_path,
+    parse_ar_conf,
 )
 from garrison.core.clock import Clock
 from garrison.core.log import printable
-from garrison.core.tasks import TaskSet, first_of
+from garrison.core.tasks import TaskSet, wait_for_first
 
-MAX_PROGRAMS = 64
-"""Programs that run at once for orders, and as many for timeouts. Further ones wait."""
+MAX_CONCURRENT_PROGRAMS = 64
+"""Maximum number of active-response programs that run at once.
+
+Programs that revert a response have a separate limit of the same size. Work beyond a limit waits in a queue.
+"""
 
 MAX_WAITING_BYTES = 32 << 20
-"""Orders that wait for a free program. Further orders are refused, and the manager is told."""
+"""Maximum total size of queued active-response requests. Further requests are refused, and the manager is notified."""
 
 MAX_OFFENDERS = 200_000
-"""Remembered offenders. The oldest one then counts as a first offender again, and the log says so once."""
+"""Maximum number of offenders tracked for `repeated_offenders`.
+
+Above this limit, the least recently seen offender is forgotten, and a warning is logged once.
+"""
 
 PROGRAM_TIMEOUT_S = 60
-"""Time after which the program of a response is killed."""
+"""An active-response program is killed after running for this long."""
 
 KEYS_TIMEOUT_S = 5.0
-"""A program that sends no keys within this time counts as one without keys."""
+"""How long to wait for an active-response program's `check_keys` message.
 
-REVERT_S = 2.0
-"""Time for reverting responses when the agent ends. The others stay active until their timeout after the next start."""
+After that, the program counts as having no keys.
+"""
 
-CLOCK_CHECK_S = 60.0
-"""Timeouts are Unix times, so a step of the clock is noticed within this time."""
+SHUTDOWN_REVERT_TIMEOUT_S = 2.0
+"""Time limit for reverting active responses at shutdown.
+
+Responses that are not reverted in time stay active. The next run reverts them when their timeouts expire.
+"""
+
+CLOCK_CHECK_INTERVAL_S = 60.0
+"""Longest sleep between checks for expired active responses.
+
+Their timeouts are Unix times, so this bounds how late a clock jump is noticed.
+"""
 
 MAX_LINE_BYTES = 65536
-"""One line from the program of a response."""
+"""Maximum length of one output line from an active-response program."""
 EXECD = "wazuh-execd"
 
 _KeysAnswer = Callable[[tuple[str, ...] | None], bytes]
 
 
-class Responder:
-    """Runs the active responses of one process. Call `start` first.
+class ActiveResponseRunner:
+    """Runs active-response programs, and reverts their effects after a timeout. Call `start` first.
 
-    `refuse` gets the command and the reason for each order that is not carried out, or not reverted.
+    `on_refused` is called with the command name and the reason whenever a response cannot be run or reverted.
     """
 
     def __init__(
@@ -71,143 +86,167 @@ class Responder:
         home: Path,
         clock: Clock,
         log: Callable[[AgentLogLine], None],
-        restart: Callable[[], None],
-        refuse: Callable[[str, str], None],
+        request_restart: Callable[[], None],
+        on_refused: Callable[[str, str], None],
     ) -> None:
         self._home = home
         self._clock = clock
         self._write = log
-        self._restart = restart
-        self._refuse = refuse
-        self._store = ResponseStore(home / "queue/active-responses.db", lambda text: self._log("ERROR", text))
+        self._restart = request_restart
+        self._refuse = on_refused
+        self._store = ActiveResponseStore(
+            home / "queue/active-responses.db", lambda text: self._log("ERROR", text)
+        )
         self._task_set = TaskSet("responses")
         self._waiting: deque[tuple[ResponseRequest, ResponseEntry, int]] = deque()
         self._waiting_bytes = 0
         self._workers = 0
         self._unfinished: set[int] = set()
-        """Ids of the timed responses whose program runs now."""
+        """The ids of the timed active responses whose program is currently running."""
         self._reverting = 0
         self._changed = asyncio.Event()
         self._is_ending = False
         self._timer: asyncio.Task[None] | None = None
         self.is_enabled = True
         self.repeated_min: tuple[int, ...] = ()
-        """Timeouts in minutes for repeated offenders; the last one counts for all further offenses."""
+        """Timeouts in minutes for repeated offenders; the last value applies to all further offenses."""
         self._offenses: OrderedDict[int, int] = OrderedDict()
         self._has_forgotten = False
 
     @property
-    def active(self) -> int:
-        """The number of responses that wait for their timeout."""
+    def active_response_count(self) -> int:
+        """The number of active responses that will be reverted when their timeout expires."""
         return len(self._store)
 
     def start(self) -> None:
-        """Revert responses at their timeouts from now on, including those of the last run."""
-        self._timer = self._task_set.start(self._revert_due(), name="timeouts")
+        """Start the task that reverts active responses when their timeouts expire, including those left by the previous
+        run.
+        """
+        self._timer = self._task_set.start(self._revert_expired_responses(), name="timeouts")
 
-    def respond(self, payload: bytes) -> None:
-        """Run an order of the manager in the background."""
-        order = decode_order(payload)
-        if order is None:
+    def submit_request(self, payload: bytes) -> None:
+        """Validate an active-response request from the manager, and queue it to run in the background."""
+        request = decode_active_response(payload)
+        if request is None:
             self._log("ERROR", "(1315): Invalid JSON message: an active response without version or command.")
             self._refuse("", "the order is invalid")
         elif not self.is_enabled:
-            self._refuse(order.command, "active responses are switched off")
-        elif order.is_restart:
+            self._refuse(request.command, "active responses are switched off")
+        elif request.is_restart:
             self._log("INFO", "Restart ordered by the manager.")
             self._restart()
         elif self._waiting_bytes >= MAX_WAITING_BYTES:
-            self._report_failure(order.command, "too many orders wait")
-        elif (entry := self._find_entry(order)) is not None:
-            self._waiting.append((order, entry, len(payload)))
+            self._report_failure(request.command, "too many orders wait")
+        elif (entry := self._find_ar_conf_entry(request)) is not None:
+            self._waiting.append((request, entry, len(payload)))
             self._waiting_bytes += len(payload)
-            if self._workers < MAX_PROGRAMS:
+            if self._workers < MAX_CONCURRENT_PROGRAMS:
                 self._workers += 1
-                self._task_set.start(self._process_queue(), name="orders")
+                self._task_set.start(self._run_queued_active_responses(), name="orders")
 
-    def refuse_waiting(self) -> None:
-        """Refuse the orders that no program has taken, because the process ends."""
+    def refuse_queued_requests(self) -> None:
+        """Refuse all queued active-response requests, because the process is shutting down."""
         while self._waiting:
             self._refuse(self._waiting.popleft()[0].command, "the process ended first")
         self._waiting_bytes = 0
 
-    async def end(self) -> None:
-        """Revert the active responses now, within REVERT_S, because the process may never start again."""
-        self.refuse_waiting()
+    async def shutdown(self) -> None:
+        """Revert the active responses now, within SHUTDOWN_REVERT_TIMEOUT_S, because the process may never start
+        again.
+        """
+        self.refuse_queued_requests()
         self._is_ending = True
         self._changed.set()
         try:
-            if self.active and self._timer is not None:
+            if self.active_response_count and self._timer is not None:
                 self._log("INFO", "(1314): Shutdown received. Deleting responses.")
-                await asyncio.wait({self._timer}, timeout=REVERT_S)
-            await self._task_set.end()
-            if self.active:
-                self._log("WARNING", f"{self.active} responses stay active. The next start reverts them.")
+                await asyncio.wait({self._timer}, timeout=SHUTDOWN_REVERT_TIMEOUT_S)
+            await self._task_set.cancel_all()
+            if self.active_response_count:
+                self._log(
+                    "WARNING",
+                    f"{self.active_response_count} responses stay active. The next start reverts them.",
+                )
         finally:
             self._store.close()
 
-    def _find_entry(self, order: ResponseRequest) -> ResponseEntry | None:
+    def _find_ar_conf_entry(self, request: ResponseRequest) -> ResponseEntry | None:
         try:
-            table = decode_table((self._home / "etc/shared/ar.conf").read_text("utf-8", "replace"))
+            table = parse_ar_conf((self._home / "etc/shared/ar.conf").read_text("utf-8", "replace"))
         except OSError:
             table = []
-        entries = find_candidates(order, table)
+        entries = find_candidate_programs(request, table)
         if not entries:
-            self._log("ERROR", f"(1311): Invalid command name '{printable(order.command)}' provided.")
-            self._refuse(order.command, "ar.conf does not name it")
+            self._log("ERROR", f"(1311): Invalid command name '{printable(request.command)}' provided.")
+            self._refuse(request.command, "ar.conf does not name it")
             return None
         for entry in entries:
-            path = self._home / _program_path(entry.executable)
+            path = self._home / _active_response_program_path(entry.executable)
             if path.is_file() and os.access(path, os.X_OK):
                 return entry
-        names = ", ".join(f"'{_program_path(entry.executable)}'" for entry in entries)
+        names = ", ".join(f"'{_active_response_program_path(entry.executable)}'" for entry in entries)
         self._log("WARNING", f"Active response command not present: {names}. Order refused.")
-        self._refuse(order.command, "its program is missing")
+        self._refuse(request.command, "its program is missing")
         return None
 
-    async def _process_queue(self) -> None:
+    async def _run_queued_active_responses(self) -> None:
         try:
             while self._waiting:
-                order, entry, size = self._waiting.popleft()
+                request, entry, size = self._waiting.popleft()
                 self._waiting_bytes -= size
-                if entry.timeout_s and self.active >= MAX_TIMED_RESPONSES:
+                if entry.timeout_s and self.active_response_count >= MAX_TIMED_RESPONSES:
                     self._report_failure(
                         entry.name, f"{MAX_TIMED_RESPONSES} responses wait for their timeout"
                     )
                 else:
-                    await self._execute_response(order, entry)
+                    await self._execute_response(request, entry)
         finally:
             self._workers -= 1
 
-    async def _execute_response(self, order: ResponseRequest, entry: ResponseEntry) -> None:
-        program, stored = _program_path(entry.executable), 0
+    async def _execute_response(self, request: ResponseRequest, ar_conf_entry: ResponseEntry) -> None:
+        program, response_id = _active_response_program_path(ar_conf_entry.executable), 0
 
-        def decide(keys: tuple[str, ...] | None) -> bytes:
-            """Return the answer to the program's keys. The timeout is on the disk before the program acts."""
-            nonlocal stored
-            if keys is not None and self._store.has(entry.name, keys):
-                return program_input(order, "abort", program)
-            if entry.timeout_s:
-                due = self._clock.now().timestamp() + self._choose_timeout_s(entry, keys or ())
-                undo = program_input(order, "delete", program)
-                stored = self._store.add(entry.name, keys or (), due, entry.executable, undo)
-                self._unfinished.add(stored)
-            return b"" if keys is None else program_input(order, "continue", program)
+        def reply_to_check_keys(keys: tuple[str, ...] | None) -> bytes:
+            """Return the reply to the program's `check_keys`: `abort` if the same response is already active, else
+            `continue`.
+
+            The timeout is saved to disk before the program acts.
+            """
+            nonlocal response_id
+            if keys is not None and self._store.is_response_active(ar_conf_entry.name, keys):
+                return encode_program_input(request, "abort", program)
+            if ar_conf_entry.timeout_s:
+                due = self._clock.now().timestamp() + self._count_offense_and_choose_timeout_s(
+                    ar_conf_entry, keys or ()
+                )
+                undo = encode_program_input(request, "delete", program)
+                response_id = self._store.add(
+                    ar_conf_entry.name, keys or (), due, ar_conf_entry.executable, undo
+                )
+                self._unfinished.add(response_id)
+            return b"" if keys is None else encode_program_input(request, "continue", program)
 
         try:
-            if fault := await self._run(program, program_input(order, "add", program), decide):
-                if stored:
-                    self._store.note_failure(stored)
-                self._report_failure(entry.name, fault)
+            if error_text := await self._run_program(
+                program, encode_program_input(request, "add", program), reply_to_check_keys
+            ):
+                if response_id:
+                    self._store.mark_failed(response_id)
+                self._report_failure(ar_conf_entry.name, error_text)
         finally:
-            self._unfinished.discard(stored)
+            self._unfinished.discard(response_id)
             self._changed.set()
 
-    def _choose_timeout_s(self, entry: ResponseEntry, keys: tuple[str, ...]) -> int:
-        """Seconds until the response is reverted; repeated offenders get the configured longer timeouts."""
-        if not self.repeated_min or not keys:
-            return entry.timeout_s
-        before = self._offenses.pop(offender := hash((entry.name, keys)), 0)
+    def _count_offense_and_choose_timeout_s(
+        self, ar_conf_entry: ResponseEntry, offender_keys: tuple[str, ...]
+    ) -> int:
+        """Return the seconds until the active response is reverted.
+
+        Repeated offenders get the configured longer timeouts.
+        """
+        if not self.repeated_min or not offender_keys:
+            return ar_conf_entry.timeout_s
+        before = self._offenses.pop(offender := hash((ar_conf_entry.name, offender_keys)), 0)
         self._offenses[offender] = before + 1
         if len(self._offenses) > MAX_OFFENDERS:
             self._offenses.popitem(last=False)
@@ -216,34 +255,49 @@ class Responder:
                     "WARNING", f"More than {MAX_OFFENDERS} offenders are known. The oldest are forgotten."
                 )
             self._has_forgotten = True
-        return 60 * self.repeated_min[min(before, len(self.repeated_min)) - 1] if before else entry.timeout_s
+        return (
+            60 * self.repeated_min[min(before, len(self.repeated_min)) - 1]
+            if before
+            else ar_conf_entry.timeout_s
+        )
 
-    async def _revert_due(self) -> None:
-        while self.active or not self._is_ending:
+    async def _revert_expired_responses(self) -> None:
+        while self.active_response_count or not self._is_ending:
             self._changed.clear()
-            response = self._store.earliest(self._unfinished) if self._reverting < MAX_PROGRAMS else None
+            response = (
+                self._store.find_next_response_to_revert(self._unfinished)
+                if self._reverting < MAX_CONCURRENT_PROGRAMS
+                else None
+            )
             if response is None:
                 await self._changed.wait()
             elif (wait_s := response.due - self._clock.now().timestamp()) > 0 and not self._is_ending:
-                await first_of(self._changed.wait(), self._clock.sleep(min(wait_s, CLOCK_CHECK_S)))
+                await wait_for_first(
+                    self._changed.wait(), self._clock.sleep(min(wait_s, CLOCK_CHECK_INTERVAL_S))
+                )
             else:
                 self._reverting += 1
                 self._unfinished.add(response.id)
-                self._task_set.start(self._revert(response), name="revert")
+                self._task_set.start(self._revert_response(response), name="revert")
 
-    async def _revert(self, response: TimedResponse) -> None:
-        fault = "its program has an invalid name"
-        if is_listed_executable(response.executable):
-            fault = await self._run(_program_path(response.executable), response.input, None)
-        if fault:
-            self._report_failure(response.name, f"it was not reverted: {fault}")
+    async def _revert_response(self, response: TimedResponse) -> None:
+        error_text = "its program has an invalid name"
+        if is_safe_executable_path(response.executable):
+            error_text = await self._run_program(
+                _active_response_program_path(response.executable), response.input, None
+            )
+        if error_text:
+            self._report_failure(response.name, f"it was not reverted: {error_text}")
         self._store.remove(response)
         self._reverting -= 1
         self._unfinished.discard(response.id)
         self._changed.set()
 
-    async def _run(self, program: str, line: bytes, decide: _KeysAnswer | None) -> str:
-        """Run a program with its first `line`. Return why it failed, or an empty text."""
+    async def _run_program(self, program: str, input_line: bytes, on_check_keys: _KeysAnswer | None) -> str:
+        """Run an active-response program with `input_line` on its standard input.
+
+        Returns the reason for a failure, or an empty string on success.
+        """
         try:
             process = await asyncio.create_subprocess_exec(
                 program,  # relative, because scripts log their own path for a stock decoder
@@ -258,7 +312,7 @@ class Responder:
             return "its program cannot be started"
         try:
             async with asyncio.timeout(PROGRAM_TIMEOUT_S):
-                await _exchange_messages(process, line, decide)
+                await _send_request_and_answer_check_keys(process, input_line, on_check_keys)
                 return f"its program ended with status {status}" if (status := await process.wait()) else ""
         except TimeoutError:
             return f"its program did not end within {PROGRAM_TIMEOUT_S} s and was killed"
@@ -276,23 +330,23 @@ class Responder:
         self._write(AgentLogLine(level, text, EXECD))
 
 
-def _program_path(executable: str) -> str:
+def _active_response_program_path(executable: str) -> str:
     return f"active-response/bin/{executable}"
 
 
-async def _exchange_messages(
-    process: asyncio.subprocess.Process, line: bytes, decide: _KeysAnswer | None
+async def _send_request_and_answer_check_keys(
+    process: asyncio.subprocess.Process, input_line: bytes, on_check_keys: _KeysAnswer | None
 ) -> None:
     assert process.stdin is not None and process.stdout is not None
-    process.stdin.write(line)
-    if decide is not None:
-        answer = decide(decode_keys(await _read_line(process.stdout)))
-        if answer and not process.stdin.is_closing():
-            process.stdin.write(answer)
+    process.stdin.write(input_line)
+    if on_check_keys is not None:
+        reply = on_check_keys(decode_check_keys(await _read_check_keys_line(process.stdout)))
+        if reply and not process.stdin.is_closing():
+            process.stdin.write(reply)
     process.stdin.close()
 
 
-async def _read_line(stream: asyncio.StreamReader) -> bytes:
+async def _read_check_keys_line(stream: asyncio.StreamReader) -> bytes:
     try:
         return await asyncio.wait_for(stream.readline(), KEYS_TIMEOUT_S)
     except ValueError:

@@ -1,4 +1,4 @@
-"""The active responses that wait for their timeout, in an SQLite file, so that a start after a kill reverts them.
+"""Stores the active responses that wait for their timeout in SQLite, so that they are still reverted after a crash.
 
 A response enters the file before its program acts, and leaves it after the program has reverted it.
 """
@@ -13,7 +13,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 MAX_TIMED_RESPONSES = 200_000
-"""Responses that wait for their timeout. Further orders with a timeout are refused, and the manager is told."""
+"""Maximum number of active responses that wait for their timeout.
+
+Further requests with a timeout are refused, and the manager is notified.
+"""
 
 _FAILED = "failed:"
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
@@ -30,7 +33,7 @@ CREATE INDEX IF NOT EXISTS responses_due ON responses (due);
 
 
 class TimedResponse(NamedTuple):
-    """A response that is reverted at the Unix time `due`: `executable` then gets the line `input`."""
+    """An active response that must be reverted at the Unix time `due`, by running `executable` with the line `input`."""
 
     id: int
     name: str
@@ -39,65 +42,76 @@ class TimedResponse(NamedTuple):
     input: bytes
 
 
-class ResponseStore:
-    """The file at `path`. When the file fails, the responses stay in memory, and `on_fault` gets the reason."""
+class ActiveResponseStore:
+    """An SQLite table of the active responses that must be reverted later.
 
-    def __init__(self, path: Path, on_fault: Callable[[str], None]) -> None:
+    If the database file cannot be used, the table moves to memory and `on_error` is called with the reason.
+    """
+
+    def __init__(self, path: Path, on_error: Callable[[str], None]) -> None:
         self._path = path
-        self._on_fault = on_fault
+        self._on_error = on_error
         self._boot = _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else ""
         self._connection: sqlite3.Connection | None = None
         self._count = 0
         if path.exists():
-            # A reboot clears the firewall, so an older response must not suppress a new order.
-            self._run("UPDATE responses SET due = 0, keys = NULL WHERE boot != ?", self._boot)
-            self._count = self._run("SELECT count(*) FROM responses")[0][0]
+            # A reboot clears the firewall, so an older response must not suppress a new request.
+            self._execute_sql("UPDATE responses SET due = 0, keys = NULL WHERE boot != ?", self._boot)
+            self._count = self._execute_sql("SELECT count(*) FROM responses")[0][0]
 
     def __len__(self) -> int:
         return self._count
 
-    def has(self, name: str, keys: Sequence[str]) -> bool:
-        """Return True while the response with these keys is active."""
+    def is_response_active(self, name: str, keys: Sequence[str]) -> bool:
+        """Return True if the named active response is already in effect for these keys, such as a blocked IP address."""
         statement = "SELECT 1 FROM responses WHERE name = ? AND keys = ? LIMIT 1"
-        return bool(self._count and self._run(statement, name, json.dumps(keys)))
+        return bool(self._count and self._execute_sql(statement, name, json.dumps(keys)))
 
-    def add(self, name: str, keys: Sequence[str], due: float, executable: str, line: bytes) -> int:
-        """Store a response with the `line` that reverts it, and return its id."""
-        self._delete("name = ? AND keys = ?", name, _FAILED + json.dumps(keys))
-        values = name, json.dumps(keys), self._boot, due, executable, line
-        self._run("INSERT INTO responses VALUES (NULL, ?, ?, ?, ?, ?, ?)", *values)
+    def add(
+        self, name: str, keys: Sequence[str], revert_at: float, executable: str, revert_input: bytes
+    ) -> int:
+        """Store an active response with the input line that reverts it, and return its id."""
+        self._delete_where("name = ? AND keys = ?", name, _FAILED + json.dumps(keys))
+        values = name, json.dumps(keys), self._boot, revert_at, executable, revert_input
+        self._execute_sql("INSERT INTO responses VALUES (NULL, ?, ?, ?, ?, ?, ?)", *values)
         self._count += 1
-        return int(self._run("SELECT last_insert_rowid()")[0][0])
+        return int(self._execute_sql("SELECT last_insert_rowid()")[0][0])
 
-    def note_failure(self, response_id: int) -> None:
-        """Let the next equal order replace a response whose program failed. Without one, it is still reverted."""
-        self._run("UPDATE responses SET keys = ? || keys WHERE id = ? AND keys != '[]'", _FAILED, response_id)
+    def mark_failed(self, response_id: int) -> None:
+        """Mark an active response whose program failed, so that an identical request runs the program again and
+        replaces this entry.
 
-    def earliest(self, skipped: Collection[int]) -> TimedResponse | None:
-        """Return the response that is due first, apart from those with the `skipped` ids."""
+        If no such request arrives, the response is still reverted when its timeout expires.
+        """
+        self._execute_sql(
+            "UPDATE responses SET keys = ? || keys WHERE id = ? AND keys != '[]'", _FAILED, response_id
+        )
+
+    def find_next_response_to_revert(self, excluded_ids: Collection[int]) -> TimedResponse | None:
+        """Return the active response with the earliest timeout, ignoring `excluded_ids`, or None if there is none."""
         statement = (
             "SELECT id, name, due, executable, input FROM responses"
             " WHERE id NOT IN (SELECT value FROM json_each(?)) ORDER BY due LIMIT 1"
         )
-        rows = self._run(statement, json.dumps(list(skipped))) if self._count else []
+        rows = self._execute_sql(statement, json.dumps(list(excluded_ids))) if self._count else []
         return TimedResponse(*rows[0]) if rows else None
 
     def remove(self, response: TimedResponse) -> None:
-        """Forget a response that was reverted."""
-        self._delete("id = ?", response.id)
+        """Delete an active response that has been reverted."""
+        self._delete_where("id = ?", response.id)
 
-    def _delete(self, condition: str, *values: object) -> None:
-        self._run(f"DELETE FROM responses WHERE {condition}", *values)
-        deleted = self._run("SELECT changes()")[0][0]
+    def _delete_where(self, condition: str, *values: object) -> None:
+        self._execute_sql(f"DELETE FROM responses WHERE {condition}", *values)
+        deleted = self._execute_sql("SELECT changes()")[0][0]
         self._count -= deleted
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the SQLite database of active responses."""
         if self._connection is not None:
             self._connection.close()
         self._connection, self._count = None, 0
 
-    def _run(self, statement: str, *values: object) -> list[Any]:
+    def _execute_sql(self, statement: str, *values: object) -> list[Any]:
         try:
             if self._connection is None:
                 self._path.parent.mkdir(parents=True, exist_ok=True)
@@ -106,12 +120,12 @@ class ResponseStore:
                 self._connection.executescript(_SCHEMA)
             return self._connection.execute(statement, values).fetchall()
         except (sqlite3.Error, OSError) as error:
-            self._on_fault(
+            self._on_error(
                 f"{self._path}: {error}. A kill would leave active responses without their timeout."
             )
-            return self._move_to_memory().execute(statement, values).fetchall()
+            return self._fall_back_to_in_memory_database().execute(statement, values).fetchall()
 
-    def _move_to_memory(self) -> sqlite3.Connection:
+    def _fall_back_to_in_memory_database(self) -> sqlite3.Connection:
         memory = sqlite3.connect(":memory:", isolation_level=None)
         memory.executescript(_SCHEMA)
         if self._connection is not None:
@@ -120,7 +134,7 @@ class ResponseStore:
                 memory.executemany("INSERT INTO responses VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
                 self._connection.close()
             except sqlite3.Error as error:
-                self._on_fault(f"{self._path}: {error}. Its responses are not reverted.")
+                self._on_error(f"{self._path}: {error}. Its responses are not reverted.")
                 self._connection.close()
                 if error.sqlite_errorcode in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
                     with suppress(OSError):  # the next start reports the file again

@@ -1,11 +1,11 @@
-"""Active responses: the program that an order names, and the input of that program. Pure.
+"""Parses active-response requests, finds the program that each one names, and builds that program's input. Pure.
 
     #!-execd {"version":1,"origin":{…},"command":"firewall-drop600","parameters":{"extra_args":[],"alert":{…}}} …
 
-The command must stand in etc/shared/ar.conf (`NAME - EXECUTABLE - TIMEOUT`), or be `!EXECUTABLE`; the
+The command must be listed in etc/shared/ar.conf (`NAME - EXECUTABLE - TIMEOUT`), or be `!EXECUTABLE`; the
 executable is a plain name in active-response/bin, or in ar.conf a path below it. It is started without a
-shell and without arguments; the order goes to its standard input as one JSON line.
-`restart-wazuh0` and its like mean the agent itself.
+shell and without arguments; the request goes to its standard input as one JSON line.
+`restart-wazuh0` and similar commands restart the agent itself.
 Source: docs/protocol/agent-channel.md 6.3, 7.2.
 """
 
@@ -23,19 +23,19 @@ _RESTARTS = frozenset({"restart-wazuh0", "restart-ossec0", "restart-wazuh"})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseEntry:
-    """One line of ar.conf."""
+    """One line of ar.conf: an active response's name, executable and timeout."""
 
     name: str
     executable: str
     timeout_s: int
 
 
-def decode_table(text: str) -> list[ResponseEntry]:
-    """The active responses of an ar.conf in their order; invalid lines are ignored."""
+def parse_ar_conf(text: str) -> list[ResponseEntry]:
+    """Return the active responses that an ar.conf file lists, in order. Invalid lines are ignored."""
     entries = []
     for line in text.splitlines():
         parts = line.strip().split(" - ")
-        if len(parts) != 3 or not is_listed_executable(parts[1]):
+        if len(parts) != 3 or not is_safe_executable_path(parts[1]):
             continue
         if parts[2].isascii() and parts[2].isdigit() and len(parts[2]) <= 9:
             timeout_s = int(parts[2])
@@ -43,33 +43,37 @@ def decode_table(text: str) -> list[ResponseEntry]:
     return entries
 
 
-def is_listed_executable(path: str) -> bool:
-    """True for a path that ar.conf may have: plain names of folders and of a file below active-response/bin."""
-    return all(map(is_plain_executable, path.removeprefix("./").split("/")))
+def is_safe_executable_path(path: str) -> bool:
+    """Return True if `path` is allowed in ar.conf: a relative path of plain names, which stays below
+    active-response/bin.
+    """
+    return all(map(is_plain_executable_name, path.removeprefix("./").split("/")))
 
 
-def is_plain_executable(name: str) -> bool:
+def is_plain_executable_name(name: str) -> bool:
     """True when `name` is the bare name of a file, so that it cannot leave active-response/bin."""
     return _EXECUTABLE.fullmatch(name) is not None and ".." not in name
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseRequest:
-    """A checked order: the whole JSON object, and its command."""
+    """A validated active-response request from the manager: the whole JSON object, and its command."""
 
     value: Mapping[str, Any]
     command: str
 
     @property
     def is_restart(self) -> bool:
-        """True when the order restarts the agent itself."""
+        """True if the request restarts the agent itself."""
         return self.command in _RESTARTS
 
 
-def decode_order(payload: bytes) -> ResponseRequest | None:
-    """The order in `payload`; None when it is invalid. Text behind the closing brace is ignored.
+def decode_active_response(payload: bytes) -> ResponseRequest | None:
+    """Decode the manager's JSON active-response request, or return None if it is invalid.
 
-    The text form for agents before 4.2 is not accepted.
+    Text after the closing brace is ignored.
+
+    The plain-text request format of agents before Wazuh 4.2 is not accepted.
     """
     try:
         value, _ = json.JSONDecoder().raw_decode(payload.decode("utf-8", "replace").lstrip())
@@ -84,22 +88,30 @@ def decode_order(payload: bytes) -> ResponseRequest | None:
     return ResponseRequest(value=value, command=command) if isinstance(origin, dict) else None
 
 
-def find_candidates(order: ResponseRequest, table: Sequence[ResponseEntry]) -> list[ResponseEntry]:
-    """The programs that `order` may name, preferred ones first; empty when its command is not allowed."""
-    if order.command.startswith("!"):
-        name = order.command[1:]
+def find_candidate_programs(
+    request: ResponseRequest, ar_conf_entries: Sequence[ResponseEntry]
+) -> list[ResponseEntry]:
+    """Return the ar.conf entries that could run this request, preferred ones first.
+
+    The list is empty if the command is not allowed.
+    """
+    if request.command.startswith("!"):
+        name = request.command[1:]
         return (
-            [ResponseEntry(name=order.command, executable=name, timeout_s=0)]
-            if is_plain_executable(name)
+            [ResponseEntry(name=request.command, executable=name, timeout_s=0)]
+            if is_plain_executable_name(name)
             else []
         )
-    return [entry for entry in table if entry.name == order.command]
+    return [entry for entry in ar_conf_entries if entry.name == request.command]
 
 
-def program_input(order: ResponseRequest, command: str, program: str) -> bytes:
-    """The JSON line for a program's standard input; `command` is add, continue, abort or delete."""
-    origin = order.value.get("origin", {})
-    parameters = order.value["parameters"]
+def encode_program_input(request: ResponseRequest, command: str, program: str) -> bytes:
+    """Encode the JSON line for an active-response program's standard input.
+
+    `command` is add, continue, abort or delete.
+    """
+    origin = request.value.get("origin", {})
+    parameters = request.value["parameters"]
     value = {
         "version": 1,
         "origin": {"name": origin.get("name", ""), "module": "wazuh-execd"},
@@ -113,8 +125,11 @@ def program_input(order: ResponseRequest, command: str, program: str) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace") + b"\n"
 
 
-def decode_keys(line: bytes) -> tuple[str, ...] | None:
-    """The keys of a program's `check_keys` line, which identify an active response; None for another line."""
+def decode_check_keys(line: bytes) -> tuple[str, ...] | None:
+    """Return the keys in a program's `check_keys` message, which identify an active response.
+
+    Returns None for any other line.
+    """
     try:
         value = json.loads(line)
     except (ValueError, RecursionError):

@@ -11,8 +11,8 @@ import os
 import stat
 from pathlib import Path
 
-from garrison.agent.bundle import BUNDLE, Unpacked, find_obsolete_files
-from garrison.agent.sources.journald import is_cursor
+from garrison.agent.bundle import BUNDLE_FILE_NAME, Unpacked, find_obsolete_files
+from garrison.agent.sources.journald import is_valid_cursor
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
@@ -20,11 +20,11 @@ from garrison.wire.client_keys import KeyEntry, decode_key_file, encode_key_file
 from garrison.wire.counters import START, Counters, decode_counters, encode_counters
 
 MAX_TEXT_BYTES = 4 * 1024 * 1024
-"""Bytes that are read of a small file."""
+"""Maximum number of bytes that `read_text` reads from a file."""
 
 
 class AgentStore:
-    """The files below one home folder."""
+    """Reads and writes the agent's own files below its home folder: key, shared files, read positions and state."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -47,7 +47,7 @@ class AgentStore:
     # Identity
 
     def read_key(self) -> KeyEntry | None:
-        """The agent's entry: the first one of client.keys."""
+        """Return the agent's key, which is the first entry of client.keys, or None if there is none."""
         text = read_text(self.client_keys)
         if text is None:
             return None
@@ -55,49 +55,52 @@ class AgentStore:
         return entries[0] if entries else None
 
     def write_key(self, entry: KeyEntry) -> None:
-        """Replace the content of client.keys by `entry`, readable by owner and group."""
+        """Write `entry` as the only key in client.keys. The file is readable by its owner and group."""
         write_atomic(self.client_keys, encode_key_file([entry]).encode(), 0o640)
 
     # Shared files
 
-    def shared_checksums(self) -> tuple[str | None, str | None]:
-        """MD5 of agent.conf and of merged.mg; None for a missing file."""
-        return _file_md5(self.shared / "agent.conf"), _file_md5(self.shared / BUNDLE)
+    def shared_config_checksums(self) -> tuple[str | None, str | None]:
+        """Return the MD5 checksums of the shared files `agent.conf` and `merged.mg`. A missing file gives None."""
+        return _file_md5(self.shared / "agent.conf"), _file_md5(self.shared / BUNDLE_FILE_NAME)
 
-    def store_shared(self, name: str, content: bytes) -> None:
-        """Write `content` to etc/shared/`name`, a checked name without a folder."""
-        self._clear_path(name)
+    def write_shared_file(self, name: str, content: bytes) -> None:
+        """Write `content` to etc/shared/`name`. The name must already be validated and contain no folder."""
+        self._prepare_shared_path(name)
         write_atomic(self.shared / name, content, 0o640)
 
-    def remove_shared(self, name: str) -> None:
+    def remove_shared_file(self, name: str) -> None:
         """Remove etc/shared/`name`, if it is there."""
         path = self.shared / name
         if path.is_symlink() or path.is_file():
             path.unlink()
 
     def apply_bundle(self, content: bytes, bundle: Unpacked) -> None:
-        """Replace the files in etc/shared by those of `bundle`, and store `content` as merged.mg.
+        """Replace the files in `etc/shared` with the unpacked `bundle`, and store the raw `content` as `merged.mg`.
 
-        merged.mg is written last, because the manager compares its checksum: it repairs an interrupted unpacking.
+        `merged.mg` is written last. If unpacking is interrupted, the manager sees that its checksum is missing and
+        sends the bundle again.
         """
-        self.remove_shared(BUNDLE)
+        self.remove_shared_file(BUNDLE_FILE_NAME)
         for path, data in bundle.files.items():
-            self._clear_path(path)
+            self._prepare_shared_path(path)
             write_atomic(self.shared / path, data, 0o640, durable=False)
         for path in find_obsolete_files(self._list_shared_files(), bundle):
             (self.shared / path).unlink()
         self._drop_empty_folders()
-        write_atomic(self.shared / BUNDLE, content, 0o640)
+        write_atomic(self.shared / BUNDLE_FILE_NAME, content, 0o640)
 
-    def _clear_path(self, relative: str) -> None:
-        """Create the folders above `relative`, and remove links and folders that stand in its place."""
+    def _prepare_shared_path(self, relative_path: str) -> None:
+        """Prepare a path in etc/shared for writing: create its parent folders, and remove any link, file or folder that
+        is in the way.
+        """
         folder = self.shared
-        for part in relative.split("/")[:-1]:
+        for part in relative_path.split("/")[:-1]:
             folder = folder / part
             if folder.is_symlink() or (folder.exists() and not folder.is_dir()):
                 folder.unlink()
             folder.mkdir(exist_ok=True)
-        path = self.shared / relative
+        path = self.shared / relative_path
         if path.is_dir() and not path.is_symlink():
             _remove_tree(path)
 
@@ -118,8 +121,8 @@ class AgentStore:
 
     # Positions and state
 
-    def load_positions(self) -> list[Position]:
-        """The saved positions in log files. Raises `StoreError` for a damaged file."""
+    def load_log_read_positions(self) -> list[Position]:
+        """Return the saved read positions in log files. Raises `StoreError` for a damaged file."""
         try:
             text = self.positions.read_bytes()
         except FileNotFoundError:
@@ -131,12 +134,15 @@ class AgentStore:
         except (ValueError, RecursionError) as error:
             raise StoreError(str(self.positions), f"the file is damaged: {error}") from error
 
-    def save_positions(self, positions: list[Position]) -> None:
-        """Save the positions, so that they survive a kill and a power cut."""
+    def save_log_read_positions(self, positions: list[Position]) -> None:
+        """Save the read positions in log files durably, so that they survive a crash or power loss."""
         write_atomic(self.positions, encode_positions(positions), 0o640)
 
-    def load_patterns(self) -> list[FilePattern] | None:
-        """The patterns that the last run followed; None when unknown. Raises `StoreError`."""
+    def load_file_patterns(self) -> list[FilePattern] | None:
+        """Return the log file patterns that the previous run followed, or None if none were saved.
+
+        Raises `StoreError`.
+        """
         if (text := read_text(self.patterns)) is None:
             return None
         try:
@@ -144,33 +150,36 @@ class AgentStore:
         except (ValueError, TypeError, RecursionError) as error:
             raise StoreError(str(self.patterns), f"the file is damaged: {error}") from error
 
-    def save_patterns(self, patterns: list[FilePattern]) -> None:
-        """Save the patterns, so that they survive a kill and a power cut."""
+    def save_file_patterns(self, patterns: list[FilePattern]) -> None:
+        """Save the followed log file patterns durably, so that they survive a crash or power loss."""
         write_atomic(self.patterns, json.dumps(patterns).encode(), 0o640)
 
-    def load_cursor(self) -> str:
-        """Cursor of the last journal entry that was sent; empty when unknown. Raises `StoreError`."""
-        text = (read_text(self.journal_cursor) or "").strip()
-        return text if is_cursor(text) else ""
+    def load_journal_cursor(self) -> str:
+        """Return the cursor of the last systemd journal entry that was sent, or an empty string if unknown.
 
-    def save_cursor(self, cursor: str) -> None:
-        """Save the cursor, so that it survives a kill and a power cut. An empty one removes the file."""
+        Raises `StoreError`.
+        """
+        text = (read_text(self.journal_cursor) or "").strip()
+        return text if is_valid_cursor(text) else ""
+
+    def save_journal_cursor(self, cursor: str) -> None:
+        """Save the systemd journal cursor durably. An empty cursor deletes the file."""
         if cursor:
             write_atomic(self.journal_cursor, f"{cursor}\n".encode(), 0o640)
         else:
             self.journal_cursor.unlink(missing_ok=True)
 
-    def write_state(self, text: bytes) -> None:
-        """Replace the state file."""
+    def write_state_file(self, text: bytes) -> None:
+        """Atomically replace the content of var/run/wazuh-agentd.state."""
         write_atomic(self.state, text, 0o640, durable=False)
 
-    def remove_state(self) -> None:
-        """Remove the state file, because a missing one tells operators of a regular exit."""
+    def remove_state_file(self) -> None:
+        """Delete the agent's state file; its absence shows operators that the agent exited cleanly."""
         self.state.unlink(missing_ok=True)
 
 
 class CounterFile:
-    """Counters of sent messages, saved for every message so that no pair is used twice."""
+    """Persists the agent's message counters for every sent message, so that no counter pair is ever reused."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -179,8 +188,11 @@ class CounterFile:
         self._counters = START
         self.failure = ""
 
-    def next(self) -> Counters:
-        """The pair for the next message, which is saved already; `failure` is set when saving failed."""
+    def next_counters(self) -> Counters:
+        """Increment and save the message counters, and return the new pair.
+
+        If saving fails, `failure` holds the reason.
+        """
         try:
             descriptor = self._open()
             self._counters = self._counters.next()
@@ -192,13 +204,13 @@ class CounterFile:
         return self._counters
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the file that stores the agent's message counters."""
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None
 
     def _open(self) -> int:
-        if self._descriptor is not None and self._is_same_file():
+        if self._descriptor is not None and self._path_still_names_open_file():
             return self._descriptor
         self.close()
         descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
@@ -206,7 +218,7 @@ class CounterFile:
         self._counters = decode_counters(os.pread(descriptor, 64, 0).decode("latin-1"))
         return descriptor
 
-    def _is_same_file(self) -> bool:
+    def _path_still_names_open_file(self) -> bool:
         try:
             return os.stat(self._path).st_ino == self._inode
         except FileNotFoundError:
@@ -214,7 +226,7 @@ class CounterFile:
 
 
 def read_text(path: Path) -> str | None:
-    """The text of a small file; None when it does not exist. Raises `StoreError`."""
+    """Return the text of a small file, or None if it does not exist. Raises `StoreError`."""
     try:
         with path.open("rb") as file:
             if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):

@@ -1,4 +1,4 @@
-"""The ATT&CK object of an alert: reads the package's table, and warns about unknown ids in rules."""
+"""Builds the `mitre` object of alerts from the bundled ATT&CK table, and warns about unknown ids in rules."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ log = logging.getLogger(__name__)
 
 
 TABLE = Path(__file__).parent / "attack.tsv"
-MAX_MARKS = 4096
-"""Cached objects; the public ruleset has some hundred marks."""
+MAX_CACHED_MITRE_OBJECTS = 4096
+"""Size of the cache of `mitre` objects. The public ruleset has a few hundred distinct ATT&CK annotations."""
 
 
 # The names of ATT&CK tactics and techniques for the ids in rules.
@@ -44,54 +44,73 @@ class AttackTable:
     tactics: dict[str, str]
     techniques: dict[str, Technique]
 
-    def shown(self, mark: MitreMark) -> dict[str, list[str]] | None:
-        """Return the object `mitre` of an alert; None for a mark without ids.
+    def build_mitre_object(self, rule_annotation: MitreMark) -> dict[str, list[str]] | None:
+        """Build an alert's `mitre` object (ids, tactic names, technique names) from a rule's ATT&CK annotation.
 
-        `id` has the rule's ids, the unknown ones last, so that each name in `technique` has the place of its id. A
-        revoked id shows the names of its last successor, and `current_id` then has the present id of each. In a mark
-        of pairs, a tactic counts if it belongs to its technique.
+        Returns None if the annotation has no ids.
+
+        Unknown ids come last in `id`, so that the names in `technique` line up with their ids. A revoked technique
+        shows the names of its latest successor, and `current_id` then lists the current ids. If the annotation has
+        (tactic, technique) pairs, a tactic is shown only if it belongs to its technique.
         """
-        pairs = [(_decode_id(tactic), _decode_id(technique)) for tactic, technique in mark.pairs]
-        written = list(dict.fromkeys(technique for _, technique in pairs)) or list(map(_decode_id, mark.ids))
+        pairs = [
+            (_decode_attack_id(tactic), _decode_attack_id(technique))
+            for tactic, technique in rule_annotation.pairs
+        ]
+        written = list(dict.fromkeys(technique for _, technique in pairs)) or list(
+            map(_decode_attack_id, rule_annotation.ids)
+        )
         if not written:
             return None
         ids = sorted(written, key=lambda technique: technique not in self.techniques)
-        current = [self.current_id(technique) for technique in ids]
-        known = [self.techniques[technique] for technique in current if technique in self.techniques]
-        tactics = [tactic for tactic, technique in pairs if tactic in self._tactics_of(technique)]
-        tactics = tactics or [tactic for technique in known for tactic in technique.tactics]
+        current = [self.resolve_current_id(technique) for technique in ids]
+        known_techniques = [
+            self.techniques[technique] for technique in current if technique in self.techniques
+        ]
+        tactics = [tactic for tactic, technique in pairs if tactic in self._get_technique_tactics(technique)]
+        tactics = tactics or [tactic for technique in known_techniques for tactic in technique.tactics]
         names = {
             "id": ids,
             "tactic": [self.tactics[tactic] for tactic in dict.fromkeys(tactics)],
-            "technique": [technique.name for technique in known],
+            "technique": [technique.name for technique in known_techniques],
         }
         return names if current == ids else names | {"current_id": current}
 
-    def current_id(self, technique: str) -> str:
-        """Return the end of the chain of successors; the id itself unless it is revoked."""
+    def resolve_current_id(self, technique_id: str) -> str:
+        """Return the id that currently replaces a revoked ATT&CK technique, following the chain of successors.
+
+        Other ids are returned unchanged.
+        """
         seen = set()
-        while technique not in seen and (known := self.techniques.get(technique)) and known.successor:
-            seen.add(technique)
-            technique = known.successor
-        return technique
+        while (
+            technique_id not in seen
+            and (technique_entry := self.techniques.get(technique_id))
+            and technique_entry.successor
+        ):
+            seen.add(technique_id)
+            technique_id = technique_entry.successor
+        return technique_id
 
-    def _tactics_of(self, technique: str) -> tuple[str, ...]:
-        known = self.techniques.get(self.current_id(technique))
-        return known.tactics if known else ()
+    def _get_technique_tactics(self, technique_id: str) -> tuple[str, ...]:
+        technique_entry = self.techniques.get(self.resolve_current_id(technique_id))
+        return technique_entry.tactics if technique_entry else ()
 
-    def unknown(self, mark: MitreMark) -> tuple[str, ...]:
-        """Return the ids of the mark that are not in the table."""
-        named = [*mark.ids, *(part for pair in mark.pairs for part in pair)]
-        ids = map(_decode_id, named)
+    def find_unknown_ids(self, rule_annotation: MitreMark) -> tuple[str, ...]:
+        """Return the ids in a rule's ATT&CK annotation that are not in the table."""
+        named = [*rule_annotation.ids, *(part for pair in rule_annotation.pairs for part in pair)]
+        ids = map(_decode_attack_id, named)
         return tuple(part for part in ids if part not in self.techniques and part not in self.tactics)
 
 
-def _decode_id(identity: bytes) -> str:
-    return identity.decode("utf-8", "surrogateescape")
+def _decode_attack_id(raw_id: bytes) -> str:
+    return raw_id.decode("utf-8", "surrogateescape")
 
 
-def parse_table(text: str) -> AttackTable:
-    """Read a table in the format above; lines with `#` in front are comments. Raises `ValueError` for other lines."""
+def parse_attack_table(text: str) -> AttackTable:
+    """Parse the tab-separated table of ATT&CK tactics and techniques.
+
+    Lines starting with `#` are comments; a malformed line raises `ValueError`.
+    """
     tactics: dict[str, str] = {}
     techniques: dict[str, Technique] = {}
     for line in text.splitlines():
@@ -112,18 +131,18 @@ def parse_table(text: str) -> AttackTable:
 
 
 @cache
-def attack_table() -> AttackTable:
-    """Return the table; it is read once."""
-    return parse_table(TABLE.read_text("utf-8"))
+def load_attack_table() -> AttackTable:
+    """Return the bundled ATT&CK table. It is read from disk once and cached."""
+    return parse_attack_table(TABLE.read_text("utf-8"))
 
 
-@lru_cache(MAX_MARKS)
-def mitre_object(mark: MitreMark) -> dict[str, list[str]] | None:
-    """Return the object `mitre` of an alert, for `Context`.
+@lru_cache(MAX_CACHED_MITRE_OBJECTS)
+def cached_mitre_object(rule_annotation: MitreMark) -> dict[str, list[str]] | None:
+    """Return the cached `mitre` object of an alert for the ATT&CK annotation of a rule.
 
-    Callers must not change it. Logs unknown ids once per mark.
+    Callers must not modify the result. Unknown ids are logged once per annotation.
     """
-    table = attack_table()
-    for name in table.unknown(mark):
+    table = load_attack_table()
+    for name in table.find_unknown_ids(rule_annotation):
         log.warning("ATT&CK: a rule has the unknown id %s", ascii(name))
-    return table.shown(mark)
+    return table.build_mitre_object(rule_annotation)

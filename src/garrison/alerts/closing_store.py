@@ -15,12 +15,12 @@ from pathlib import Path
 
 from garrison.alerts.rotation import (
     ABSENT,
-    COMPRESSED,
+    GZIP_SUFFIX,
     MONTHS,
     DayEnd,
     FileDigests,
     OutputStream,
-    find_unfinished_days,
+    find_days_to_sign_or_compress,
     format_sum_file,
 )
 from garrison.core.errors import StoreError
@@ -30,31 +30,36 @@ FILE_MODE = 0o640
 COMPRESSION_LEVEL = 6
 
 
-def close_days(
-    logs: Path, streams: Iterable[OutputStream], today: date, *, sign: bool, compress: bool
+def sign_and_compress_past_days(
+    logs_folder: Path, streams: Iterable[OutputStream], today: date, *, sign: bool, compress: bool
 ) -> None:
-    """Sign and compress all open days before `today`; raises `StoreError` at the first failure."""
+    """Write a checksum file for each day before `today` that lacks one, and gzip the output files of those past days.
+
+    `sign` and `compress` enable the two steps.
+
+    Raises `StoreError` at the first failure.
+    """
     for stream in streams:
-        for end in find_unfinished_days(
-            stream, names_by_month(logs / stream.folder), today, sign=sign, compress=compress
+        for day_end in find_days_to_sign_or_compress(
+            stream, list_file_names_by_month(logs_folder / stream.folder), today, sign=sign, compress=compress
         ):
             try:
-                _close_day(logs, end)
+                _sign_and_compress_day(logs_folder, day_end)
             except OSError as error:
-                raise StoreError(str(logs / end.sum_path), error.strerror or str(error)) from error
+                raise StoreError(str(logs_folder / day_end.sum_path), error.strerror or str(error)) from error
 
 
-def _close_day(logs: Path, end: DayEnd) -> None:
-    if end.sign:
-        current = _compute_digests([logs / part.path for part in end.parts])
-        chained = _compute_digests([logs / end.chained_path])
-        path = logs / end.sum_path
+def _sign_and_compress_day(logs_folder: Path, day_end: DayEnd) -> None:
+    if day_end.sign:
+        current = _compute_digests([logs_folder / part.path for part in day_end.parts])
+        chained = _compute_digests([logs_folder / day_end.previous_sum_path])
+        path = logs_folder / day_end.sum_path
         if not path.parent.is_dir():
             path.parent.mkdir(parents=True)
-        write_atomic(path, format_sum_file(end, current, chained).encode(), FILE_MODE)
-    if end.compress:
-        for part in end.parts:
-            _compress(logs / part.path)
+        write_atomic(path, format_sum_file(day_end, current, chained).encode(), FILE_MODE)
+    if day_end.compress:
+        for part in day_end.parts:
+            _gzip_file(logs_folder / part.path)
 
 
 def _compute_digests(paths: list[Path]) -> FileDigests:
@@ -72,8 +77,8 @@ def _compute_digests(paths: list[Path]) -> FileDigests:
     return FileDigests(md5=md5, sha1=sha1, sha256=sha256)
 
 
-def _compress(path: Path) -> None:
-    target = path.with_name(path.name + COMPRESSED)
+def _gzip_file(path: Path) -> None:
+    target = path.with_name(path.name + GZIP_SUFFIX)
     temporary = path.with_name(f".{target.name}.tmp")
     try:
         with path.open("rb") as plain, temporary.open("wb") as raw:
@@ -89,10 +94,13 @@ def _compress(path: Path) -> None:
     path.unlink()
 
 
-def names_by_month(
-    folder: Path, is_wanted: Callable[[tuple[int, int]], bool] = lambda month: True
+def list_file_names_by_month(
+    folder: Path, include_month: Callable[[tuple[int, int]], bool] = lambda month: True
 ) -> dict[tuple[int, int], list[str]]:
-    """Return the file names of each wanted (year, month) below `folder`."""
+    """List the file names in each `YEAR/Mon` subfolder of `folder`, keyed by (year, month).
+
+    Months that `include_month` rejects are skipped.
+    """
     months: dict[tuple[int, int], list[str]] = {}
     if not folder.is_dir():
         return months
@@ -101,6 +109,6 @@ def names_by_month(
             continue
         for number, name in enumerate(MONTHS, start=1):
             month = year / name
-            if is_wanted((int(year.name), number)) and month.is_dir():
+            if include_month((int(year.name), number)) and month.is_dir():
                 months[int(year.name), number] = [path.name for path in month.iterdir()]
     return months

@@ -1,10 +1,10 @@
-"""Templates for the object `data` of an alert: encoded JSON with gaps for the values. Pure.
+"""Cached JSON templates for an alert's `data` object: pre-encoded text with gaps for the field values. Pure.
 
     static srcip, dynamic win.system.eventID, win.system.level
     {"srcip":"   ","win":{"system":{"eventID":"   ","level":"   "}}}
 
 Events of one kind have the same field names in the same order. The template is computed once for these names and then
-reused. `record.data_object` defines the format.
+reused. `record.build_data_object` defines the format.
 """
 
 from __future__ import annotations
@@ -14,24 +14,27 @@ from typing import Any
 
 import orjson
 
-from garrison.alerts.record import NestedFields, field_path
+from garrison.alerts.record import NestedFields, parse_field_path
 from garrison.analysis.event import STATIC_FIELDS
 
 MAX_NAME_BYTES = 8_192
-"""Longer lists of names are not cached, because they hardly ever repeat."""
-MAX_KEPT_BYTES = 16 << 20
-"""Approximate size of the cache, which is emptied when it is full."""
+"""A template is not cached if its field names total more than this, because such name lists hardly ever repeat."""
+MAX_CACHE_BYTES = 16 << 20
+"""Approximate size limit of the template cache, which is emptied when it is full."""
 _OVERHEAD_BYTES = 400
 
 Key = tuple[tuple[str, ...], tuple[bytes, ...]]
 """The names of the static and of the dynamic fields, each in the order of the event."""
 
 
-class DataShape:
-    """`pieces[0] value pieces[1] value ... pieces[-1]`; `order` has the index of each value.
+class DataTemplate:
+    """A JSON template for an alert's `data` object, with gaps for the field values.
 
-    Values are counted from 0, static ones first. A value with a repeated name is omitted. Without values `pieces` is
-    empty.
+    `pieces` holds the JSON text between the gaps. `order` holds, for each gap, the index of the field value that fills
+    it.
+
+    Field values are numbered from 0, static fields first. A field that repeats an earlier name gets no gap. If there
+    are no fields, `pieces` is empty.
     """
 
     __slots__ = ("order", "pieces")
@@ -41,48 +44,58 @@ class DataShape:
         self.pieces = pieces
 
 
-class DataShapes:
-    """A cache of templates."""
+class DataTemplateCache:
+    """A cache of JSON templates for the `data` object of alerts, keyed by the event's field names."""
 
     def __init__(self) -> None:
-        self._known: dict[Key, DataShape] = {}
+        self._templates: dict[Key, DataTemplate] = {}
         self._bytes = 0
 
-    def of(self, key: Key) -> DataShape:
-        """Return the template for these names. Raises `TypeError` for names that are not UTF-8."""
-        shape = self._known.get(key)
-        if shape is None:
-            shape = make_shape(key)
-            size = sum(map(len, key[1]))
-            if size <= MAX_NAME_BYTES:
-                self._cache_shape(key, shape, size)
-        return shape
+    def get_template(self, field_names: Key) -> DataTemplate:
+        """Return the JSON template for these field names, building it on first use.
 
-    def _cache_shape(self, key: Key, shape: DataShape, size: int) -> None:
-        weight = _OVERHEAD_BYTES + 2 * size + sum(map(len, shape.pieces)) + 100 * len(shape.pieces)
-        if self._bytes + weight > MAX_KEPT_BYTES:
-            self._known.clear()
+        Raises `TypeError` for names that are not UTF-8.
+        """
+        template = self._templates.get(field_names)
+        if template is None:
+            template = build_data_template(field_names)
+            size = sum(map(len, field_names[1]))
+            if size <= MAX_NAME_BYTES:
+                self._cache_template(field_names, template, size)
+        return template
+
+    def _cache_template(self, field_names: Key, template: DataTemplate, name_bytes: int) -> None:
+        weight = (
+            _OVERHEAD_BYTES + 2 * name_bytes + sum(map(len, template.pieces)) + 100 * len(template.pieces)
+        )
+        if self._bytes + weight > MAX_CACHE_BYTES:
+            self._templates.clear()
             self._bytes = 0
-        self._known[key] = shape
+        self._templates[field_names] = template
         self._bytes += weight
 
 
-def make_shape(key: Key) -> DataShape:
-    """Compute a template without the cache."""
-    static, dynamic = key
+def build_data_template(field_names: Key) -> DataTemplate:
+    """Build the JSON template of an alert's `data` object for these field names, without using the cache."""
+    static, dynamic = field_names
     members: dict[str, Any] = {name: static.index(name) for name in STATIC_FIELDS if name in static}
     nested = NestedFields(members)
     for place, raw in enumerate(dynamic, len(static)):
-        nested.put(field_path(raw), place)
+        nested.add_at_path(parse_field_path(raw), place)
     order: list[int] = []
-    pieces: list[bytes] = []
+    fragments: list[bytes] = []
     if members:
-        _fill_template(members, order, pieces)
-    return DataShape(order, pieces)
+        _encode_template_fragments(members, order, fragments)
+    return DataTemplate(order, fragments)
 
 
-def _fill_template(members: dict[str, Any], order: list[int], pieces: list[bytes]) -> None:
-    """Fill `order` and `pieces` from `members`. Uses a list instead of recursion, so that depth is not limited."""
+def _encode_template_fragments(members: dict[str, Any], order: list[int], fragments: list[bytes]) -> None:
+    """Encode the nested field names in `members` as JSON text with a gap for each value.
+
+    The text between the gaps is appended to `fragments`, and each gap's value index to `order`.
+
+    The function does not recurse, so nesting depth is unlimited.
+    """
     text = bytearray(b"{")
     waiting: list[Sequence[tuple[str, Any]]] = [list(members.items())]
     places = [0]
@@ -104,6 +117,6 @@ def _fill_template(members: dict[str, Any], order: list[int], pieces: list[bytes
             places.append(0)
         else:
             order.append(below)
-            pieces.append(bytes(text) + b'"')
+            fragments.append(bytes(text) + b'"')
             text = bytearray(b'"')
-    pieces.append(bytes(text))
+    fragments.append(bytes(text))

@@ -1,4 +1,5 @@
-"""Encodes every analyzed event as one JSON line of the spool, which the history seals and then deletes. Pure.
+"""Encodes every analyzed event as one JSON line of the history spool, which is later sealed into Parquet and deleted.
+Pure.
 
     {"t":1795608000123,"n":17,"q":"1","m":"Nov 25 ...","a":{"o":"[001] (web01) any->/var/log/auth.log", ...}, ...}
 
@@ -16,13 +17,13 @@ import orjson
 
 from garrison.alerts import record
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.line import MAX_AGENT_BYTES, MAX_CACHED
-from garrison.alerts.render import is_archived
+from garrison.alerts.line import MAX_AGENT_BYTES, MAX_CACHE_ENTRIES
+from garrison.alerts.render import should_archive
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Event, RuleInfo, Verdict
 
 
-class SpoolLines:
-    """Encodes the events of one process. Their sequence numbers follow `sequence`."""
+class SpoolLineEncoder:
+    """Encodes analyzed events as JSON lines for the history spool. Their sequence numbers continue after `sequence`."""
 
     def __init__(self, context: record.Context, sequence: int) -> None:
         self._context = context
@@ -31,14 +32,14 @@ class SpoolLines:
         self._rules: dict[RuleInfo, orjson.Fragment] = {}
 
     def encode(self, events: Iterable[tuple[Arrival, Verdict]]) -> list[bytes]:
-        """Return one line for each event, except for the agents' keepalive marks."""
+        """Encode each analyzed event as one JSON line for the history spool. Agent keepalive events are skipped."""
         lines, sources, rules = [], self._sources, self._rules
-        if len(sources) + len(rules) > MAX_CACHED:
+        if len(sources) + len(rules) > MAX_CACHE_ENTRIES:
             sources.clear()
             rules.clear()
         for (queue, origin, message, at, _), verdict in events:
             event, rule = verdict.event, verdict.rule
-            source = sources.get(origin) or self._source(origin, event)
+            source = sources.get(origin) or self._encode_agent_and_location(origin, event)
             if source is None:
                 continue
             self._sequence += 1
@@ -62,14 +63,14 @@ class SpoolLines:
             try:
                 lines.append(orjson.dumps(row, bytes.decode, orjson.OPT_APPEND_NEWLINE))
             except TypeError:  # invalid UTF-8
-                lines.append(orjson.dumps(row, _to_fragment, orjson.OPT_APPEND_NEWLINE))
+                lines.append(orjson.dumps(row, _to_orjson_fragment, orjson.OPT_APPEND_NEWLINE))
         return lines
 
-    def _source(self, origin: bytes, event: Event) -> orjson.Fragment | None:
-        if not is_archived(event):
+    def _encode_agent_and_location(self, origin: bytes, event: Event) -> orjson.Fragment | None:
+        if not should_archive(event):
             return None
         name = self._context.manager_name if event.agent_id == LOCAL_AGENT else event.hostname
-        source = _to_fragment(
+        source = _to_orjson_fragment(
             {"o": origin, "i": event.agent_id, "n": name, "l": record.location_without_agent(event)}
         )
         if len(origin) <= MAX_AGENT_BYTES and event.forwarded is None:
@@ -77,22 +78,25 @@ class SpoolLines:
         return source
 
     def _encode_rule(self, verdict: Verdict, rule: RuleInfo) -> orjson.Fragment:
-        shown = record.rule_object(verdict, rule, self._context)
+        shown = record.build_rule_object(verdict, rule, self._context)
         techniques = shown.get("mitre", {}).get("id")
-        self._rules[rule] = _to_fragment(
+        self._rules[rule] = _to_orjson_fragment(
             {"i": shown["id"], "l": rule.level, "g": shown["groups"], "t": techniques}
         )
         return self._rules[rule]
 
 
-def _to_fragment(value: Any) -> orjson.Fragment:
+def _to_orjson_fragment(value: Any) -> orjson.Fragment:
     return orjson.Fragment(encode_json(value))
 
 
 def _decoded_fields(event: Event) -> dict[str, Any] | orjson.Fragment:
-    """Return all decoded fields. The first of equal names counts, as in an alert."""
+    """Return the event's decoded fields by their dotted names.
+
+    If a name occurs twice, the first value wins, as in an alert.
+    """
     if event.extra is not None:
-        return _to_fragment({f"syscheck.{name}": value for name, value in event.extra.items()})
+        return _to_orjson_fragment({f"syscheck.{name}": value for name, value in event.extra.items()})
     fields = dict(event.static)
     for name, value in event.dynamic:
         fields.setdefault(name.decode("utf-8", "replace"), value)

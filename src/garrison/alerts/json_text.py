@@ -26,21 +26,24 @@ _SHORT: Final = {
 }
 
 
-def make_translate_table(kept: bytes) -> bytes:
-    """Return a table for `translate` that changes all bytes outside `kept`. No search for such bytes is as fast."""
-    return bytes([byte if byte in kept else byte ^ 1 for byte in range(256)])
+def make_disallowed_byte_detection_table(allowed_bytes: bytes) -> bytes:
+    """Return a `bytes.translate` table that alters every byte not in `allowed_bytes`.
+
+    Comparing a text with its translation is the fastest test for such bytes.
+    """
+    return bytes([byte if byte in allowed_bytes else byte ^ 1 for byte in range(256)])
 
 
 PRINTABLE_ASCII: Final = bytes(range(0x20, 0x7F))
-_KEEPS_UNESCAPED: Final = make_translate_table(_ESCAPED.sub(b"", PRINTABLE_ASCII))
+_KEEPS_UNESCAPED: Final = make_disallowed_byte_detection_table(_ESCAPED.sub(b"", PRINTABLE_ASCII))
 _dumps: Final = orjson.dumps
 
 MAX_CHECKED_BYTES: Final = 256
-"""Longer texts go to orjson at once."""
+"""Texts longer than this skip the quick test for "needs no escaping" and go directly to orjson."""
 
 
 def escape_json_string(text: bytes) -> bytes:
-    """Return the JSON string of `text` without its quotes."""
+    """Escape `text` for use inside a JSON string; the surrounding quotes are not added."""
     if len(text) <= MAX_CHECKED_BYTES and text.translate(_KEEPS_UNESCAPED) == text:
         return text
     try:
@@ -54,7 +57,7 @@ def encode_json(value: Any) -> bytes:
     try:
         return orjson.dumps(value)
     except TypeError:
-        return encode_any_json(value)
+        return encode_json_fallback(value)
 
 
 class _Raw:
@@ -64,16 +67,18 @@ class _Raw:
         self.text = text
 
 
-def encode_any_json(value: Any) -> bytes:
-    """Return the same as `encode_json`, for any bytes, depth of nesting and size of integer."""
-    pieces: list[bytes] = []
+def encode_json_fallback(value: Any) -> bytes:
+    """Encode compact JSON for the values that orjson rejects: invalid UTF-8, very deep nesting and very large
+    integers.
+    """
+    chunks: list[bytes] = []
     waiting: list[Any] = [value]
     while waiting:
         item = waiting.pop()
         if isinstance(item, _Raw):
-            pieces.append(item.text)
+            chunks.append(item.text)
         elif isinstance(item, str | bytes):
-            pieces.append(_encode_string(item))
+            chunks.append(_encode_string(item))
         elif isinstance(item, dict):
             waiting.append(_Raw(b"}"))
             waiting.extend(reversed(_object_tokens(item)))
@@ -81,10 +86,10 @@ def encode_any_json(value: Any) -> bytes:
             waiting.append(_Raw(b"]"))
             waiting.extend(reversed(_array_tokens(item)))
         elif isinstance(item, int) and not isinstance(item, bool):
-            pieces.append(b"%d" % item)
+            chunks.append(b"%d" % item)
         else:
-            pieces.append(orjson.dumps(item))
-    return b"".join(pieces)
+            chunks.append(orjson.dumps(item))
+    return b"".join(chunks)
 
 
 def _object_tokens(value: dict[Any, Any]) -> list[Any]:
@@ -112,9 +117,9 @@ def _encode_string(text: str | bytes) -> bytes:
             raw = text.encode("utf-8", "surrogateescape")
         except UnicodeEncodeError:
             raw = text.encode("utf-8", "surrogatepass")  # a lone surrogate must not raise an error
-    return b'"' + _ESCAPED.sub(_escape_match, raw) + b'"'
+    return b'"' + _ESCAPED.sub(_escape_matched_character, raw) + b'"'
 
 
-def _escape_match(found: re.Match[bytes]) -> bytes:
-    char = found[0]
+def _escape_matched_character(match: re.Match[bytes]) -> bytes:
+    char = match[0]
     return _SHORT.get(char) or b"\\u%04x" % char[0]

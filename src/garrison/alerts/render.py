@@ -23,15 +23,15 @@ from collections.abc import Mapping
 from datetime import datetime, tzinfo
 from typing import Any, Final
 
-from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, make_translate_table
+from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, make_disallowed_byte_detection_table
 from garrison.alerts.labels import Labels
 from garrison.alerts.rotation import MONTHS
 from garrison.analysis.event import Event, Verdict
 from garrison.core.log import FOREIGN_BYTES, printable
 
-KEEPALIVE_PLACE: Final = b"ossec-keepalive"
+KEEPALIVE_LOCATION: Final = b"ossec-keepalive"
 MAX_TOKEN_BYTES: Final = 1023
-"""Bytes of each value in a custom layout, as in the reference."""
+"""Maximum length of each value substituted into `custom_alert_output`, as in Wazuh."""
 TEXT_END: Final = b"\n\n"
 LINE_END: Final = b"\n"
 
@@ -42,7 +42,7 @@ _ADDRESS_LINES: Final[tuple[tuple[str, bytes], ...]] = (
     ("dstport", b"Dst Port: "),
     ("dstuser", b"User: "),
 )
-_KEEPS_LINE: Final = make_translate_table(PRINTABLE_ASCII + b"\t")
+_KEEPS_LINE: Final = make_disallowed_byte_detection_table(PRINTABLE_ASCII + b"\t")
 _PLAIN_LINES: Final = PRINTABLE_ASCII + b"\n\r\t"
 _KEPT_IN_LINE: Final = FOREIGN_BYTES | {"\t"}
 _KEPT_IN_LINES: Final = FOREIGN_BYTES | set("\n\r\t")
@@ -57,112 +57,132 @@ _FIREWALL_FIELDS: Final = ("action", "protocol", "srcip", "srcport", "dstip", "d
 _FIREWALL_WORDS: Final = {b"DROP": b"drb", b"CLOSED": b"ct", b"ALLOW": b"apo"}
 
 
-def alert_json(alert: Mapping[str, Any]) -> bytes:
+def encode_alert_json_line(alert: Mapping[str, Any]) -> bytes:
     """Return one line of alerts.json or archives.json."""
     return encode_json(alert) + LINE_END
 
 
-def format_timestamp(at: float, zone: tzinfo | None = None) -> bytes:
-    """Return `2026 Nov 25 03:22:55` in `zone`, or in the system's time zone."""
-    local = datetime.fromtimestamp(at, zone)
+def format_timestamp(unix_time: float, zone: tzinfo | None = None) -> bytes:
+    """Format a Unix time like `2026 Nov 25 03:22:55`, in `zone` or else in the system's time zone."""
+    local = datetime.fromtimestamp(unix_time, zone)
     return f"{local.year:04d} {MONTHS[local.month - 1]} {local:%d %H:%M:%S}".encode()
 
 
 def location_with_host(event: Event) -> bytes:
-    """Return the location for the text files: `(web01) 10.0.0.5->/var/log/x`, or `gate->/var/log/x`."""
-    return _escape_line(
+    """Return the event's location with its host in front, as the plain-text logs show it: `(web01)
+    10.0.0.5->/var/log/x`, or `gate->/var/log/x`.
+    """
+    return _escape_bytes_to_one_line(
         event.location if event.location.startswith(b"(") else event.hostname + b"->" + event.location
     )
 
 
-def _escape_line(text: bytes) -> bytes:
-    """Return untrusted text on one line."""
-    return text if text.translate(_KEEPS_LINE) == text else _to_printable(text, _KEPT_IN_LINE)
+def _escape_bytes_to_one_line(text: bytes) -> bytes:
+    """Escape the line breaks and control characters in untrusted text, so that it stays on one line."""
+    return (
+        text if text.translate(_KEEPS_LINE) == text else _escape_unprintable_characters(text, _KEPT_IN_LINE)
+    )
 
 
-def _escape_lines(text: bytes, *, is_own: bool = False) -> bytes:
-    """Return untrusted text of several lines; `is_own` if the analysis wrote the lines."""
+def _escape_multiline(text: bytes, *, is_written_by_analyzer: bool = False) -> bytes:
+    """Escape control characters in untrusted multi-line text, and indent lines that could forge a record in alerts.log.
+
+    Pass `is_written_by_analyzer` for text that Garrison itself generated; its lines are not indented.
+    """
     if text.translate(_KEEPS_LINE) == text:
         return text
     if not text.translate(None, _PLAIN_LINES).decode("utf-8", "ignore").isprintable():
-        text = _to_printable(text, _KEPT_IN_LINES)
+        text = _escape_unprintable_characters(text, _KEPT_IN_LINES)
     if ord("\r") in text:
         text = _LONE_RETURN.sub(rb"\\x0d", text)
-    return text if is_own else _LIKE_NEXT_LINE.sub(b"\n\t", text)
+    return text if is_written_by_analyzer else _LIKE_NEXT_LINE.sub(b"\n\t", text)
 
 
-def _to_printable(text: bytes, keeps: frozenset[str]) -> bytes:
-    shown = printable(text.decode("utf-8", "surrogateescape"), None, keeps=keeps)
+def _escape_unprintable_characters(text: bytes, allowed_chars: frozenset[str]) -> bytes:
+    shown = printable(text.decode("utf-8", "surrogateescape"), None, allowed_chars=allowed_chars)
     return shown.encode("utf-8", "surrogateescape")
 
 
-def _log_lines(text: bytes, *, is_own: bool = False) -> bytes:
-    """Return the lines of a log, which starts a line of the record."""
-    shown = _escape_lines(text, is_own=is_own)
+def _escape_full_log(text: bytes, *, is_written_by_analyzer: bool = False) -> bytes:
+    """Escape a log message for alerts.log, and also indent its first line if that could be mistaken for a record
+    header.
+    """
+    shown = _escape_multiline(text, is_written_by_analyzer=is_written_by_analyzer)
     return b"\t" + shown if _LIKE_FIRST_LINE.match(shown) else shown
 
 
-def alert_text(verdict: Verdict, alert_id: str, when: bytes, labels: Labels = ()) -> bytes:
-    """Return one record of alerts.log; `when` is the event's `stamp`. The verdict must have a rule."""
+def format_alert_text(verdict: Verdict, alert_id: str, timestamp: bytes, labels: Labels = ()) -> bytes:
+    """Format one record of alerts.log. `timestamp` is the event's formatted time. The verdict must have a rule."""
     rule, event = verdict.rule, verdict.event
     assert rule is not None
     mail = b" mail " if verdict.is_mailed else b""
     lines = [
         b"** Alert %s:%s - %s" % (alert_id.encode(), mail, rule.groups),
-        b"%s %s" % (when, location_with_host(event)),
+        b"%s %s" % (timestamp, location_with_host(event)),
     ]
     for label, shown in labels:
-        lines.append(_escape_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
+        lines.append(_escape_bytes_to_one_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
     numbers = f"{rule.id} (level {rule.level})".encode()
-    lines.append(b"Rule: %s -> '%s'" % (numbers, _escape_line(verdict.description)))
+    lines.append(b"Rule: %s -> '%s'" % (numbers, _escape_bytes_to_one_line(verdict.description)))
     if static := event.static:
         for key, head in _ADDRESS_LINES:
             if key in static:
-                lines.append(head + _escape_line(static[key]))
-    lines.append(_log_lines(event.full_log, is_own=event.extra is not None))
+                lines.append(head + _escape_bytes_to_one_line(static[key]))
+    lines.append(_escape_full_log(event.full_log, is_written_by_analyzer=event.extra is not None))
     if event.extra is None:
         for name, value in event.dynamic:
             if value:
                 line = b"%s: %s" % (name, value)
                 is_plain = line.translate(_KEEPS_LINE) == line
-                lines.append(line if is_plain else b"%s: %s" % (_escape_line(name), _escape_lines(value)))
+                lines.append(
+                    line
+                    if is_plain
+                    else b"%s: %s" % (_escape_bytes_to_one_line(name), _escape_multiline(value))
+                )
     else:
-        lines += _integrity_lines(event.extra)
+        lines += _format_fim_lines(event.extra)
     for match in rule.matches:
         text = f"sigma.{match.id}: level {match.level}: {match.title}"
-        lines.append(_escape_line((f"{text} ({match.author})" if match.author else text).encode()))
+        lines.append(
+            _escape_bytes_to_one_line((f"{text} ({match.author})" if match.author else text).encode())
+        )
     for log in verdict.previous:
-        lines.append(_log_lines(log))
+        lines.append(_escape_full_log(log))
     lines.append(LINE_END)
     return LINE_END.join(lines)
 
 
-def archive_text(event: Event, when: bytes) -> bytes:
+def format_archive_line(event: Event, timestamp: bytes) -> bytes:
     """Return one line of archives.log."""
     return b"%s %s %s\n" % (
-        when,
+        timestamp,
         location_with_host(event),
-        _escape_lines(event.full_log, is_own=event.extra is not None),
+        _escape_multiline(event.full_log, is_written_by_analyzer=event.extra is not None),
     )
 
 
-def is_archived(event: Event) -> bool:
-    """Return False for the agents' keepalive marks, which are not archived."""
-    return event.location != KEEPALIVE_PLACE and not event.location.endswith(b"->" + KEEPALIVE_PLACE)
+def should_archive(event: Event) -> bool:
+    """Return True if the event belongs in the archives. Only agent keepalive events are excluded."""
+    return event.location != KEEPALIVE_LOCATION and not event.location.endswith(b"->" + KEEPALIVE_LOCATION)
 
 
-def firewall_text(event: Event, when: bytes) -> bytes | None:
-    """Return the line for firewall.log; None if `event` is not a firewall event or lacks one of the six fields."""
+def format_firewall_line(event: Event, timestamp: bytes) -> bytes | None:
+    """Format a firewall event as a line of firewall.log.
+
+    Returns None for other events, and if the action, the protocol, an address or a port is missing.
+    """
     if event.category != "firewall":
         return None
     values = [event.static.get(name) for name in _FIREWALL_FIELDS]
     if not all(values):
         return None
-    action, protocol, srcip, srcport, dstip, dstport = (_escape_line(value or b"") for value in values)
+    action, protocol, srcip, srcport, dstip, dstport = (
+        _escape_bytes_to_one_line(value or b"") for value in values
+    )
     return b"%s %s %s %s %s:%s->%s:%s\n" % (
-        when,
+        timestamp,
         location_with_host(event),
-        _firewall_action(action),
+        _normalize_firewall_action(action),
         protocol,
         srcip,
         srcport,
@@ -171,11 +191,11 @@ def firewall_text(event: Event, when: bytes) -> bytes | None:
     )
 
 
-def _firewall_action(action: bytes) -> bytes:
+def _normalize_firewall_action(action: bytes) -> bytes:
     lowered = action.lower()
-    for word, initials in _FIREWALL_WORDS.items():
+    for normalized, initials in _FIREWALL_WORDS.items():
         if lowered[:1] in (initials[n : n + 1] for n in range(len(initials))):
-            return word
+            return normalized
     if b"drop" in lowered:
         return b"DROP"
     return b"ALLOW" if b"accept" in lowered or b"allow" in lowered else b"UNKNOWN"
@@ -186,8 +206,8 @@ _TOKEN: Final = re.compile(
 )
 
 
-def custom_text(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
-    """Return the line in the format of `custom_alert_output`. Tokens inside a log are not replaced."""
+def format_custom_alert(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
+    """Format an alert with the `custom_alert_output` layout. Tokens that appear inside the log text are not expanded."""
     rule, event = verdict.rule, verdict.event
     assert rule is not None
     seconds, _, offset = alert_id.partition(".")
@@ -195,17 +215,17 @@ def custom_text(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
         b"TIMESTAMP": seconds.encode(),
         b"FTELL": offset.encode(),
         b"RULEALERT": b"mail " if verdict.is_mailed else b"",
-        b"HOSTNAME": _escape_line(event.hostname) or b"None",
-        b"LOCATION": _escape_line(event.location) or b"None",
+        b"HOSTNAME": _escape_bytes_to_one_line(event.hostname) or b"None",
+        b"LOCATION": _escape_bytes_to_one_line(event.location) or b"None",
         b"RULEID": b"%d" % rule.id,
         b"RULELEVEL": b"%d" % rule.level,
-        b"RULECOMMENT": _escape_line(verdict.description),
+        b"RULECOMMENT": _escape_bytes_to_one_line(verdict.description),
         b"RULEGROUP": rule.groups,
-        b"SRCIP": _escape_line(event.static.get("srcip") or b"None"),
-        b"DSTUSER": _escape_line(event.static.get("dstuser") or b"None"),
-        b"FULLLOG": _escape_line(event.full_log.replace(b"\r", b"\\r").replace(b"\n", b"\\n")),
+        b"SRCIP": _escape_bytes_to_one_line(event.static.get("srcip") or b"None"),
+        b"DSTUSER": _escape_bytes_to_one_line(event.static.get("dstuser") or b"None"),
+        b"FULLLOG": _escape_bytes_to_one_line(event.full_log.replace(b"\r", b"\\r").replace(b"\n", b"\\n")),
     }
-    return _TOKEN.sub(lambda found: values[found[1]][:MAX_TOKEN_BYTES], layout) + LINE_END
+    return _TOKEN.sub(lambda match: values[match[1]][:MAX_TOKEN_BYTES], layout) + LINE_END
 
 
 _ATTRIBUTE_LINES: Final = (
@@ -234,47 +254,57 @@ _AUDIT_LINES: Final = (
 )
 
 
-def _integrity_lines(extra: Mapping[str, Any]) -> list[bytes]:
-    """Return the lines after the log of a file integrity event; `extra` is the object `syscheck` of its alert."""
+def _format_fim_lines(syscheck: Mapping[str, Any]) -> list[bytes]:
+    """Format the attribute, audit, diff and tag lines of a file integrity alert for alerts.log.
+
+    `syscheck` is the alert's object of that name.
+    """
     lines = ["Attributes:"]
-    lines += _format_attribute_lines(extra, (("size_after", "Size"),))
-    lines += _format_attribute_lines(extra, _ATTRIBUTE_LINES)
-    for who, number, title in (("uname_after", "uid_after", "User"), ("gname_after", "gid_after", "Group")):
-        if extra.get(who):
-            lines.append(_escape_text_line(f" - {title}: {extra[who]} ({extra.get(number, '')})"))
-    lines += _format_attribute_lines(extra, _DIGEST_LINES)
-    audit = extra.get("audit") or {}
+    lines += _format_fim_attribute_lines(syscheck, (("size_after", "Size"),))
+    lines += _format_fim_attribute_lines(syscheck, _ATTRIBUTE_LINES)
+    for name_key, id_key, title in (
+        ("uname_after", "uid_after", "User"),
+        ("gname_after", "gid_after", "Group"),
+    ):
+        if syscheck.get(name_key):
+            lines.append(
+                _escape_str_to_one_line(f" - {title}: {syscheck[name_key]} ({syscheck.get(id_key, '')})")
+            )
+    lines += _format_fim_attribute_lines(syscheck, _DIGEST_LINES)
+    audit = syscheck.get("audit") or {}
     for part, key, title in _AUDIT_LINES:
         if value := (audit.get(part) or {}).get(key):
-            lines.append(_escape_text_line(f" - (Audit) {title}: {value}"))
-    if extra.get("diff"):
-        diff = _escape_lines(str(extra["diff"]).encode("utf-8", "surrogateescape"))
+            lines.append(_escape_str_to_one_line(f" - (Audit) {title}: {value}"))
+    if syscheck.get("diff"):
+        diff = _escape_multiline(str(syscheck["diff"]).encode("utf-8", "surrogateescape"))
         lines += ["", "What changed:", diff.decode("utf-8", "surrogateescape")]
-    if extra.get("tags"):
-        lines += ["", "Tags:", *(_escape_text_line(f" - {tag}") for tag in extra["tags"])]
+    if syscheck.get("tags"):
+        lines += ["", "Tags:", *(_escape_str_to_one_line(f" - {tag}") for tag in syscheck["tags"])]
     return [line.encode("utf-8", "surrogateescape") for line in lines]
 
 
-def _escape_text_line(text: str) -> str:
-    return printable(text, None, keeps=FOREIGN_BYTES)
+def _escape_str_to_one_line(text: str) -> str:
+    return printable(text, None, allowed_chars=FOREIGN_BYTES)
 
 
-def _format_attribute_lines(extra: Mapping[str, Any], titles: tuple[tuple[str, str], ...]) -> list[str]:
+def _format_fim_attribute_lines(
+    syscheck: Mapping[str, Any], titles: tuple[tuple[str, str], ...]
+) -> list[str]:
     return [
-        _escape_text_line(f" - {title}: {_format_attribute(key, extra[key])}")
+        _escape_str_to_one_line(f" - {title}: {_format_fim_attribute_value(key, syscheck[key])}")
         for key, title in titles
-        if extra.get(key)
+        if syscheck.get(key)
     ]
 
 
-def _format_attribute(key: str, value: Any) -> str:
+def _format_fim_attribute_value(key: str, value: Any) -> str:
     if key == "mtime_after":
         return datetime.fromisoformat(str(value)).ctime()
     if key == "win_perm_after":
-        return ", ".join(_format_windows_rights(entry) for entry in value)
+        return ", ".join(_format_windows_acl_entry(entry) for entry in value)
     return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
-def _format_windows_rights(entry: Mapping[str, Any]) -> str:
+def _format_windows_acl_entry(entry: Mapping[str, Any]) -> str:
     kinds = [kind for kind in ("allowed", "denied") if entry.get(kind)]
     return ", ".join(f"{entry.get('name', '')} ({kind}): {'|'.join(entry[kind])}" for kind in kinds)

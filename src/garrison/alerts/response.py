@@ -1,12 +1,12 @@
-"""Selects the active responses to a verdict and encodes their orders. Pure.
+"""Selects the active responses that an alert triggers, and encodes their commands for agents. Pure.
 
     Verdict ──▶ responses of its rule ──▶ white list ──▶ ResponseOrder(target="001", payload=b'{"version":1,...}')
 
 A response belongs to rules by level, groups or id, but never to rules of level 0 or with the option `no_ar`.
 
 The response program receives the address and the user of the event as arguments. An attacker can choose both by what he
-writes into a log, so both are checked. An invalid address refuses the order. An impossible user name is omitted, so that
-it cannot protect the address beside it; without an address it refuses the order.
+writes into a log, so both are checked. With an invalid address, no command is sent. An impossible user name is omitted,
+so that it cannot protect the address beside it; if there is no address either, no command is sent.
 Source: docs/protocol/alerts.md 5, 6.1, 6.2; docs/protocol/rules.md 8.
 """
 
@@ -22,16 +22,24 @@ from typing import Any
 from garrison.analysis.event import LOCAL_AGENT, Event, RuleInfo, Verdict
 from garrison.analysis.patterns.languages import MatchPattern, RegexPattern
 from garrison.config.model import RespondingConfig, ResponseConfig
-from garrison.wire.response_order import MAX_ORDER_BYTES, ResponseSubject, encode_old_order, encode_order
+from garrison.wire.response_order import (
+    MAX_ORDER_BYTES,
+    ResponseSubject,
+    encode_json_command,
+    encode_legacy_command,
+)
 
 ALL = "all"
 MANAGER = LOCAL_AGENT.decode()
 
-MAX_CACHED = 20_000
-"""Rules in the cache, which is emptied when it is full."""
+MAX_CACHED_RULES = 20_000
+"""Maximum number of rules whose active responses are cached. A full cache is emptied."""
 
 _USER = re.compile(rb"(?:[A-Za-z0-9._@?][A-Za-z0-9._@?-]{0,127})?")
-"""The longest valid names are mail addresses. A leading dash would be an option of the program."""
+"""The user names that may be passed to a response program.
+
+The longest are mail addresses; a leading dash would be read as an option.
+"""
 _ADDRESS = re.compile(rb"[0-9A-Fa-f:.]{2,45}")
 _WINDOWS_ADDRESS = b"win.eventdata.ipaddress"
 """Stock programs read the address from this field when an alert has no `srcip`."""
@@ -44,9 +52,9 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseOrder:
-    """One response for one target: an agent's id, `000` for this node, or `all`.
+    """One active-response command for one target. `target` is an agent id, `000` for this node, or `all`.
 
-    Agents since 4.2 read `payload`, earlier ones `old`.
+    `payload` is the JSON form for Wazuh agents 4.2 and later. `old` is the legacy form for earlier agents.
     """
 
     target: str
@@ -56,56 +64,64 @@ class ResponseOrder:
 
 
 class ResponseRefused(Exception):
-    """The order must not be sent; the message is the reason."""
+    """The active-response command must not be sent; the message gives the reason."""
 
 
-class Responses:
-    """The active responses of a node. `node` is its name in the cluster, for the orders."""
+class ActiveResponseSelector:
+    """Selects the configured active responses for each alert and builds their commands.
+
+    `node` is this node's cluster name, which the commands carry.
+    """
 
     def __init__(self, config: RespondingConfig, node: str) -> None:
         self._node = node
-        self._bindings = [(response, _compile_group_test(response)) for response in config.responses]
+        self._bindings = [(response, _compile_rules_group_matcher(response)) for response in config.responses]
         self._white_list = WhiteList(config.white_list)
-        self._of_rule: dict[RuleInfo, tuple[ResponseConfig, ...]] = {}
+        self._responses_by_rule: dict[RuleInfo, tuple[ResponseConfig, ...]] = {}
 
-    def of(self, verdict: Verdict) -> tuple[ResponseConfig, ...]:
-        """Return the responses of the verdict's rule; usually none."""
+    def find_triggered_responses(self, verdict: Verdict) -> tuple[ResponseConfig, ...]:
+        """Return the active responses that the verdict's rule triggers; usually there are none."""
         rule_info = verdict.rule
         if rule_info is None or not verdict.is_recorded or not self._bindings:
             return ()
-        responses = self._of_rule.get(rule_info)
+        responses = self._responses_by_rule.get(rule_info)
         if responses is None:
-            if len(self._of_rule) >= MAX_CACHED:  # rules of earlier rulesets
-                self._of_rule.clear()
-            responses = self._of_rule[rule_info] = tuple(
+            if len(self._responses_by_rule) >= MAX_CACHED_RULES:  # rules of earlier rulesets
+                self._responses_by_rule.clear()
+            responses = self._responses_by_rule[rule_info] = tuple(
                 response
                 for response, group_test in self._bindings
-                if is_triggered_by(rule_info, response, group_test)
+                if rule_triggers_response(rule_info, response, group_test)
             )
         return responses
 
-    def orders(
-        self, verdict: Verdict, ordered: Sequence[ResponseConfig], alert: bytes
+    def build_commands(
+        self, verdict: Verdict, responses: Sequence[ResponseConfig], alert_line: bytes
     ) -> list[ResponseOrder]:
-        """Return the orders for `ordered`; `alert` is the line of the alert. Raises `ResponseRefused`."""
+        """Build one command for each triggered active response and each of its targets.
+
+        Returns no commands if the event's source address is white-listed.
+
+        Raises `ResponseRefused` if the address or user name is unsafe, or if the alert is too large for an agent.
+        """
         event = verdict.event
         address = event.static.get("srcip") or event.by_name.get(_WINDOWS_ADDRESS) or b""
         if address and address in self._white_list:
             return []
-        if address and not _is_address(address):
+        if address and not _is_valid_ip_address(address):
             raise ResponseRefused("its address is not valid")
-        text, subject = alert.rstrip(b"\n"), _build_subject(verdict, alert)
+        text, subject = alert_line.rstrip(b"\n"), _extract_active_response_arguments(verdict, alert_line)
         if not _USER.fullmatch(subject.user):
             if not address:
                 raise ResponseRefused("its user name is not valid")
-            text, subject = _without_user(text), replace(subject, user=b"")
-        text = _shorten_alert(text)
+            text, subject = _remove_dstuser(text), replace(subject, user=b"")
+        text = _strip_raw_logs_if_alert_too_long(text)
         commands = []
-        for response in ordered:
-            payload = encode_order(self._node, response.name, response.extra_args, text)
+        for response in responses:
+            payload = encode_json_command(self._node, response.name, response.extra_args, text)
             if len(payload) > MAX_ORDER_BYTES:
                 raise ResponseRefused("its alert is too long for an agent")
-            old = encode_old_order(response.name, response.extra_args, subject)
+            old = encode_legacy_command(response.name, response.extra_args, subject)
             commands += [
                 ResponseOrder(target=target, name=response.name, payload=payload, old=old)
                 for target in _find_targets(response, event)
@@ -113,14 +129,14 @@ class Responses:
         return commands
 
 
-def _is_address(text: bytes) -> bool:
+def _is_valid_ip_address(text: bytes) -> bool:
     try:
         return _ADDRESS.fullmatch(text) is not None and bool(ipaddress.ip_address(text.decode("ascii")))
     except ValueError:
         return False
 
 
-def _without_user(alert: bytes) -> bytes:
+def _remove_dstuser(alert: bytes) -> bytes:
     value = _decode_alert(alert)
     value["data"].pop("dstuser", None)
     return _encode_alert(value)
@@ -137,27 +153,30 @@ def _encode_alert(alert: Any) -> bytes:
     return json.dumps(alert, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
 
 
-def _compile_group_test(response: ResponseConfig) -> Callable[[bytes], bool] | None:
+def _compile_rules_group_matcher(response: ResponseConfig) -> Callable[[bytes], bool] | None:
     return RegexPattern(response.rules_group.encode()).test if response.rules_group else None
 
 
-def is_triggered_by(
-    rule_info: RuleInfo, response: ResponseConfig, group_test: Callable[[bytes], bool] | None
+def rule_triggers_response(
+    rule_info: RuleInfo, response: ResponseConfig, rules_group_matcher: Callable[[bytes], bool] | None
 ) -> bool:
-    """Return True when the response belongs to the rule; `group_test` is the response's test of groups, if any."""
+    """Return True if the rule triggers the active response, by id, level or group.
+
+    `rules_group_matcher` is the response's compiled `rules_group` pattern, if any.
+    """
     if rule_info.level == 0 or not rule_info.allows_response:
         return False
     if rule_info.id in response.rules_id or any(match.id in response.rules_id for match in rule_info.matches):
         return True
-    if response.level and group_test is not None:
-        return rule_info.level >= response.level and group_test(rule_info.groups)
+    if response.level and rules_group_matcher is not None:
+        return rule_info.level >= response.level and rules_group_matcher(rule_info.groups)
     if response.level:
         return rule_info.level >= response.level
-    return group_test is not None and group_test(rule_info.groups)
+    return rules_group_matcher is not None and rules_group_matcher(rule_info.groups)
 
 
 def _find_targets(response: ResponseConfig, event: Event) -> list[str]:
-    """Return the targets of the order, without duplicates."""
+    """Return where an active response must run: agent ids without duplicates, `000` for the manager, or `all`."""
     if response.on_manager:
         return [MANAGER]
     if response.on_all:
@@ -168,8 +187,11 @@ def _find_targets(response: ResponseConfig, event: Event) -> list[str]:
     return list(dict.fromkeys(targets))
 
 
-def _shorten_alert(alert: bytes) -> bytes:
-    """Return the alert; if it is too long for an order, without its logs, because responses need only its fields."""
+def _strip_raw_logs_if_alert_too_long(alert: bytes) -> bytes:
+    """Remove the raw log fields from an alert that is too long for an active-response command.
+
+    Shorter alerts are returned unchanged.
+    """
     if len(alert) <= MAX_ORDER_BYTES // 2:
         return alert
     value = _decode_alert(alert)
@@ -178,7 +200,7 @@ def _shorten_alert(alert: bytes) -> bytes:
     return _encode_alert(value)
 
 
-def _build_subject(verdict: Verdict, alert: bytes) -> ResponseSubject:
+def _extract_active_response_arguments(verdict: Verdict, alert: bytes) -> ResponseSubject:
     event, rule_info = verdict.event, verdict.rule
     number = re.search(rb'"id":"([0-9]+\.[0-9]+)"', alert)
     return ResponseSubject(
@@ -192,12 +214,14 @@ def _build_subject(verdict: Verdict, alert: bytes) -> ResponseSubject:
 
 
 class WhiteList:
-    """Addresses without responses: IPv4 and IPv6 addresses and networks, and patterns (OS_Match) for other texts."""
+    """The source addresses that never trigger an active response: IPv4 and IPv6 addresses and networks, and OS_Match
+    patterns for other texts.
+    """
 
-    def __init__(self, texts: Sequence[str]) -> None:
+    def __init__(self, entries: Sequence[str]) -> None:
         self._networks: list[Network] = []
         self._patterns: list[MatchPattern] = []
-        for text in texts:
+        for text in entries:
             try:
                 self._networks.append(ipaddress.ip_network(text.removeprefix("!"), strict=False))
             except ValueError:

@@ -1,4 +1,5 @@
-"""Names the files of an output, decides when a new one begins, and plans the end of a day. Pure.
+"""Names the alert and archive files, decides when to rotate them, and plans the signing and compression of past days.
+Pure.
 
     logs/alerts/alerts.json                              hard link to the current file
     logs/alerts/2026/Nov/ossec-alerts-25.json            the day's first file
@@ -18,9 +19,9 @@ from datetime import date, timedelta
 
 MINUTE_S = 60
 MIN_INTERVAL_S = 10 * MINUTE_S
-"""Default of `Rotation.min_interval_s`, which explains it."""
-COMPRESSED = ".gz"
-SIGNED = ".sum"
+"""Default minimum age of an output file before it is rotated because of its size."""
+GZIP_SUFFIX = ".gz"
+CHECKSUM_SUFFIX = ".sum"
 
 # English month names, because strftime's %b depends on the locale.
 MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
@@ -28,7 +29,10 @@ MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OutputStream:
-    """One output. `link` in `folder` is always a link to the current file."""
+    """One rotating output, such as alerts.json or archives.log.
+
+    `link` in `folder` is always a hard link to the current file.
+    """
 
     folder: str
     stem: str
@@ -50,7 +54,7 @@ EVENT_SPOOL = OutputStream(folder="history/spool", stem="events", suffix=".json"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DayFile:
-    """One file of a stream; `part` 0 is the first file of the day."""
+    """One dated file of an output, such as `ossec-alerts-25-001.json`. `part` 0 is the first file of the day."""
 
     stream: OutputStream
     day: date
@@ -58,7 +62,7 @@ class DayFile:
 
     @property
     def folder(self) -> str:
-        return _day_folder(self.stream, self.day)
+        return _month_folder_for_day(self.stream, self.day)
 
     @property
     def name(self) -> str:
@@ -76,10 +80,10 @@ class DayFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rotation:
-    """The conditions for a new file before midnight; 0 disables one.
+    """The age and size limits at which an output file is rotated during the day. A limit of 0 is disabled.
 
-    A file larger than `max_bytes` is still used for `min_interval_s`, so that many alerts do not create many files.
-    Half of it allows twice as many files; twice lets each file grow larger.
+    A file that exceeds `max_bytes` is not rotated before it is `min_interval_s` old. This keeps a flood of alerts from
+    creating many files.
     """
 
     interval_s: float = 0
@@ -90,7 +94,7 @@ class Rotation:
 def choose_next_file(
     current: DayFile, *, today: date, open_for_s: float, size_bytes: int, rotation: Rotation
 ) -> DayFile | None:
-    """Return the file for the next record; None if it is `current`."""
+    """Return the file to rotate to when the day changed or `current` is too old or too large; otherwise None."""
     if today != current.day:
         return DayFile(stream=current.stream, day=today)
     if size_bytes == 0:
@@ -103,13 +107,15 @@ def choose_next_file(
 def choose_resume_file(
     stream: OutputStream, day: date, sizes: Mapping[str, int], rotation: Rotation
 ) -> DayFile:
-    """Return the file to continue after a restart; `sizes` has the size of each file in the day's folder.
+    """Return the output file to append to after a restart.
 
-    This is the last file, or a new one if the last is too large or already compressed.
+    `sizes` maps each file name in the day's folder to its size.
+
+    The day's last file is reused, unless it is too large or already compressed; then the next file is returned.
     """
     parts: dict[int, int] = {}
     for name, size in sizes.items():
-        if (parsed_name := decode_name(stream, name)) is not None and parsed_name.day == day.day:
+        if (parsed_name := parse_file_name(stream, name)) is not None and parsed_name.day == day.day:
             is_closed = parsed_name.is_compressed or 0 < rotation.max_bytes <= size
             parts[parsed_name.part] = max(parts.get(parsed_name.part, 0), parsed_name.part + is_closed)
     last = parts[max(parts)] if parts else 0
@@ -117,8 +123,8 @@ def choose_resume_file(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FoundName:
-    """The decoded name of a file in a month's folder."""
+class ParsedFileName:
+    """The day, part number and kind (plain, compressed or checksum) that an output file's name encodes."""
 
     day: int
     part: int
@@ -126,23 +132,23 @@ class FoundName:
     is_sum: bool
 
 
-def decode_name(stream: OutputStream, name: str) -> FoundName | None:
-    """Return the parts of `name`; None if it is not a file of `stream`."""
+def parse_file_name(stream: OutputStream, name: str) -> ParsedFileName | None:
+    """Parse an output file's name into its day, part and kind. Returns None if the file does not belong to `stream`."""
     pattern = rf"{re.escape(stream.stem)}-(\d\d)(?:-(\d{{3,6}}))?{re.escape(stream.suffix)}(\.gz|\.sum)?"
     match = re.fullmatch(pattern, name, re.ASCII)
-    if match is None or (match[3] == SIGNED and match[2]):
+    if match is None or (match[3] == CHECKSUM_SUFFIX and match[2]):
         return None
-    return FoundName(
+    return ParsedFileName(
         day=int(match[1]),
         part=int(match[2] or 0),
-        is_compressed=match[3] == COMPRESSED,
-        is_sum=match[3] == SIGNED,
+        is_compressed=match[3] == GZIP_SUFFIX,
+        is_sum=match[3] == CHECKSUM_SUFFIX,
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DayEnd:
-    """The work at the end of one day of one stream: sign first, then compress."""
+    """The pending work for one past day of one output: write the checksum file, then compress the day's files."""
 
     stream: OutputStream
     day: date
@@ -152,19 +158,19 @@ class DayEnd:
 
     @property
     def sum_path(self) -> str:
-        return sum_path(self.stream, self.day)
+        return checksum_file_path(self.stream, self.day)
 
     @property
-    def chained_path(self) -> str:
-        return sum_path(self.stream, self.day - timedelta(days=1))
+    def previous_sum_path(self) -> str:
+        return checksum_file_path(self.stream, self.day - timedelta(days=1))
 
 
-def sum_path(stream: OutputStream, day: date) -> str:
-    """Return the path of the digests of `day`."""
-    return DayFile(stream=stream, day=day).path + SIGNED
+def checksum_file_path(stream: OutputStream, day: date) -> str:
+    """Return the path of the `.sum` file that holds the digests of this output's files for `day`."""
+    return DayFile(stream=stream, day=day).path + CHECKSUM_SUFFIX
 
 
-def find_unfinished_days(
+def find_days_to_sign_or_compress(
     stream: OutputStream,
     months: Mapping[tuple[int, int], Iterable[str]],
     today: date,
@@ -172,16 +178,18 @@ def find_unfinished_days(
     sign: bool,
     compress: bool,
 ) -> list[DayEnd]:
-    """Return the unfinished days before `today`, oldest first; `months` has file names by (year, month).
+    """Return the days before `today` whose files still need a checksum file or compression, oldest first.
 
-    A day is unfinished while it has an uncompressed file. Yesterday is also unfinished without a signature, even without
-    a file, because the chain of digests needs every day.
+    `months` holds the existing file names, keyed by (year, month).
+
+    Yesterday gets a checksum file even if it has no output files, because each day's checksum is chained to that of the
+    day before.
     """
     plain: dict[date, list[int]] = {}
     signed: set[date] = set()
     for (year, month), names in months.items():
         for name in names:
-            if (parsed_name := decode_name(stream, name)) is None:
+            if (parsed_name := parse_file_name(stream, name)) is None:
                 continue
             try:
                 day = date(year, month, parsed_name.day)
@@ -219,20 +227,22 @@ class FileDigests:
 ABSENT = FileDigests()
 
 
-def format_sum_file(end: DayEnd, current: FileDigests, chained: FileDigests) -> str:
+def format_sum_file(day_end: DayEnd, current: FileDigests, previous: FileDigests) -> str:
     """Return the content of a `.sum` file: the digests of the day's files, and of the previous `.sum` file."""
-    own = "logs/" + DayFile(stream=end.stream, day=end.day).path.removesuffix(end.stream.suffix)
+    day_path = "logs/" + DayFile(stream=day_end.stream, day=day_end.day).path.removesuffix(
+        day_end.stream.suffix
+    )
     return (
-        f"Current checksum:\n{_digest_lines(own, current)}\nChained checksum:\n"
-        f"{_digest_lines('logs/' + end.chained_path, chained)}\n"
+        f"Current checksum:\n{_format_digest_lines(day_path, current)}\nChained checksum:\n"
+        f"{_format_digest_lines('logs/' + day_end.previous_sum_path, previous)}\n"
     )
 
 
-def _digest_lines(path: str, digests: FileDigests) -> str:
+def _format_digest_lines(path: str, digests: FileDigests) -> str:
     return (
         f"MD5  ({path}) = {digests.md5}\nSHA1 ({path}) = {digests.sha1}\nSHA256 ({path}) = {digests.sha256}\n"
     )
 
 
-def _day_folder(stream: OutputStream, day: date) -> str:
+def _month_folder_for_day(stream: OutputStream, day: date) -> str:
     return f"{stream.folder}/{day.year:04d}/{MONTHS[day.month - 1]}"

@@ -1,4 +1,6 @@
-"""The outputs of a node: `batch` formats verdicts as records, and `buffer_store` brings them to the disk."""
+"""Writes a node's alert, archive and firewall logs: `batch` formats the analysis results as records, and `buffer_store`
+writes them to disk.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ from pathlib import Path
 
 from garrison.alerts.batch import RecordBatch
 from garrison.alerts.buffer_store import Offload, OutputBuffers
-from garrison.alerts.event_spool import SpoolLines
+from garrison.alerts.event_spool import SpoolLineEncoder
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, EVENT_SPOOL
@@ -25,11 +27,14 @@ log = logging.getLogger(__name__)
 
 
 class AlertSink(OutputBuffers):
-    """Writes the outputs of one node below `logs` while `run` runs. `write` may be called before it."""
+    """Formats analysis results and writes them to the node's alert, archive and firewall files.
+
+    `write` may be called before `run` starts.
+    """
 
     def __init__(
         self,
-        logs: Path,
+        logs_folder: Path,
         plan: SinkPlan,
         context: Context,
         clock: Clock,
@@ -37,54 +42,62 @@ class AlertSink(OutputBuffers):
         zone: tzinfo | None = None,
         disk: Disk | None = None,
         offload: Offload = asyncio.to_thread,
-        unwritten: Path | None = None,
+        unwritten_path: Path | None = None,
     ) -> None:
-        """`unwritten` is the file for records that cannot be written before the end; without it they are lost."""
-        super().__init__(logs, plan, clock, zone, disk or SystemDisk(), offload, unwritten)
-        self.failed = 0
+        """Create the sink for the output files below `logs_folder`.
+
+        Records that cannot be written before shutdown are saved in the file `unwritten_path`.
+
+        Without that path, those records are lost.
+        """
+        super().__init__(logs_folder, plan, clock, zone, disk or SystemDisk(), offload, unwritten_path)
+        self.format_failures = 0
         """Number of verdicts whose records could not be formatted."""
         self._batch = RecordBatch(plan, context, zone, self._tally)
-        self._spool_lines = SpoolLines(context, int(clock.now().timestamp() * 1e6))
+        self._spool_lines = SpoolLineEncoder(context, int(clock.now().timestamp() * 1e6))
         self._offset_store = self._stores.get(ALERTS_TEXT) or self._stores.get(ALERTS_JSON)
 
     async def run(self, stop: Stop) -> None:
-        """Write the outputs until `stop`."""
+        """Flush the buffered records to the output files until `stop` is set."""
         if self._offset_store is None:
             log.warning("alerts.json and alerts.log are both disabled: no alerts are written")
         await super().run(stop)
 
     def write(self, verdicts: Iterable[tuple[Verdict, bytes]]) -> list[bytes | None]:
-        """Return the line in alerts.json for each pair of verdict and event id; None where there is no alert.
+        """Format and buffer the alert, archive and firewall records for each (verdict, event id) pair.
 
-        Every output gets the records that it needs.
+        Returns one entry per pair: its alerts.json line, or None if the event raised no alert.
         """
         if self._clock.monotonic() >= self._rotation_due_s:
-            self._rotate(self._clock.now())
+            self._rotate_files_if_due(self._clock.now())
         batch = self._batch
-        batch.begin(self._offset_store.offset if self._offset_store else 0)
+        batch.start_batch(self._offset_store.offset if self._offset_store else 0)
         lines: list[bytes | None] = []
         try:
             for verdict, event_id in verdicts:
                 try:
-                    lines.append(batch.add(verdict, event_id))
+                    lines.append(batch.add_records_for_analyzed_event(verdict, event_id))
                 except Exception:  # a bug that one event triggers must not cost the others their alerts
-                    self.failed += 1
+                    self.format_failures += 1
                     lines.append(None)
                     log.exception("The records of an event could not be formatted.")
             return lines
         finally:
             for stream, records in batch.records.items():
                 if records:
-                    self._stores[stream].accept(*records)
+                    self._stores[stream].buffer_records(*records)
                     records.clear()
                     self._has_work.set()
 
-    def spool(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
-        """Add events to the spool of the history, after `write` got their verdicts."""
+    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
+        """Append analyzed events to the history spool, which is later sealed into Parquet. Call this after `write`."""
         if self._plan.spool and (lines := self._spool_lines.encode(events)):
-            self._stores[EVENT_SPOOL].accept(b"".join(lines))
+            self._stores[EVENT_SPOOL].buffer_records(b"".join(lines))
             self._has_work.set()
 
-    def line_of(self, verdict: Verdict) -> bytes:
-        """Return the line that a verdict of the last `write` would have in alerts.json, without writing it."""
-        return self._batch.line_of(verdict)
+    def format_alert_line(self, verdict: Verdict) -> bytes:
+        """Format an analyzed event as an alerts.json line without writing it.
+
+        The verdict must come from the most recent `write` call.
+        """
+        return self._batch.format_alert_line(verdict)

@@ -1,4 +1,4 @@
-"""Saves accepted records that a node could not write before its end, in `queue/` for its next start.
+"""Saves the output records that a node could not write before shutdown in `queue/`, so that its next start writes them.
 
     {"output":"alerts/alerts.json","day":"2026-11-25","part":0,"offset":1200,"bytes":5000}
     5000 bytes of records, then the next such line
@@ -36,26 +36,26 @@ STREAMS = {
 
 @dataclass(frozen=True, slots=True)
 class UnwrittenBytes:
-    """Bytes that belong in `file` from `offset` on."""
+    """Output records that still have to be written to `file`, starting at byte `offset`."""
 
     file: DayFile
     offset: int
     data: bytes
 
-    def left(self, size_bytes: int) -> UnwrittenBytes:
-        """Return the part that is missing in a file of this size."""
-        done = min(max(0, size_bytes - self.offset), len(self.data))
+    def part_not_yet_in_file(self, file_size_bytes: int) -> UnwrittenBytes:
+        """Return the part of these bytes that is not yet in the target file, given that file's current size."""
+        done = min(max(0, file_size_bytes - self.offset), len(self.data))
         return UnwrittenBytes(self.file, self.offset + done, self.data[done:])
 
 
 class UnwrittenStore:
-    """The file with unwritten records."""
+    """Saves and loads the output records that could not be written before shutdown."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def load(self) -> list[UnwrittenBytes]:
-        """Return the records of the last run in order; raises `StoreError`."""
+        """Return, in order, the records that the previous run could not write. Raises `StoreError`."""
         try:
             content = self._path.read_bytes()
         except FileNotFoundError:
@@ -63,20 +63,20 @@ class UnwrittenStore:
         except OSError as error:
             raise StoreError(str(self._path), error.strerror or str(error)) from error
         try:
-            return _decode(content)
+            return _decode_records(content)
         except (ValueError, KeyError, TypeError) as error:
             raise StoreError(str(self._path), f"the file is damaged ({error})") from error
 
     def save(self, records: Iterable[UnwrittenBytes]) -> None:
         """Replace the file's content with `records`; raises `StoreError`."""
-        write_atomic(self._path, _encode(records), FILE_MODE)
+        write_atomic(self._path, _encode_records(records), FILE_MODE)
 
     def clear(self) -> None:
         """Delete the file after all records are written. Raises `OSError`."""
         self._path.unlink(missing_ok=True)
 
 
-def _encode(records: Iterable[UnwrittenBytes]) -> bytes:
+def _encode_records(records: Iterable[UnwrittenBytes]) -> bytes:
     parts = []
     for record in records:
         head = {
@@ -90,16 +90,16 @@ def _encode(records: Iterable[UnwrittenBytes]) -> bytes:
     return b"".join(parts)
 
 
-def _decode(content: bytes) -> list[UnwrittenBytes]:
-    records, place = [], 0
-    while place < len(content):
-        end = content.index(b"\n", place)
-        head = json.loads(content[place:end])
-        place = end + 1 + int(head["bytes"])
-        if place > len(content):
+def _decode_records(content: bytes) -> list[UnwrittenBytes]:
+    records, position = [], 0
+    while position < len(content):
+        end = content.index(b"\n", position)
+        head = json.loads(content[position:end])
+        position = end + 1 + int(head["bytes"])
+        if position > len(content):
             raise ValueError("the end is missing")
         file = DayFile(
             stream=STREAMS[head["output"]], day=date.fromisoformat(head["day"]), part=int(head["part"])
         )
-        records.append(UnwrittenBytes(file, int(head["offset"]), content[end + 1 : place]))
+        records.append(UnwrittenBytes(file, int(head["offset"]), content[end + 1 : position]))
     return records

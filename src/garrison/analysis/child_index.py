@@ -1,6 +1,6 @@
-"""Index of a rule's children: it returns only those that can match an event. Pure.
+"""An index over a rule's child rules that returns only the children which can match an event. Pure.
 
-    index.candidates(event, prefilter_hits)   ->  some of the children, in the order of trial
+    index.find_candidates(event, prefilter_hits)   ->  some of the children, in evaluation order
 
 Each child is filed in one place: under exact field values, under a field pattern, under a prefilter number, or as
 "always tried". `rules/index.py` chooses the place. Left-out children would have failed before they changed any
@@ -18,26 +18,26 @@ from garrison.analysis.patterns.languages import Pattern
 Child = TypeVar("Child")
 
 MAX_UNINDEXED: Final = 3
-"""Up to this many children are tried without the index."""
+"""With at most this many child rules, all are evaluated and the index is not used."""
 
-MAX_REMEMBERED: Final = 4_096
-"""Cached values of one field."""
+MAX_CACHED_VALUES: Final = 4_096
+"""Maximum number of values of one field whose pattern results are cached."""
 
-MAX_REMEMBERED_BYTES: Final = 256
-"""Longer values are not cached."""
+MAX_CACHED_VALUE_BYTES: Final = 256
+"""Pattern results are not cached for field values longer than this."""
 
-MIN_TRIALS: Final = 1_024
-"""Cache misses before the cache may be given up."""
+MIN_MISSES_BEFORE_BYPASS: Final = 1_024
+"""Number of cache misses after which a field's cache is bypassed, if it has more misses than hits."""
 
 Places = tuple[int, ...]
-"""Positions of children in the order of trial."""
+"""Positions of child rules in their parent's evaluation order."""
 
 
-class FieldTable:
-    """The conditions of children on one field: exact values, and patterns with cached answers.
+class FieldConditionIndex:
+    """Indexes child rules by their conditions on one event field. A condition is a set of exact values or a pattern.
 
-    Most fields repeat (programs, hosts, process images). If a field's values do not repeat, the cache is given up and
-    all children with a pattern on the field are tried.
+    Pattern results are cached per field value, because most values repeat (programs, hosts, process images). If values
+    rarely repeat, caching stops, and every child rule with a pattern on the field becomes a candidate.
     """
 
     __slots__ = ("_by_value", "_hits", "_known", "_misses", "_patterns", "_some")
@@ -49,37 +49,42 @@ class FieldTable:
         self._known: dict[bytes, Places] = {}
         self._hits = self._misses = 0
 
-    def add_values(self, place: int, values: frozenset[bytes]) -> None:
-        """File a child under the lower-case values that it accepts."""
+    def add_exact_values(self, child_position: int, values: frozenset[bytes]) -> None:
+        """Index a child rule under the exact lower-case field values that it accepts."""
         for value in values:
-            self._by_value[value] = (*self._by_value.get(value, ()), place)
+            self._by_value[value] = (*self._by_value.get(value, ()), child_position)
 
-    def add_pattern(self, place: int, pattern: Pattern, *, negated: bool) -> None:
-        """File a child under a pattern that must match, or with `negated` must not."""
-        self._patterns.append((place, pattern, negated))
-        self._some = (*self._some, place)
+    def add_pattern(self, child_position: int, pattern: Pattern, *, negated: bool) -> None:
+        """Index a child rule under a pattern that the field must match, or with `negated` must not match."""
+        self._patterns.append((child_position, pattern, negated))
+        self._some = (*self._some, child_position)
 
-    def places(self, value: bytes) -> Places:
-        """Return the children whose condition may hold for `value`, in no order."""
+    def find_candidate_positions(self, value: bytes) -> Places:
+        """Return the unordered positions of the child rules whose condition may be true for this field value."""
         positions = self._by_value.get(value.lower(), ()) if self._by_value else ()
         if not self._patterns:
             return positions
-        known = self._known.get(value)
-        if known is not None:
+        pattern_matches = self._known.get(value)
+        if pattern_matches is not None:
             self._hits += 1
-            return positions + known if positions else known
+            return positions + pattern_matches if positions else pattern_matches
         self._misses += 1
-        if len(value) > MAX_REMEMBERED_BYTES or self._misses > max(self._hits, MIN_TRIALS):
+        if len(value) > MAX_CACHED_VALUE_BYTES or self._misses > max(self._hits, MIN_MISSES_BEFORE_BYPASS):
             return positions + self._some
-        known = tuple([place for place, pattern, negated in self._patterns if pattern.test(value) != negated])
-        if len(self._known) >= MAX_REMEMBERED:
+        pattern_matches = tuple(
+            [position for position, pattern, negated in self._patterns if pattern.test(value) != negated]
+        )
+        if len(self._known) >= MAX_CACHED_VALUES:
             self._known.clear()
-        self._known[value] = known
-        return positions + known
+        self._known[value] = pattern_matches
+        return positions + pattern_matches
 
 
 class ChildIndex(Generic[Child]):
-    """The children of one rule node, for the events of one decoder."""
+    """An index that selects which child rules of one parent rule can match an event.
+
+    It serves the events of one decoder.
+    """
 
     __slots__ = ("_always", "_by_prefilter_id", "_dynamic", "_nodes", "_other", "_prefilter_ids", "_static")
 
@@ -88,55 +93,57 @@ class ChildIndex(Generic[Child]):
         self._always: list[int] = []
         self._by_prefilter_id: dict[int, Places] = {}
         self._prefilter_ids: frozenset[int] = frozenset()
-        self._static: list[tuple[str, FieldTable]] = []
-        self._dynamic: list[tuple[bytes, FieldTable]] = []
-        self._other: list[tuple[Callable[[Event], bytes | None], FieldTable]] = []
+        self._static: list[tuple[str, FieldConditionIndex]] = []
+        self._dynamic: list[tuple[bytes, FieldConditionIndex]] = []
+        self._other: list[tuple[Callable[[Event], bytes | None], FieldConditionIndex]] = []
 
-    def add_always(self, place: int) -> None:
-        """File a child that is always tried."""
-        self._always.append(place)
+    def add_unconditional_child(self, child_position: int) -> None:
+        """Register a child rule that is evaluated for every event."""
+        self._always.append(child_position)
 
-    def add_prefilter_id(self, place: int, prefilter_id: int) -> None:
-        """File a child under a prefilter number."""
-        self._by_prefilter_id[prefilter_id] = (*self._by_prefilter_id.get(prefilter_id, ()), place)
+    def add_prefiltered_child(self, child_position: int, prefilter_id: int) -> None:
+        """Register a child rule that is evaluated only if the prefilter reports `prefilter_id` for the event."""
+        self._by_prefilter_id[prefilter_id] = (*self._by_prefilter_id.get(prefilter_id, ()), child_position)
         self._prefilter_ids = frozenset(self._by_prefilter_id)
 
-    def add_static(self, name: str, table: FieldTable) -> None:
-        """Add the conditions on a static field."""
-        self._static.append((name, table))
+    def add_static_field_index(self, field_name: str, condition_index: FieldConditionIndex) -> None:
+        """Register the child rules' conditions on a static field, such as `srcip`."""
+        self._static.append((field_name, condition_index))
 
-    def add_dynamic(self, name: bytes, table: FieldTable) -> None:
-        """Add the conditions on a dynamic field; `name` is in lower case."""
-        self._dynamic.append((name, table))
+    def add_dynamic_field_index(self, field_name: bytes, condition_index: FieldConditionIndex) -> None:
+        """Register the child rules' conditions on a dynamic field. `field_name` is in lower case."""
+        self._dynamic.append((field_name, condition_index))
 
-    def add_other(self, value_of: Callable[[Event], bytes | None], table: FieldTable) -> None:
-        """Add the conditions on any other value of an event."""
-        self._other.append((value_of, table))
+    def add_computed_field_index(
+        self, get_value: Callable[[Event], bytes | None], condition_index: FieldConditionIndex
+    ) -> None:
+        """Register the child rules' conditions on a value that `get_value` extracts from the event."""
+        self._other.append((get_value, condition_index))
 
-    def candidates(self, event: Event, hits: set[int]) -> list[Child]:
-        """Return the children that can match, in the order of trial."""
+    def find_candidate_rules(self, event: Event, prefilter_hits: set[int]) -> list[Child]:
+        """Return the child rules that can match the event, in evaluation order."""
         nodes = self._nodes
         if len(nodes) <= MAX_UNINDEXED:
             return nodes
         positions = self._always.copy()
         if self._prefilter_ids:
-            for prefilter_id in self._prefilter_ids & hits:
+            for prefilter_id in self._prefilter_ids & prefilter_hits:
                 positions += self._by_prefilter_id[prefilter_id]
         if event.static:
             static = event.static
             for name, table in self._static:
                 value = static.get(name)
                 if value is not None:
-                    positions += table.places(value)
+                    positions += table.find_candidate_positions(value)
         if event.by_name:
             by_name = event.by_name
             for lowered, table in self._dynamic:
                 value = by_name.get(lowered)
                 if value is not None:
-                    positions += table.places(value)
-        for value_of, table in self._other:
-            value = value_of(event)
+                    positions += table.find_candidate_positions(value)
+        for get_value, table in self._other:
+            value = get_value(event)
             if value is not None:
-                positions += table.places(value)
+                positions += table.find_candidate_positions(value)
         positions.sort()
-        return [nodes[place] for place in positions]
+        return [nodes[position] for position in positions]

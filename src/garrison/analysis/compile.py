@@ -1,4 +1,4 @@
-"""Compiles the texts of a ruleset into a program and reports all faults at once. Pure."""
+"""Compiles a ruleset's decoder, rule and list files into a `Program`, and reports all errors at once. Pure."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from garrison.analysis.decoders.tree import ForestBuilder, all_nodes, decoder_names
+from garrison.analysis.decoders.tree import ForestBuilder, decoder_names, iter_decoder_nodes
 from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.patterns.prefilter import Prefilter, RequiredTexts, TextSet
@@ -15,133 +15,154 @@ from garrison.analysis.rules import cdb
 from garrison.analysis.rules.index import index_tree
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.rules.tree import TreeBuilder
-from garrison.analysis.sigma.compile import warn_about_missing_decoders, warn_about_shared_ids
+from garrison.analysis.sigma.compile import list_duplicate_rule_id_warnings, list_unknown_decoder_warnings
 from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
-from garrison.analysis.starter import ROOT_IDS, is_starter, moved_ids
+from garrison.analysis.starter import ROOT_IDS, is_starter_ruleset_file, remap_conflicting_ids
 from garrison.core.errors import Diagnostic, RuleError
 
 _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.IGNORECASE)
-"""Finds the decoders of a broken file, so that rules that name them cause no second error."""
+"""Matches the decoder names in a broken file, so that rules which refer to them cause no follow-up errors."""
 
 
 def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles | None = None) -> Program:
-    """Return the program of `source`. Raises `RuleError` with all faults; warnings go to `Program.warnings`.
+    """Compile a ruleset's files into an executable `Program`.
 
-    `filters` False builds no prefilter; the verdicts are the same. `parsed` caches files of earlier compilations.
+    Raises `RuleError` with all errors; warnings go to `Program.warnings`.
+
+    With `filters=False`, no prefilter or rule index is built; this changes only the speed, not the results. `parsed` is
+    a cache of files parsed by earlier compilations.
     """
     parsed = parsed or ParsedFiles(max_bytes=0)
-    faults: list[Diagnostic] = list(source.faults)
-    forests, missing = _link_decoders(source, parsed, faults)
-    names = decoder_names(forests.joined().roots())
+    diagnostics: list[Diagnostic] = list(source.faults)
+    forests, missing = _parse_and_link_decoders(source, parsed, diagnostics)
+    names = decoder_names(forests.build_merged_forest().roots())
     lists = {name: cdb.read_list(text) for name, text in source.lists.items()}
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
-    sigma = parsed.sigma(sigma_sets, source.thresholds, filters=filters)
-    files = [parsed.rules(file) for file in _starter_first(source.rules) if file not in sigma_sets]
+    sigma = parsed.get_sigma_program(sigma_sets, source.thresholds, filters=filters)
+    files = [
+        parsed.parse_rules(file) for file in _sort_starter_files_first(source.rules) if file not in sigma_sets
+    ]
     order = _RuleOrder(files)
-    tree = TreeBuilder(source.thresholds, names | missing, lists, keeps_apart=order.is_apart)
-    exceptions = SigmaExceptions(sigma, tree.ids)
+    tree = TreeBuilder(source.thresholds, names | missing, lists, separates_starter=order.is_apart)
+    exceptions = SigmaExceptions(sigma, tree.rule_ids)
     left_out = 0
-    for rule, report in order.rules(tree):
-        if exceptions.takes(rule, report):
+    for rule, report in order.iter_in_load_order(tree):
+        if exceptions.try_add_exception(rule, report):
             continue
         left_out += not tree.add(rule, report)
-    faults += [fault for _, report in files for fault in report.in_order]
-    faults += sigma.faults
-    if any(not fault.is_warning for fault in faults):
-        raise RuleError(faults)
-    tree.link()
-    faults += warn_about_shared_ids(sigma, {rule.info.id for rule in tree.rules})
-    faults += warn_about_missing_decoders(sigma, names)
+    diagnostics += [diagnostic for _, report in files for diagnostic in report.sorted_diagnostics]
+    diagnostics += sigma.faults
+    if any(not diagnostic.is_warning for diagnostic in diagnostics):
+        raise RuleError(diagnostics)
+    tree.link_rules_to_correlation_windows()
+    diagnostics += list_duplicate_rule_id_warnings(sigma, {rule.info.id for rule in tree.rules})
+    diagnostics += list_unknown_decoder_warnings(sigma, names)
     fallback = None
     if order.is_apart:
-        roots = tree.take_fallback(decoder_names(forests.site.roots()))
+        roots = tree.split_off_fallback_roots(decoder_names(forests.site.roots()))
         fallback = Fallback(decoders=forests.starter, first_roots=tree.roots, roots=roots, is_apart=True)
     elif forests.site.roots() and forests.starter.roots():
         fallback = Fallback(
             decoders=forests.starter,
-            first_roots=tree.without_general_rules(),
+            first_roots=tree.roots_without_generic_rules(),
             roots=tree.roots,
             is_apart=False,
         )
     program = Program(
-        decoders=forests.site if order.is_apart else forests.joined(),
+        decoders=forests.site if order.is_apart else forests.build_merged_forest(),
         roots=tree.roots,
         fallback=fallback,
         rules=tree.rules,
         moved_ids=order.moved_ids,
-        left_out=left_out + exceptions.left_out + sum(fault.drops_rule for fault in sigma.faults),
+        left_out=left_out + exceptions.left_out + sum(diagnostic.drops_rule for diagnostic in sigma.faults),
         windows=tree.windows,
         log_alert_level=source.thresholds.log_alert_level,
         decoder_names=names,
         lists=lists,
         sigma=replace(sigma, exceptions=exceptions.by_uuid) if exceptions.by_uuid else sigma,
-        warnings=tuple(faults),
+        warnings=tuple(diagnostics),
     )
     if filters:
-        _add_filters(program)
+        _add_prefilter_and_indexes(program)
     return program
 
 
-def _starter_first(files: Iterable[SourceFile]) -> list[SourceFile]:
-    """Return the starter ruleset's files and then the site's, so that the name of a site's file never hides a parent."""
-    return sorted(files, key=lambda file: not is_starter(file.path))
+def _sort_starter_files_first(files: Iterable[SourceFile]) -> list[SourceFile]:
+    """Sort the files of the bundled starter ruleset before the user's files.
+
+    A user's rule or decoder can then have a starter parent, whatever the file names are.
+    """
+    return sorted(files, key=lambda file: not is_starter_ruleset_file(file.path))
 
 
-def _link_decoders(
-    source: Source, parsed: ParsedFiles, faults: list[Diagnostic]
+def _parse_and_link_decoders(
+    source: Source, parsed: ParsedFiles, diagnostics: list[Diagnostic]
 ) -> tuple[ForestBuilder, set[bytes]]:
-    """Return the linked decoders, and the names of those in broken files."""
+    """Parse the decoder files and link children to their parents.
+
+    Returns the decoder trees, and the names of the decoders in broken files.
+    """
     forests, missing = ForestBuilder(), set[bytes]()
-    for file in _starter_first(source.decoders):
-        decoders, report = parsed.decoders(file)
+    for file in _sort_starter_files_first(source.decoders):
+        decoders, report = parsed.parse_decoders(file)
         if report.has_errors:
             missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
         for decoder in decoders:
             if decoder.node is not None:
-                forests.add(decoder, report, missing)
-        faults += report.in_order
+                forests.add_decoder(decoder, report, missing)
+        diagnostics += report.sorted_diagnostics
         if report.has_errors:
             missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
     return forests, missing
 
 
 class _RuleOrder:
-    """Puts the rules of the starter ruleset and of the site into one order, in which each id has one meaning.
+    """Merges the bundled starter rules and the user's rules into one load order.
 
-    `is_apart` is True if the site has root rules of its own, as the stock ruleset has.
+    Starter rules whose ids collide with the user's rules are renumbered.
+
+    `is_apart` is True if the user's ruleset defines its own root rules, as Wazuh's ruleset does.
     """
 
     def __init__(self, files: list[tuple[list[RuleText], DiagnosticReport]]) -> None:
         self._files = files
-        starter_ids = [rule.id for rules, report in files if is_starter(report.path) for rule in rules]
+        starter_ids = [
+            rule.id for rules, report in files if is_starter_ruleset_file(report.path) for rule in rules
+        ]
         defined = [
             (rule, report)
             for rules, report in files
-            if starter_ids and not is_starter(report.path)
+            if starter_ids and not is_starter_ruleset_file(report.path)
             for rule in rules
             if not rule.overwrites
         ]
         self._site_roots = {rule: report for rule, report in defined if rule.id < ROOT_IDS}
         self.is_apart = bool(self._site_roots)
-        self.moved_ids = moved_ids(starter_ids, {rule.id for rule, _ in defined})
+        self.moved_ids = remap_conflicting_ids(starter_ids, {rule.id for rule, _ in defined})
 
-    def rules(self, tree: TreeBuilder) -> Iterator[tuple[RuleText, DiagnosticReport]]:
-        """Yield the site's roots, the starter rules under their present ids, and then the site's other rules."""
+    def iter_in_load_order(self, tree: TreeBuilder) -> Iterator[tuple[RuleText, DiagnosticReport]]:
+        """Yield the rules in loading order: the user's root rules, the bundled starter rules, and then the user's other
+        rules.
+
+        Renumbered starter rules get their new ids.
+        """
         yield from self._site_roots.items()
         root_ids = {root.id for root in self._site_roots}
         for rules, report in self._files:
-            if is_starter(report.path):
-                tree.record_missing(self.moved_ids.get(rule_id, rule_id) for rule_id in report.broken)
+            if is_starter_ruleset_file(report.path):
+                tree.record_failed_rule_ids(self.moved_ids.get(rule_id, rule_id) for rule_id in report.broken)
                 yield from (
-                    (self._apply_moved_ids(rule), report) for rule in rules if rule.id not in root_ids
+                    (self._apply_renumbered_rule_ids(rule), report)
+                    for rule in rules
+                    if rule.id not in root_ids
                 )
             else:
-                tree.record_missing(report.broken)
+                tree.record_failed_rule_ids(report.broken)
                 yield from ((rule, report) for rule in rules if rule not in self._site_roots)
 
-    def _apply_moved_ids(self, rule: RuleText) -> RuleText:
+    def _apply_renumbered_rule_ids(self, rule: RuleText) -> RuleText:
         moved = self.moved_ids
         if not moved:
             return rule
@@ -153,70 +174,73 @@ class _RuleOrder:
         )
 
 
-def compile_pair(first: Source, second: Source) -> tuple[Program, Program]:
-    """Return the programs of two versions of a ruleset. Raises `RuleError`.
+def compile_ruleset_pair(first: Source, second: Source) -> tuple[Program, Program]:
+    """Compile two versions of a ruleset, and return both programs. Raises `RuleError`.
 
-    With equal decoder files, both share `decoders` and `prefilter`. One can then use the events that the other decoded.
+    If the decoder files are identical, the programs share their decoders and prefilter. An event then needs to be
+    decoded only once for both.
     """
     parsed, shares = ParsedFiles(), first.decoders == second.decoders
     programs = []
     for source in (first, second):
         sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
-        parsed.sigma(sets, source.thresholds, filters=True)  # the next line then finds them with their index
+        parsed.get_sigma_program(
+            sets, source.thresholds, filters=True
+        )  # the next line then finds them with their index
         programs.append(compile_program(source, filters=not shares, parsed=parsed))
     one, other = programs
     if shares and (one.fallback and one.fallback.is_apart) == (other.fallback and other.fallback.is_apart):
         other.decoders = one.decoders
         if one.fallback is not None and other.fallback is not None:
             other.fallback.decoders = one.fallback.decoders
-        _add_filters(one, other)
+        _add_prefilter_and_indexes(one, other)
     elif shares:
-        _add_filters(one)
-        _add_filters(other)
+        _add_prefilter_and_indexes(one)
+        _add_prefilter_and_indexes(other)
     return one, other
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartialProgram:
-    """The program of the usable files, and the paths of the files that were left out."""
+    """A program compiled from a ruleset's valid files, with the paths of the broken files that were skipped."""
 
     program: Program
     left_out: tuple[str, ...] = ()
 
 
-def compile_usable(source: Source) -> PartialProgram:
-    """Return the program of `source` without its broken files; an empty program if no file is usable.
+def compile_skipping_broken_files(source: Source) -> PartialProgram:
+    """Compile a ruleset without its broken files. The program is empty if no file is usable.
 
-    Rules below a rule of a missing file are left out with a warning. A file that names a decoder of a missing file is
-    broken too, and is left out as well.
+    Rules whose parent rule is in a skipped file are dropped with a warning. A file that refers to a decoder in a
+    skipped file is also skipped.
     """
     left_out: list[str] = []
     while True:
         try:
             return PartialProgram(program=compile_program(source), left_out=tuple(left_out))
         except RuleError as error:
-            broken = {fault.path for fault in error.faults if not fault.is_warning}
+            broken = {diagnostic.path for diagnostic in error.faults if not diagnostic.is_warning}
         left_out += sorted(broken.difference(left_out))
         before = len(source.decoders) + len(source.rules) + len(source.faults)
         source = replace(
             source,
             decoders=tuple(file for file in source.decoders if file.path not in broken),
             rules=tuple(file for file in source.rules if file.path not in broken),
-            faults=tuple(fault for fault in source.faults if fault.is_warning),
+            faults=tuple(diagnostic for diagnostic in source.faults if diagnostic.is_warning),
         )
         if len(source.decoders) + len(source.rules) + len(source.faults) == before:
             return PartialProgram(program=Program(), left_out=tuple(left_out))
 
 
-def _add_filters(first: Program, *others: Program) -> None:
-    """Give programs with the same decoders one prefilter, and index their trees."""
+def _add_prefilter_and_indexes(first: Program, *others: Program) -> None:
+    """Build one shared prefilter for programs that have the same decoders, and index their rule trees."""
     programs = (first, *others)
     prefilter = _build_prefilter(
-        first.all_decoders(), [rule for program in programs for rule in program.rules]
+        first.list_root_decoders(), [rule for program in programs for rule in program.rules]
     )
     for program in programs:
         program.prefilter = prefilter
-        index_tree(program.all_roots() + (program.fallback.first_roots if program.fallback else []))
+        index_tree(program.list_root_rules() + (program.fallback.first_roots if program.fallback else []))
 
 
 def _build_prefilter(decoders: list[DecoderNode], rules: Iterable[Rule]) -> Prefilter | None:
@@ -225,24 +249,29 @@ def _build_prefilter(decoders: list[DecoderNode], rules: Iterable[Rule]) -> Pref
         return None
     required_texts = RequiredTexts()
     roots = set(decoders)
-    for node in all_nodes(decoders):
+    for node in iter_decoder_nodes(decoders):
         if node.prematch is not None:
-            add = required_texts.add if node in roots else required_texts.add_selective
-            node.prefilter_id = add(node.prematch.required())
+            add = required_texts.add if node in roots else required_texts.add_if_selective
+            node.prefilter_id = add(node.prematch.required_substrings())
             node.first_bytes = node.prematch.first_bytes() if not node.prematch_is_after_parent else None
         if node.regex is not None:
-            node.regex_prefilter_id = required_texts.add_selective(node.regex.required())
+            node.regex_prefilter_id = required_texts.add_if_selective(node.regex.required_substrings())
     for rule in rules:
-        looks = (
+        log_patterns = (
             condition.pattern
             for condition in rule.conditions
             if condition.subject == "log" and not condition.negated
         )
-        required = (pattern.required() for pattern in looks if pattern is not None)
-        rule.prefilter_id = required_texts.add(max(required, key=_selectivity, default=frozenset()))
+        required = (pattern.required_substrings() for pattern in log_patterns if pattern is not None)
+        rule.prefilter_id = required_texts.add(
+            max(required, key=_prefilter_selectivity_sort_key, default=frozenset())
+        )
     return Prefilter(required_texts.text_sets)
 
 
-def _selectivity(texts: TextSet) -> tuple[int, int]:
-    """Sort key: long and few texts come last, because they occur in the fewest logs."""
+def _prefilter_selectivity_sort_key(texts: TextSet) -> tuple[int, int]:
+    """Return a sort key that ranks a set of required substrings by how few logs are likely to contain one.
+
+    Longer substrings rank higher, and then smaller sets.
+    """
     return min(map(len, texts), default=0), -len(texts)

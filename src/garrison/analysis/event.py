@@ -1,4 +1,4 @@
-"""Input and output of the analysis. Values only; all text stays in bytes, as received.
+"""Value types for the input and output of log analysis. All text stays in bytes, as received.
 
     Arrival  --analyze-->  Verdict(event=Event(...), rule=RuleInfo(...) | None, ...)
 
@@ -15,10 +15,10 @@ from typing import Any, Final, NamedTuple
 LOCAL_AGENT: Final = b"000"
 
 FROM_NETWORK: Final = "2"
-"""The queue of syslog senders without an agent; the location of their events is the sender's address."""
+"""Queue id of events from agentless syslog senders. The location of such an event is the sender's address."""
 
 OTLP_LOCATION: Final = b"otlp/"
-"""The location of events that arrive by OTLP begins so; the names of their source follow."""
+"""Prefix of the location of events received over OTLP. The names of their source follow the prefix."""
 
 STATIC_FIELDS = (
     "protocol",
@@ -36,11 +36,11 @@ STATIC_FIELDS = (
     "extra_data",
     "system_name",
 )
-"""The fields with fixed names, in the order of the outputs."""
+"""Names of Wazuh's static (predefined) decoder fields, in output order."""
 
 
 class Arrival(NamedTuple):
-    """One message of the event queue.
+    """A raw event as received on the event queue, before decoding.
 
     `queue` is its one-character kind (`1` log line, `2` network syslog, `8` file integrity ...). `location` is
     unescaped: `[001] (web01) 10.0.0.5->/var/log/auth.log` from an agent, any other text from this host.
@@ -56,7 +56,7 @@ class Arrival(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecoderInfo:
-    """The matching decoder, as rules and outputs see it."""
+    """Name, parent and options of the decoder that matched an event, for use by rules and outputs."""
 
     name: bytes
     parent: bytes | None = None
@@ -70,8 +70,9 @@ FORWARDED: Final = "forwarded-alert"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForwardedAlert:
-    """An alert of another manager. If this ruleset has the named rule, that rule answers; the other fields go to the
-    event.
+    """An alert forwarded by another manager.
+
+    If the local ruleset has the rule `rule_id`, that rule matches; the other fields are copied to the event.
     """
 
     rule_id: int
@@ -102,26 +103,33 @@ class Event:
     timestamp: bytes | None = None
     program_name: bytes | None = None
     header_host: bytes | None = None
-    """The host in the log's own header, for outputs. `hostname` is the agent's name for logs of agents."""
+    """The host name in the log's syslog header, for outputs.
+
+    For agent logs, `hostname` holds the agent's name instead.
+    """
     decoder: DecoderInfo | None = None
     category: str = "syslog"
     static: dict[str, bytes] = field(default_factory=dict)
     dynamic: list[tuple[bytes, bytes]] = field(default_factory=list)
     by_name: dict[bytes, bytes] = field(default_factory=dict)
     mark: int = 0
-    """Level of the composite rule that counted this event. Composite rules of this level or lower stop their search
-    here.
+    """The level of the composite (frequency) rule that has already counted this event.
+
+    Composite rules of this level or lower stop at this event when they search back through earlier events.
     """
     extra: Mapping[str, Any] | None = None
-    """Object `syscheck` of file integrity events, ready for output; None for all others."""
+    """The `syscheck` object of a file integrity event, ready for output; None for all other events."""
     forwarded: ForwardedAlert | None = None
     """The content of a forwarded alert; None if it could not be read."""
     is_first_seen: bool | None = None
-    """The answer to `if_fts` if the event itself knows it (rootcheck); None leaves it to the decoder's `fts`."""
+    """Preset result of the `if_fts` (first time seen) check, as for rootcheck events.
+
+    If None, the decoder's `fts` fields decide.
+    """
     replaced: int = 0
     """The number of unreadable characters that were replaced. Outputs show it in a field."""
     lacks_fields: bool = False
-    """True if the log has more fields than an event may have."""
+    """True if fields were dropped because the log exceeds the maximum number of fields per event."""
     refusal: str | None = None
     """The reason why the matching decoder could not read the log; None without an error."""
 
@@ -173,8 +181,12 @@ class Event:
         self.lacks_fields = False
         self.refusal = None
 
-    def sender(self) -> bytes:
-        """Return the agent's id, or the location for a syslog or OTLP sender, whose events all have the id 000."""
+    def sender_id(self) -> bytes:
+        """Return an id for the host that sent the event.
+
+        This is normally the agent id. Syslog and OTLP senders all share agent id 000, so their location is returned
+        instead.
+        """
         if self.agent_id == LOCAL_AGENT and (
             self.queue == FROM_NETWORK or self.location.startswith(OTLP_LOCATION)
         ):
@@ -182,7 +194,7 @@ class Event:
         return self.agent_id
 
     def copy(self) -> Event:
-        """Return an equal event. It has its own fields, because `<alias>` and `<throttle>` add some."""
+        """Return a copy of the event with separate field containers, because `<alias>` and `<throttle>` add fields."""
         copy = Event(
             at=self.at,
             queue=self.queue,
@@ -230,7 +242,7 @@ class SigmaMatch:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class RuleInfo:
-    """A rule, as outputs see it. `groups` is the raw comma list, `sshd,pci_dss_10.2.4,`.
+    """The metadata of a rule that alerts and other outputs use. `groups` is the raw comma list, `sshd,pci_dss_10.2.4,`.
 
     `frequency` is the number in the text of a composite rule, else None. `is_logged` and `is_mailed` already combine
     the level thresholds with the rule's options.
@@ -253,16 +265,17 @@ class RuleInfo:
     info: bytes | None = None
     mitre: MitreMark | None = None
     matches: tuple[SigmaMatch, ...] = ()
-    """All Sigma rules that matched the event, the highest level first; empty for a rule of the tree."""
+    """All Sigma rules that matched the event, highest level first; empty for a Wazuh XML rule."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False, init=False)
 class Verdict:
-    """The result of the ruleset for one event.
+    """The result of analyzing one event with the ruleset.
 
-    `rule` is the matching rule, including level 0; None if no rule matched. `description` has its fields filled in.
-    `previous` holds the full logs that a composite rule counted, newest first. `is_recorded`: later composite rules may
-    count the event. `is_alert`: an alert is written. `is_mailed`: the rule asks for an e-mail.
+    `rule` is the matching rule, even of level 0, or None if no rule matched. `description` is the rule's description
+    with field values substituted. `previous` holds the full logs that a composite rule counted, newest first. If
+    `is_recorded` is set, later composite rules may count the event. `is_alert` and `is_mailed` say whether an alert is
+    written and whether the rule requests an e-mail.
     """
 
     event: Event
@@ -277,9 +290,13 @@ class Verdict:
     sigma: Verdict | None = None
     """The verdict of the Sigma rules on the same event, which is a separate alert; None if none matched."""
     exploited: Verdict | None = None
-    """The starter ruleset's verdict on a finding in KEV, which is a separate alert beside a milder one of the site."""
+    """An additional verdict from the bundled starter ruleset if the event reports a known exploited vulnerability
+    (KEV).
+
+    It raises a separate alert next to the lower-level alert from the user's rules.
+    """
     is_added: bool = False
-    """True for the verdict in `exploited`."""
+    """True if this is the extra verdict stored in another verdict's `exploited` field."""
 
     def __init__(
         self,
@@ -311,8 +328,11 @@ class Verdict:
         self.is_added = is_added
 
     @property
-    def is_further(self) -> bool:
-        """True for a further verdict of an event. Archives skip it, because they already have the event."""
+    def is_secondary(self) -> bool:
+        """True if this is an additional verdict on an event, from Sigma rules or for a known exploited vulnerability.
+
+        Archives skip such verdicts, because the event is already archived with its main verdict.
+        """
         return self.is_added or (self.rule is not None and bool(self.rule.matches))
 
     @property

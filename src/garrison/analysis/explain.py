@@ -1,4 +1,4 @@
-"""Explains a verdict in plain text. Pure.
+"""Explains in plain text which decoders and rules matched an event, and why other rules did not. Pure.
 
     Rule 5710 (level 5) matches: sshd: attempt to log in as a user that does not exist   0095-sshd_rules.xml:89
       path: 1 > 5700 > 5710
@@ -20,15 +20,15 @@ from garrison.analysis.event import Event, Verdict
 from garrison.analysis.trace import CounterState, DecoderTry, RuleRefusal, RuleTry, Trace
 
 MAX_SHOWN_BYTES = 80
-"""Shown part of a pattern or value."""
-MAX_REFUSALS = 20
-"""Failed rules in the text."""
-MAX_VALUES = 200
-"""Failed rules in `explain_values`."""
+"""Maximum number of bytes of a pattern or field value that an explanation quotes."""
+MAX_FAILED_RULES_IN_TEXT = 20
+"""Maximum number of non-matching rules listed in a text explanation."""
+MAX_FAILED_RULES_IN_DICT = 200
+"""Maximum number of non-matching rules that `explain_as_dict` lists."""
 
 
-def explain_lines(verdict: Verdict, trace: Trace) -> list[str]:
-    """Return the explanation as lines without line ends."""
+def explain_as_lines(verdict: Verdict, trace: Trace) -> list[str]:
+    """Return text lines that explain the matching rule, the matching decoders, and why other rules did not match."""
     return [
         *_explain_verdict(verdict, trace),
         "",
@@ -38,8 +38,11 @@ def explain_lines(verdict: Verdict, trace: Trace) -> list[str]:
     ]
 
 
-def explain_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
-    """Return the lines of `explain_lines` about the verdict and the decoder, and the reason if one rule did not match."""
+def explain_outcome_for_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
+    """Return text lines that explain which rule and decoder matched an event.
+
+    If the matching rule is not `rule_id`, the lines also say why that rule was not chosen.
+    """
     tries = [attempt for attempt in trace.rules if attempt.rule.info.id == rule_id]
     lines = [*_explain_verdict(verdict, trace), *_explain_decoding(verdict, trace)]
     if verdict.rule is not None and verdict.rule.id == rule_id:
@@ -57,10 +60,10 @@ def explain_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
     return [*lines, f"Rule {rule_id} does not match:", _format_failed_rule(tries[-1])]
 
 
-def explain_values(verdict: Verdict, trace: Trace) -> dict[str, Any]:
-    """Return the same explanation as values, for JSON and for other languages.
+def explain_as_dict(verdict: Verdict, trace: Trace) -> dict[str, Any]:
+    """Return the explanation of a verdict as a JSON-ready dict, which clients can also translate into other languages.
 
-    `why` is the English text of the lines above. `reason` is the same as a code with its values.
+    For each failed rule, `why` is the reason in English, and `reason` is the same reason as a code with parameters.
     """
     refused = [attempt for attempt in trace.rules if attempt.refusal is not None]
     foreign = [attempt for attempt in refused if attempt.refusal and attempt.refusal.option == "decoded_as"]
@@ -70,14 +73,14 @@ def explain_values(verdict: Verdict, trace: Trace) -> dict[str, Any]:
     rule = verdict.rule
     return {
         "answer": None if rule is None else rule.id,
-        "way": [_rule_values(attempt) for attempt in _path_to_rule(trace, rule.id)]
+        "way": [_rule_attempt_to_dict(attempt) for attempt in _rule_chain_from_root(trace, rule.id)]
         if rule is not None
         else [],
         "decoders": [
             {
-                "name": _decode_text(attempt.decoder.written_name),
+                "name": _decode_utf8_with_escapes(attempt.decoder.written_name),
                 "option": attempt.option,
-                "pattern": _decode_text(attempt.text),
+                "pattern": _decode_utf8_with_escapes(attempt.text),
                 "fits": attempt.fits,
                 "file": PurePath(attempt.decoder.path).name,
                 "line": attempt.decoder.line,
@@ -86,23 +89,23 @@ def explain_values(verdict: Verdict, trace: Trace) -> dict[str, Any]:
             if attempt.fits
         ],
         "decoders_tried": len(trace.decoders),
-        "refused": [_rule_values(attempt) for attempt in others[:MAX_VALUES]],
+        "refused": [_rule_attempt_to_dict(attempt) for attempt in others[:MAX_FAILED_RULES_IN_DICT]],
         "refused_count": len(refused),
         "of_other_decoders": len(foreign),
     }
 
 
-def _rule_values(each: RuleTry) -> dict[str, Any]:
-    info, refusal, count = each.rule.info, each.refusal, each.count
+def _rule_attempt_to_dict(attempt: RuleTry) -> dict[str, Any]:
+    info, refusal, count = attempt.rule.info, attempt.refusal, attempt.count
     return {
         "id": info.id,
         "level": info.level,
-        "depth": each.depth,
+        "depth": attempt.depth,
         "file": PurePath(info.path).name,
         "line": (refusal.line if refusal is not None else 0) or info.line,
         "option": refusal.option if refusal is not None else None,
-        "why": _format_reason(refusal, count) if refusal is not None else None,
-        "reason": _reason_values(refusal) if refusal is not None else None,
+        "why": _format_mismatch_reason(refusal, count) if refusal is not None else None,
+        "reason": _mismatch_reason_to_dict(refusal) if refusal is not None else None,
         "count": None
         if count is None
         else {"seen": count.seen, "needed": count.needed, "timeframe_s": count.timeframe_s},
@@ -116,20 +119,20 @@ def _quote_excerpt(data: bytes | None) -> str:
 
 
 def _format_excerpt(data: bytes) -> str:
-    """Return the first characters, with control characters escaped."""
+    """Return the first MAX_SHOWN_BYTES bytes of `data` as text, with control characters escaped."""
     text = data[:MAX_SHOWN_BYTES].decode("utf-8", "backslashreplace")
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 
-def _format_location(path: str, line: int) -> str:
+def _format_file_and_line(path: str, line: int) -> str:
     return f"{PurePath(path).name}:{line}"
 
 
-def _decode_text(data: bytes) -> str:
+def _decode_utf8_with_escapes(data: bytes) -> str:
     return data.decode("utf-8", "backslashreplace")
 
 
-# -- the answer -------------------------------------------------------------------------------------------------------
+# -- the verdict ------------------------------------------------------------------------------------------------------
 
 
 def _explain_verdict(verdict: Verdict, trace: Trace) -> list[str]:
@@ -137,8 +140,8 @@ def _explain_verdict(verdict: Verdict, trace: Trace) -> list[str]:
     if rule is None:
         return [f"No rule matches; {len(trace.rules)} were tried."]
     lines = [
-        f"Rule {rule.id} (level {rule.level}) matches: {_decode_text(verdict.description)}   "
-        f"{_format_location(rule.path, rule.line)}"
+        f"Rule {rule.id} (level {rule.level}) matches: {_decode_utf8_with_escapes(verdict.description)}   "
+        f"{_format_file_and_line(rule.path, rule.line)}"
     ]
     if not verdict.is_alert:
         lines.append(
@@ -146,24 +149,24 @@ def _explain_verdict(verdict: Verdict, trace: Trace) -> list[str]:
             if rule.level
             else "  No alert: rules of level 0 never write one"
         )
-    chain = _path_to_rule(trace, rule.id)
+    chain = _rule_chain_from_root(trace, rule.id)
     if len(chain) > 1:
         lines.append("  path: " + " > ".join(str(attempt.rule.info.id) for attempt in chain))
     for attempt in chain:
         if attempt.count is not None:
-            lines.append(f"  {attempt.rule.info.id} has seen {_format_count(attempt.count)}")
+            lines.append(f"  {attempt.rule.info.id} has seen {_format_frequency_progress(attempt.count)}")
     return lines
 
 
-def _path_to_rule(trace: Trace, answer: int) -> list[RuleTry]:
-    """Return the rules from the root to the matching rule."""
+def _rule_chain_from_root(trace: Trace, rule_id: int) -> list[RuleTry]:
+    """Return the chain of matched rules from a root of the rule tree down to the rule `rule_id`."""
     chain: list[RuleTry] = []
     depth = None
     for attempt in reversed(trace.rules):
         if attempt.refusal is not None:
             continue
         if depth is None:
-            if attempt.rule.info.id != answer:
+            if attempt.rule.info.id != rule_id:
                 continue
         elif attempt.depth != depth - 1:
             continue
@@ -172,15 +175,15 @@ def _path_to_rule(trace: Trace, answer: int) -> list[RuleTry]:
     return chain
 
 
-def _format_count(count: CounterState) -> str:
+def _format_frequency_progress(count: CounterState) -> str:
     return f"{count.seen} of {count.needed} events within {count.timeframe_s} s"
 
 
 # -- decoders ---------------------------------------------------------------------------------------------------------
 
 
-def header_lines(event: Event) -> list[str]:
-    """Return how the header of a log was read, and which decoders can therefore match it."""
+def explain_syslog_header_parsing(event: Event) -> list[str]:
+    """Return text lines that say how the log's syslog header was parsed, and which decoders can therefore match."""
     if event.timestamp is None and event.program_name is None:
         read = "No syslog header was found. The usual form is 'Nov 25 10:00:00 HOST PROGRAM[PID]: TEXT'."
     else:
@@ -199,22 +202,27 @@ def header_lines(event: Event) -> list[str]:
 def _explain_decoding(verdict: Verdict, trace: Trace) -> list[str]:
     decoder = verdict.event.decoder
     if decoder is None:
-        return [f"No decoder matches; {len(trace.decoders)} were tried.", *header_lines(verdict.event)]
-    under = f" under '{_decode_text(decoder.parent)}'" if decoder.parent else ""
-    lines = [f"Decoder '{_decode_text(decoder.name)}'{under}"]
-    lines += [_decoder_line(attempt) for attempt in trace.decoders if attempt.fits]
-    last = max((at for at, attempt in enumerate(trace.decoders) if attempt.fits), default=-1)
+        return [
+            f"No decoder matches; {len(trace.decoders)} were tried.",
+            *explain_syslog_header_parsing(verdict.event),
+        ]
+    under = f" under '{_decode_utf8_with_escapes(decoder.parent)}'" if decoder.parent else ""
+    lines = [f"Decoder '{_decode_utf8_with_escapes(decoder.name)}'{under}"]
+    lines += [_format_decoder_match(attempt) for attempt in trace.decoders if attempt.fits]
+    last = max((index for index, attempt in enumerate(trace.decoders) if attempt.fits), default=-1)
     refused = [attempt for attempt in trace.decoders[:last] if not attempt.fits]
     if refused:
-        names = ", ".join(dict.fromkeys(_decode_text(attempt.decoder.written_name) for attempt in refused))
+        names = ", ".join(
+            dict.fromkeys(_decode_utf8_with_escapes(attempt.decoder.written_name) for attempt in refused)
+        )
         lines.append(f"  tried before without a match: {names[:400]}")
     return lines
 
 
-def _decoder_line(each: DecoderTry) -> str:
-    node = each.decoder
-    name, place = _decode_text(node.written_name), _format_location(node.path, node.line)
-    return f"  {name}: <{each.option}> matches {_quote_excerpt(each.text)}   {place}"
+def _format_decoder_match(attempt: DecoderTry) -> str:
+    node = attempt.decoder
+    name, place = _decode_utf8_with_escapes(node.written_name), _format_file_and_line(node.path, node.line)
+    return f"  {name}: <{attempt.option}> matches {_quote_excerpt(attempt.text)}   {place}"
 
 
 # -- rules ------------------------------------------------------------------------------------------------------------
@@ -228,54 +236,55 @@ def _explain_failed_rules(verdict: Verdict, trace: Trace) -> list[str]:
         return ["No rule failed."]
     lines = [f"{len(refused)} rules did not match, {len(foreign)} of them because they need another decoder:"]
     deepest = sorted(others, key=lambda attempt: -attempt.depth)
-    lines += [_format_failed_rule(attempt) for attempt in deepest[:MAX_REFUSALS]]
-    if len(deepest) > MAX_REFUSALS:
-        lines.append(f"  and {len(deepest) - MAX_REFUSALS} more, higher up in the tree")
+    lines += [_format_failed_rule(attempt) for attempt in deepest[:MAX_FAILED_RULES_IN_TEXT]]
+    if len(deepest) > MAX_FAILED_RULES_IN_TEXT:
+        lines.append(f"  and {len(deepest) - MAX_FAILED_RULES_IN_TEXT} more, higher up in the tree")
     return lines
 
 
-def _format_failed_rule(each: RuleTry) -> str:
-    info, refusal = each.rule.info, each.refusal
+def _format_failed_rule(attempt: RuleTry) -> str:
+    info, refusal = attempt.rule.info, attempt.refusal
     assert refusal is not None
-    place = _format_location(info.path, refusal.line or info.line)
-    return f"  {info.id} (level {info.level}): {_format_reason(refusal, each.count)}   {place}"
+    place = _format_file_and_line(info.path, refusal.line or info.line)
+    return f"  {info.id} (level {info.level}): {_format_mismatch_reason(refusal, attempt.count)}   {place}"
 
 
-_CODES = {"frequency": "count", "if_fts": "first_seen", "check_diff": "unchanged", "list": "list"}
-"""The reason code of options that compare no text."""
+_REASON_CODES = {"frequency": "count", "if_fts": "first_seen", "check_diff": "unchanged", "list": "list"}
+"""Maps each rule option that compares no text to the reason code reported when the option does not match."""
 
 
-def _reason_values(refusal: RuleRefusal) -> dict[str, Any]:
-    """Return the reason as `code` with its values.
+def _mismatch_reason_to_dict(mismatch: RuleRefusal) -> dict[str, Any]:
+    """Return the reason why a rule did not match, as a dict with a `code`, the expected text (`wants`) and the actual
+    text (`has`).
 
-    Codes: count, first_seen, unchanged, list; and for options that compare a text: log (the log differs), absent (the
-    field is missing), value (the field `has` another value). `negated`: the option demands that the text does not
-    occur.
+    The codes `count`, `first_seen`, `unchanged` and `list` stand for a failed frequency, `if_fts`, `check_diff` or list
+    condition. Text comparisons use `log` (the log does not match), `absent` (the field is missing) or `value` (the
+    field has another value). `negated` is True if the rule requires that the text does not occur.
     """
-    code = _CODES.get(refusal.option)
+    code = _REASON_CODES.get(mismatch.option)
     if code is None:
-        looks_at_log = refusal.option in ("match", "regex")
-        code = "log" if looks_at_log else "absent" if refusal.value is None else "value"
+        looks_at_log = mismatch.option in ("match", "regex")
+        code = "log" if looks_at_log else "absent" if mismatch.value is None else "value"
     return {
         "code": code,
-        "wants": _format_excerpt(refusal.text),
-        "has": None if refusal.value is None or code == "log" else _format_excerpt(refusal.value),
-        "negated": refusal.negated,
+        "wants": _format_excerpt(mismatch.text),
+        "has": None if mismatch.value is None or code == "log" else _format_excerpt(mismatch.value),
+        "negated": mismatch.negated,
     }
 
 
-def _format_reason(refusal: RuleRefusal, count: CounterState | None) -> str:
-    if refusal.option == "frequency" and count is not None:
-        return f"seen {_format_count(count)}"
-    if refusal.option == "if_fts":
+def _format_mismatch_reason(mismatch: RuleRefusal, frequency_state: CounterState | None) -> str:
+    if mismatch.option == "frequency" and frequency_state is not None:
+        return f"seen {_format_frequency_progress(frequency_state)}"
+    if mismatch.option == "if_fts":
         return "<if_fts>: these field values were seen together before, or the decoder has no <fts>"
-    if refusal.option == "check_diff":
+    if mismatch.option == "check_diff":
         return "<check_diff>: the log equals the previous one, or is the first"
-    if refusal.option == "list":
+    if mismatch.option == "list":
         return "<list>: no entry matches"
-    wants = f"{'not ' if refusal.negated else ''}{_quote_excerpt(refusal.text)}"
-    if refusal.option in ("match", "regex"):
-        return f"<{refusal.option}> needs {wants} in the log"
-    if refusal.value is None:
-        return f"<{refusal.option}> needs {wants}, which the event does not have"
-    return f"<{refusal.option}> needs {wants}, the event has {_quote_excerpt(refusal.value)}"
+    wants = f"{'not ' if mismatch.negated else ''}{_quote_excerpt(mismatch.text)}"
+    if mismatch.option in ("match", "regex"):
+        return f"<{mismatch.option}> needs {wants} in the log"
+    if mismatch.value is None:
+        return f"<{mismatch.option}> needs {wants}, which the event does not have"
+    return f"<{mismatch.option}> needs {wants}, the event has {_quote_excerpt(mismatch.value)}"

@@ -1,4 +1,6 @@
-"""Collects the faults of one ruleset file while it is parsed, with the helpers that all parsers share. Pure."""
+"""Collects the errors and warnings found while parsing one ruleset file, and has helpers that all ruleset parsers
+share. Pure.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +17,9 @@ LANGUAGES = (OSMATCH, OSREGEX, PCRE2)
 
 @dataclass(slots=True)
 class DiagnosticReport:
-    """The faults of one file, in the order of discovery.
+    """The errors and warnings of one ruleset file, in the order of discovery.
 
-    `about` names the element in work, for example `rule 100001`; it may be empty. `broken` holds the ids of unusable
+    `about` names the element being parsed, for example `rule 100001`; it may be empty. `broken` holds the ids of unusable
     rules.
     """
 
@@ -26,39 +28,39 @@ class DiagnosticReport:
     about: str = ""
     broken: set[int] = field(default_factory=set)
 
-    def error(self, place: Spot | int, found: str, expected: str = "") -> None:
-        """Add a fault that keeps the ruleset from loading. `place` may be a bare line number."""
-        self._add(place, found, expected, is_warning=False)
+    def error(self, location: Spot | int, message: str, expected: str = "") -> None:
+        """Record an error that prevents the ruleset from loading. `location` may be a bare line number."""
+        self._add(location, message, expected, is_warning=False)
 
-    def warn(self, place: Spot | int, found: str, expected: str = "") -> None:
-        """Add a fault that is tolerated."""
-        self._add(place, found, expected, is_warning=True)
+    def warn(self, location: Spot | int, message: str, expected: str = "") -> None:
+        """Record a warning; the ruleset still loads."""
+        self._add(location, message, expected, is_warning=True)
 
-    def leave_out(self, place: Spot | int, found: str, expected: str) -> None:
-        """Add a warning that the rule in work is left out; `found` says why."""
-        self._add(place, f"{found}: the rule is left out", expected, is_warning=True, drops_rule=True)
+    def warn_rule_skipped(self, location: Spot | int, reason: str, expected: str) -> None:
+        """Record a warning that the rule being parsed is left out of the ruleset because of `reason`."""
+        self._add(location, f"{reason}: the rule is left out", expected, is_warning=True, drops_rule=True)
 
     @property
     def has_errors(self) -> bool:
-        """True if the file cannot be used."""
-        return any(not fault.is_warning for fault in self.faults)
+        """True if at least one diagnostic is an error, so that the ruleset file cannot be used."""
+        return any(not diagnostic.is_warning for diagnostic in self.faults)
 
     @property
-    def in_order(self) -> list[Diagnostic]:
-        """The faults sorted by line."""
-        return sorted(self.faults, key=lambda fault: fault.line)
+    def sorted_diagnostics(self) -> list[Diagnostic]:
+        """The errors and warnings, sorted by line number."""
+        return sorted(self.faults, key=lambda diagnostic: diagnostic.line)
 
     def _add(
-        self, place: Spot | int, found: str, expected: str, *, is_warning: bool, drops_rule: bool = False
+        self, location: Spot | int, message: str, expected: str, *, is_warning: bool, drops_rule: bool = False
     ) -> None:
-        spot = place if isinstance(place, Spot) else Spot(place)
+        spot = location if isinstance(location, Spot) else Spot(location)
         about = f"{self.about}: " if self.about else ""
         self.faults.append(
             Diagnostic(
                 path=self.path,
                 line=spot.line,
                 column=spot.column,
-                found=about + found,
+                found=about + message,
                 expected=expected,
                 is_warning=is_warning,
                 drops_rule=drops_rule,
@@ -67,20 +69,22 @@ class DiagnosticReport:
 
 
 def printable_excerpt(text: bytes | str) -> str:
-    """Return a piece of a ruleset file that is safe to print."""
+    """Return a short excerpt of ruleset text that is safe to print."""
     return printable(text, 80)
 
 
-def language_of(
+def get_pattern_language(
     element: RuleElementNode, default: str, allowed: tuple[str, ...], report: DiagnosticReport
 ) -> str:
-    """Return the pattern language that attribute `type` selects."""
-    value = element.attribute("type")
+    """Return the pattern language (osmatch, osregex or pcre2) that the XML element's `type` attribute selects, or
+    `default`.
+    """
+    value = element.get_attribute("type")
     if value is None:
         return default
-    word = value.lower().decode("latin-1")
-    if word in allowed:
-        return word
+    language = value.lower().decode("latin-1")
+    if language in allowed:
+        return language
     report.warn(
         element.spot,
         f"unknown type {printable_excerpt(value)!r} of <{element.name}>",

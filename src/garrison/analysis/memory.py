@@ -1,5 +1,5 @@
-"""Memory of the analysis besides earlier events: first-seen lines, last logs of `check_diff`, accumulated fields.
-Pure.
+"""State that rules keep between events: first-time-seen (FTS) lines, the last logs for `check_diff`, and accumulated
+decoder fields. Pure.
 
 All parts keep their entries in a `MemoryTable`. `take_changes` returns the changes for `memory_store`.
 Source: docs/protocol/decoding.md 4.12; docs/protocol/rules.md 5.7, 5.8.
@@ -27,27 +27,36 @@ from garrison.analysis.program import DecoderNode, FirstSeen
 
 MAX_LINE_BYTES = 255
 MAX_WHOLE_BYTES = 256
-"""Length of a first-seen line without and with dynamic fields. Fixed: the lines on disk are compared byte for byte."""
+"""Maximum length of a first-seen line including its dynamic fields; MAX_LINE_BYTES applies without them.
+
+Do not change either: stored lines are compared byte for byte.
+"""
 SIMILAR_BYTES = 14
 SIMILAR_LINES = 32
 MIN_SIMILAR = 3
-"""As in 4.x: of the last 32 lines of an `ids` decoder, 3 with the same 14 bytes count as one kind."""
+"""If this many of the last 32 first-seen lines of `ids` decoders share their first 14 bytes, they count as one, as in
+Wazuh 4.x.
+"""
 
-ACCUMULATE_S = 120
-"""Age of accumulated fields."""
+MAX_ACCUMULATED_AGE_S = 120
+"""Seconds for which fields of an `<accumulate>` decoder are retained for later events."""
 MAX_ACCUMULATED_BYTES = 80
-"""Length of one accumulated field, as in 4.x."""
+"""Maximum length of one accumulated field value, as in Wazuh 4.x."""
 _ACCUMULATED = ("dstuser", "srcuser", "dstip", "srcip", "dstport", "srcport", "data")
 
 MAX_DIFFERENCE_BYTES = 65_536
-"""Longer logs are not compared. No agent's message is so long."""
+"""Size limit for logs that `check_diff` compares. No agent message is this long."""
 FOLDER_BYTES = 12 << 10
-"""Disk space of one stored log with its folders. A log's header can name any host, so such entries weigh this much."""
+"""The disk space taken by the folders of one stored `check_diff` log.
+
+It is counted toward the memory limit for events without an agent. Such events can name any host, and each host gets its
+own folders.
+"""
 
 DifferenceKey = tuple[bytes, int]
-"""(host name, rule id)."""
+"""Key of a stored `check_diff` log: (host name, rule id)."""
 SeenLine = tuple[bytes, bytes]
-"""(sender, first-seen line)."""
+"""A first-time-seen (FTS) entry: (sender id, first-seen line)."""
 
 _LINES: Topic = (FIRST_SEEN, b"", b"")
 _LOGS: Topic = (DIFFERENCES, b"", b"")
@@ -55,44 +64,53 @@ _FIELDS: Topic = (ACCUMULATED, b"", b"")
 
 
 class FirstSeenLines:
-    """Combinations of field values that were seen before."""
+    """The first-time-seen (FTS) cache: the combinations of field values that have already occurred, each stored as one
+    line.
+    """
 
     def __init__(self, table: MemoryTable) -> None:
         self._table = table
         self._recent: deque[bytes] = deque(maxlen=SIMILAR_LINES)
         self._changes: list[SeenLine] | None = None
 
-    def restore(self, lines: Iterable[SeenLine], at: float) -> None:
-        """Add the lines of former runs, oldest first, and collect changes from now on."""
+    def restore(self, lines: Iterable[SeenLine], timestamp: float) -> None:
+        """Load the first-seen lines saved by earlier runs, oldest first, and start tracking changes."""
         for sender, line in lines:
-            self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), at, NEVER)
+            self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), timestamp, NEVER)
         self._changes = []
 
-    def is_first(self, event: Event, node: DecoderNode) -> bool:
-        """Return True the first time that the decoder's `fts` fields have these values together."""
+    def record_if_first_seen(self, event: Event, node: DecoderNode) -> bool:
+        """Record the event's values of the decoder's `fts` fields, and return True if this combination is new."""
         if node.first_seen is None or event.decoder is None:
             return False
-        line = _first_seen_line(event, event.decoder.name, node.first_seen)
-        if node.category == "ids" and not self.knows(line):
-            line = self._collapse_similar(line)
-            if not self.knows(line):
+        line = _build_first_seen_line(event, event.decoder.name, node.first_seen)
+        if node.category == "ids" and not self.has_line(line):
+            line = self._truncate_if_recent_lines_share_prefix(line)
+            if not self.has_line(line):
                 self._recent.append(line)
-        return self.add(line, event.sender(), event.at)
+        return self.add(line, event.sender_id(), event.at)
 
-    def knows(self, line: bytes) -> bool:
-        """Return True if the line was added before."""
+    def has_line(self, line: bytes) -> bool:
+        """Return True if this combination of field values (`line`) is already in the first-time-seen cache."""
         return self._table.get((_LINES, line)) is not None
 
-    def add(self, line: bytes, sender: bytes, at: float) -> bool:
-        """Remember a line, which must hold no line break. Return True if it is new."""
-        is_new = not self.knows(line)
+    def add(self, line: bytes, sender: bytes, timestamp: float) -> bool:
+        """Add a combination of field values (`line`) to the first-time-seen cache, and return True if it is new.
+
+        `line` must not contain a line break.
+        """
+        is_new = not self.has_line(line)
         if is_new and self._changes is not None:
             self._changes.append((sender, line))
-        self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), at, NEVER)
+        self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), timestamp, NEVER)
         return is_new
 
-    def _collapse_similar(self, line: bytes) -> bytes:
-        """Return `line`, or only its beginning if three recent lines begin alike: their kind is then known."""
+    def _truncate_if_recent_lines_share_prefix(self, line: bytes) -> bytes:
+        """Shorten a first-time-seen line to its prefix if at least three recent lines start the same way; otherwise
+        return it unchanged.
+
+        Similar IDS events then share one cache entry.
+        """
         beginning = line[: SIMILAR_BYTES + 1]
         if len(beginning) <= SIMILAR_BYTES:
             return line
@@ -102,29 +120,34 @@ class FirstSeenLines:
         return line
 
     def take_changes(self) -> list[SeenLine]:
-        """Return the lines added since `restore` or the last call, without line ends."""
+        """Return and clear the (sender, line) pairs that were added to the first-time-seen cache since `restore` or the
+        previous call.
+        """
         changes, self._changes = self._changes or [], []
         return changes
 
     def all_lines(self) -> list[SeenLine]:
-        """Return all known lines; those of each sender stand oldest first."""
-        return [(sender, key[1]) for sender, key in self._table.of_kind(FIRST_SEEN)]
+        """Return all stored (sender, line) pairs, oldest first within each sender."""
+        return [(sender, key[1]) for sender, key in self._table.iter_keys_of_kind(FIRST_SEEN)]
 
 
-def _first_seen_line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
+def _build_first_seen_line(event: Event, decoder: bytes, fts_fields: FirstSeen) -> bytes:
     static = event.static
 
-    def listed(word: str, value: bytes | None) -> bytes:
-        return (value or b"") if word in first.words else b""
+    def value_if_selected(field_name: str, value: bytes | None) -> bytes:
+        return (value or b"") if field_name in fts_fields.words else b""
 
     parts = [
         decoder,
-        *(listed(word, static.get(word)) for word in ("id", "dstuser", "srcuser", "srcip", "dstip", "data")),
-        listed("system_name", static.get("system_name")),
-        listed("location", event.location),
+        *(
+            value_if_selected(field_name, static.get(field_name))
+            for field_name in ("id", "dstuser", "srcuser", "srcip", "dstip", "data")
+        ),
+        value_if_selected("system_name", static.get("system_name")),
+        value_if_selected("location", event.location),
     ]
     line = b" ".join(parts)[:MAX_LINE_BYTES]
-    for name in first.dynamic:
+    for name in fts_fields.dynamic:
         value = event.by_name.get(name.lower())
         if value is not None:
             line = (line + b" " + value)[:MAX_WHOLE_BYTES]
@@ -134,31 +157,36 @@ def _first_seen_line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
 
 
 class Differences:
-    """The last log of each rule and host, for `check_diff`."""
+    """Stores the most recent log for each rule and host, so that `<check_diff>` rules can detect a change."""
 
     def __init__(self, table: MemoryTable) -> None:
         self._table = table
         self._changes: dict[DifferenceKey, bytes | None] | None = None
 
-    def restore(self, logs: Iterable[tuple[DifferenceKey, bytes]], at: float) -> None:
-        """Add the logs of former runs, and collect changes from now on."""
+    def restore(self, logs: Iterable[tuple[DifferenceKey, bytes]], timestamp: float) -> None:
+        """Load the `check_diff` logs saved by earlier runs, and start tracking changes."""
         self._changes = {}
-        self._table.on_cut(DIFFERENCES, self._record_eviction)
+        self._table.set_eviction_listener(DIFFERENCES, self._record_eviction)
         for (host, rule_id), log in logs:
-            self._table.put((_LOGS, host, rule_id), log, STORED, _difference_size(host, log), at, NEVER)
+            self._table.put(
+                (_LOGS, host, rule_id), log, STORED, _diff_entry_size(host, log), timestamp, NEVER
+            )
 
-    def differs(self, event: Event, rule_id: int) -> bytes | None:
-        """Return the previous log if this one differs; None for the first log, an equal one, and one that is too long."""
+    def store_log_and_get_previous_if_changed(self, event: Event, rule_id: int) -> bytes | None:
+        """Store the event's log for this rule and host, and return the previous log if it differs.
+
+        Return None for a first, unchanged or oversized log.
+        """
         if event.size >= MAX_DIFFERENCE_BYTES:
             return None
         key = (_LOGS, event.hostname, rule_id)
         before: bytes | None = self._table.get(key)
         if before != event.log and self._changes is not None:
             self._changes[event.hostname, rule_id] = event.log
-        size = _difference_size(event.hostname, event.log) + (
+        size = _diff_entry_size(event.hostname, event.log) + (
             FOLDER_BYTES if event.agent_id == LOCAL_AGENT else 0
         )
-        self._table.put(key, event.log, event.sender(), size, event.at, NEVER)
+        self._table.put(key, event.log, event.sender_id(), size, event.at, NEVER)
         return None if before == event.log else before
 
     def _record_eviction(self, key: Key) -> None:
@@ -166,12 +194,15 @@ class Differences:
             self._changes[key[1], key[2]] = None
 
     def take_changes(self) -> dict[DifferenceKey, bytes | None]:
-        """Return the changes since `restore` or the last call: the new log of each key, None if the key was cut."""
+        """Return and clear the `check_diff` logs that changed since `restore` or the previous call.
+
+        The result maps (host, rule id) to the new log, or to None if the entry was evicted.
+        """
         changes, self._changes = self._changes or {}, {}
         return changes
 
 
-def _difference_size(host: bytes, log: bytes) -> int:
+def _diff_entry_size(host: bytes, log: bytes) -> int:
     return 3 * VALUE_BYTES + len(host) + len(log)
 
 
@@ -181,8 +212,10 @@ class Accumulator:
     def __init__(self, table: MemoryTable) -> None:
         self._table = table
 
-    def accumulate(self, event: Event) -> None:
-        """Fill the event's empty fields from earlier events, and remember its new ones."""
+    def merge_fields_from_related_events(self, event: Event) -> None:
+        """Fill the event's empty fields from earlier events with the same host, decoder and id, and store its new
+        fields for later events.
+        """
         identity = event.static.get("id")
         if event.decoder is None or identity is None:
             return
@@ -191,14 +224,21 @@ class Accumulator:
             return
         key = (_FIELDS, event.hostname, event.decoder.name, identity)
         earlier: tuple[float, dict[str, bytes]] | None = self._table.get(key)
-        at, kept = earlier or (event.at, {})
-        if event.at - at > ACCUMULATE_S:
-            kept = {}
+        stored_at, stored_fields = earlier or (event.at, {})
+        if event.at - stored_at > MAX_ACCUMULATED_AGE_S:
+            stored_fields = {}
         for name in _ACCUMULATED:
             value = event.static.get(name)
-            if not value and name in kept:
-                event.static[name] = kept[name]
-            elif value and name not in kept and len(value) <= MAX_ACCUMULATED_BYTES:
-                kept[name] = value
-        size = names_bytes + VALUE_BYTES * (8 + len(kept)) + sum(map(len, kept.values()))
-        self._table.put(key, (event.at, kept), event.sender(), size, event.at, event.at + ACCUMULATE_S)
+            if not value and name in stored_fields:
+                event.static[name] = stored_fields[name]
+            elif value and name not in stored_fields and len(value) <= MAX_ACCUMULATED_BYTES:
+                stored_fields[name] = value
+        size = names_bytes + VALUE_BYTES * (8 + len(stored_fields)) + sum(map(len, stored_fields.values()))
+        self._table.put(
+            key,
+            (event.at, stored_fields),
+            event.sender_id(),
+            size,
+            event.at,
+            event.at + MAX_ACCUMULATED_AGE_S,
+        )

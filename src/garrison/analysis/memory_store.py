@@ -1,4 +1,4 @@
-"""Stores the memory of the analysis on disk, in the files that stock managers use.
+"""Persists first-time-seen (FTS) lines and `check_diff` logs on disk, in the same files as a Wazuh manager.
 
     queue/fts/fts-queue                           one first-seen line per line; `#sender:NAME` owns those after it
     queue/diff/<host>/<rule id>/last-entry        the last log of a `check_diff` rule, with a final zero byte
@@ -27,29 +27,37 @@ from garrison.core.files import write_atomic
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 HOST_FILE = ".host"
 SENDER_MARK = b"#sender:"
-"""A first-seen line always has blanks, so a stock manager reads such a line as one that never occurs."""
+"""The prefix of a marker line in the `fts-queue` file. The marker names the sender of the lines that follow it.
+
+A marker has no blanks, unlike real first-seen lines, so a Wazuh manager that reads the file never matches it.
+"""
 MAX_READ_BYTES = 4_096
-"""A longer line of the file is read in parts. No first-seen line has more than 300 bytes."""
+"""Maximum bytes read per line of `fts-queue`; longer lines are read in parts. No first-seen line exceeds 300 bytes."""
 REWRITE_AFTER_BYTES = 32 << 20
-"""The file of lines is written anew when it has doubled and grown by this much, so that cut lines leave it."""
+"""The `fts-queue` file is rewritten without evicted lines once it exceeds twice its last rewritten size plus this many
+bytes.
+"""
 
 _PLAIN = re.compile(rb"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
 
 
 class MemoryStore:
-    """The files below the folder `queue` of one node."""
+    """Reads and writes the first-seen and `check_diff` files in one node's `queue` folder."""
 
-    def __init__(self, queue: Path) -> None:
-        self._lines = queue / "fts/fts-queue"
-        self._differences = queue / "diff"
+    def __init__(self, queue_folder: Path) -> None:
+        self._lines = queue_folder / "fts/fts-queue"
+        self._differences = queue_folder / "diff"
         self._written_bytes = self._rewritten_bytes = 0
 
-    def load(self, state: State, at: float) -> None:
-        """Put the memory of former runs into `state`. `at` is the present time. Unreadable files count as missing."""
-        state.first_seen.restore(self._read_lines(), at)
-        state.differences.restore(self._read_differences(), at)
+    def load(self, state: State, timestamp: float) -> None:
+        """Load the saved first-seen lines and `check_diff` logs into `state`.
 
-    def _read_lines(self) -> Iterator[SeenLine]:
+        `timestamp` is the current time. Unreadable files count as missing.
+        """
+        state.first_seen.restore(self._read_first_seen_lines(), timestamp)
+        state.differences.restore(self._read_check_diff_logs(), timestamp)
+
+    def _read_first_seen_lines(self) -> Iterator[SeenLine]:
         sender = STORED
         with suppress(OSError), self._lines.open("rb") as file:
             self._written_bytes = os.fstat(file.fileno()).st_size
@@ -60,38 +68,43 @@ class MemoryStore:
                 elif line:
                     yield sender, line
 
-    def _read_differences(self) -> Iterator[tuple[DifferenceKey, bytes]]:
+    def _read_check_diff_logs(self) -> Iterator[tuple[DifferenceKey, bytes]]:
         for folder in _list_subfolders(self._differences):
-            host = _host_of(folder)
-            for place in _list_subfolders(folder):
-                if host is None or not place.name.isascii() or not place.name.isdigit():
+            host = _host_name_of_check_diff_folder(folder)
+            for rule_folder in _list_subfolders(folder):
+                if host is None or not rule_folder.name.isascii() or not rule_folder.name.isdigit():
                     continue
-                log = _read_file(place / "last-entry", MAX_DIFFERENCE_BYTES)
+                log = _read_file(rule_folder / "last-entry", MAX_DIFFERENCE_BYTES)
                 if log is not None:
-                    yield (host, int(place.name[:10])), log.removesuffix(b"\0")
+                    yield (host, int(rule_folder.name[:10])), log.removesuffix(b"\0")
 
-    def save(self, lines: Sequence[SeenLine], differences: Mapping[DifferenceKey, bytes | None]) -> None:
-        """Append `lines`, and write or remove each of `differences`. Raises `StoreError`."""
+    def save(
+        self, first_seen_lines: Sequence[SeenLine], check_diff_logs: Mapping[DifferenceKey, bytes | None]
+    ) -> None:
+        """Append the new first-seen lines, and write or delete each changed `check_diff` log. Raises `StoreError`."""
         try:
-            if lines:
-                self._append(_encode_lines(lines))
-            for (host, rule_id), log in differences.items():
-                self._write_difference(host, rule_id, log)
+            if first_seen_lines:
+                self._append_to_fts_file(_encode_fts_lines(first_seen_lines))
+            for (host, rule_id), log in check_diff_logs.items():
+                self._write_or_delete_check_diff_log(host, rule_id, log)
         except OSError as error:
             raise StoreError(str(error.filename or self._lines), error.strerror or str(error)) from error
 
     @property
-    def is_overgrown(self) -> bool:
-        """True if the file of lines may mostly hold cut lines; then call `rewrite`."""
+    def needs_fts_file_rewrite(self) -> bool:
+        """True if `fts-queue` has grown so much that it may mostly hold evicted lines.
+
+        The caller should then call `rewrite_fts_file`.
+        """
         return self._written_bytes > 2 * self._rewritten_bytes + REWRITE_AFTER_BYTES
 
-    def rewrite(self, lines: Sequence[SeenLine]) -> None:
-        """Replace the file of lines. Raises `StoreError`."""
-        content = _encode_lines(lines)
+    def rewrite_fts_file(self, lines: Sequence[SeenLine]) -> None:
+        """Atomically replace the `fts-queue` file with the given first-seen lines. Raises `StoreError`."""
+        content = _encode_fts_lines(lines)
         write_atomic(self._lines, content, FILE_MODE)
         self._written_bytes = self._rewritten_bytes = len(content)
 
-    def _append(self, content: bytes) -> None:
+    def _append_to_fts_file(self, content: bytes) -> None:
         self._lines.parent.mkdir(mode=FOLDER_MODE, parents=True, exist_ok=True)
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
         descriptor = os.open(self._lines, flags, FILE_MODE)
@@ -104,20 +117,20 @@ class MemoryStore:
         finally:
             os.close(descriptor)
 
-    def _write_difference(self, host: bytes, rule_id: int, log: bytes | None) -> None:
-        folder = self._differences / _folder_name(host)
-        place = folder / str(rule_id)
+    def _write_or_delete_check_diff_log(self, host: bytes, rule_id: int, log: bytes | None) -> None:
+        folder = self._differences / _check_diff_folder_name(host)
+        rule_folder = folder / str(rule_id)
         if log is None:
-            (place / "last-entry").unlink(missing_ok=True)
-            _remove_empty(place)
+            (rule_folder / "last-entry").unlink(missing_ok=True)
+            _remove_empty_folders(rule_folder)
             return
-        place.mkdir(mode=FOLDER_MODE, parents=True, exist_ok=True)
+        rule_folder.mkdir(mode=FOLDER_MODE, parents=True, exist_ok=True)
         if folder.name.startswith("#") and not (folder / HOST_FILE).exists():
             write_atomic(folder / HOST_FILE, host, FILE_MODE, durable=False)
-        write_atomic(place / "last-entry", log + b"\0", FILE_MODE, durable=False)
+        write_atomic(rule_folder / "last-entry", log + b"\0", FILE_MODE, durable=False)
 
 
-def _encode_lines(lines: Sequence[SeenLine]) -> bytes:
+def _encode_fts_lines(lines: Sequence[SeenLine]) -> bytes:
     parts, last_sender = [], None
     for sender, line in lines:
         if sender != last_sender:
@@ -127,32 +140,32 @@ def _encode_lines(lines: Sequence[SeenLine]) -> bytes:
     return b"".join(part + b"\n" for part in parts)
 
 
-def _remove_empty(place: Path) -> None:
+def _remove_empty_folders(rule_folder: Path) -> None:
     """Remove the folder of a rule, and that of its host, unless they hold other files."""
     with suppress(OSError):
-        place.rmdir()
-        if set(os.listdir(place.parent)) <= {HOST_FILE}:
-            (place.parent / HOST_FILE).unlink(missing_ok=True)
-            place.parent.rmdir()
+        rule_folder.rmdir()
+        if set(os.listdir(rule_folder.parent)) <= {HOST_FILE}:
+            (rule_folder.parent / HOST_FILE).unlink(missing_ok=True)
+            rule_folder.parent.rmdir()
 
 
-def _folder_name(host: bytes) -> str:
+def _check_diff_folder_name(host: bytes) -> str:
     if _PLAIN.fullmatch(host):
         return host.decode("ascii")
     return "#" + hashlib.blake2b(host, digest_size=16).hexdigest()
 
 
-def _host_of(folder: Path) -> bytes | None:
-    """Return the host that a folder belongs to; None for a foreign folder."""
+def _host_name_of_check_diff_folder(folder: Path) -> bytes | None:
+    """Return the host name that a `check_diff` folder stands for, or None if this store did not create the folder."""
     if folder.name.startswith("#"):
         host = _read_file(folder / HOST_FILE, MAX_DIFFERENCE_BYTES)
-        return host if host is not None and _folder_name(host) == folder.name else None
+        return host if host is not None and _check_diff_folder_name(host) == folder.name else None
     name = os.fsencode(folder.name)
     return name if _PLAIN.fullmatch(name) else None
 
 
 def _list_subfolders(folder: Path) -> list[Path]:
-    """Return the subfolders in order."""
+    """Return the subfolders sorted by name, without symbolic links; an empty list if `folder` is unreadable."""
     try:
         names = os.listdir(folder)
     except OSError:

@@ -1,11 +1,12 @@
-"""The memory of detection: one bounded table in which each sender has a share. Pure.
+"""One size-limited table for all detection state, with fair eviction between event senders. Pure.
 
     table ─▶ share of each sender ─▶ shelf for each topic ─▶ entries, the least recently written first
 
 Windows, Sigma groups, throttles, first-seen lines, `check_diff` and accumulators all keep their entries here. An entry
-stays until it expires. Only a full table drops entries earlier: it cuts the largest shares (max-min fairness). In a
-share, old entries of little worth on large shelves go first. So a flood of new keys costs its own sender, and there
-mostly the flooded rule. Each cut is recorded for the status. Source: docs/decisions/040-memory-of-detection.md.
+stays until it expires. Only a full table drops entries earlier: it evicts from the largest shares (max-min fairness).
+In a share, old low-priority entries on large shelves are evicted first. So a flood of new keys mainly evicts entries of
+the flooding sender and rule. Each eviction is recorded for the status report.
+Source: docs/decisions/040-memory-of-detection.md.
 """
 
 from __future__ import annotations
@@ -29,64 +30,92 @@ KINDS: Final = (WINDOWS, SIGMA_GROUPS, THROTTLES, FIRST_SEEN, DIFFERENCES, ACCUM
 """The kinds of entries, as the label `memory` of `garrison_forgotten_total` spells them."""
 
 STORED: Final = b"stored"
-"""The sender of entries that were read from disk without their sender. They pass to the next sender that uses them."""
+"""Placeholder sender of entries loaded from disk without a sender.
+
+The next sender that writes such an entry becomes its owner.
+"""
 
 NEVER: Final = 1e18
-"""The expiry of entries that have none."""
+"""Expiry time of entries that never expire."""
 
 ENTRY_BYTES: Final = 380
 SHELF_BYTES: Final = 400
 SHARE_BYTES: Final = 420
 VALUE_BYTES: Final = 48
-"""Memory of the objects around the data, measured on CPython 3.11 by `benchmarks/detection_memory.py`."""
+"""Estimated Python object overhead of one stored value.
+
+This and the three sizes above were measured on CPython 3.11 by `benchmarks/detection_memory.py`.
+"""
 
 MAX_WORTH: Final = 16.0
-"""The worth of a count that lacks only its last event. An ordinary entry has the worth 1."""
+"""Highest retention priority, given to a counter that needs only one more event to fire.
+
+An ordinary entry has priority 1.
+"""
 MIN_AGE: Final = 0.05
-"""Added to the spent part of an entry's lifetime, so that a flood within one second still loses by its size."""
+"""A small constant added to each entry's relative age in the eviction ranking.
+
+Without it, all brand-new entries would rank equally, however large their topic is.
+"""
 
 CUT_FRACTION: Final = 64
-"""A full table frees this fraction of its bound at once, so that it sorts its senders seldom."""
-SWEEP_EVERY_S: Final = 10.0
+"""A full table frees 1/CUT_FRACTION of its size limit at once, so that it rarely has to sort its senders."""
+SWEEP_INTERVAL_S: Final = 10.0
 WRITES_PER_SWEEP: Final = 8
-"""Expired entries are removed from one share after so many writes, so that no event waits for all shares."""
+"""Number of writes after which one sender's expired entries are removed, so that no event waits for a sweep of the
+whole table.
+"""
 MAX_SWEPT_BYTES: Final = 1 << 20
-"""Expired entries that one write removes. Later writes remove the rest."""
+"""Maximum bytes of expired entries that one write removes. Later writes continue the sweep."""
 MIN_SHARE_BYTES: Final = 32 << 10
-"""The address of a datagram is easy to forge. If senders without an agent hold over half of the table, they cannot push
-other shares below this size: the least active of them lose their entries instead, and the status names them."""
+"""The per-sender memory that a flood of agentless senders cannot take away from agents.
+
+Syslog source addresses are easy to forge.
+
+If agentless senders hold over half the table and fair eviction would go below this size, the least active of them lose
+their entries. The status report names those senders.
+"""
 MAX_CUTS: Final = 1_000
-"""Pairs of sender and topic whose cuts are kept by name; the oldest go first. `forgotten` counts all cuts."""
+"""Maximum number of eviction records, one per sender and topic; the oldest are dropped first.
+
+`forgotten` counts all evictions.
+"""
 
 Topic = tuple[str, bytes, bytes]
-"""(kind, subject for operators such as a rule's id, further text that tells topics apart)."""
+"""A category of detection state entries, as (kind, subject, qualifier).
+
+The subject, such as a rule id, is shown to operators. The qualifier separates topics that have the same subject.
+"""
 Key = tuple[Any, ...]
-"""A topic, followed by the values that name one entry. They are mostly bytes."""
+"""Key of a table entry: a topic, followed by the values (mostly bytes) that identify the entry."""
 
 
-class Share:
-    """The shelves of one sender. `size` is their estimated memory in bytes, and `written_at` the last of `writes`."""
+class SenderShare:
+    """All table entries of one sender, grouped by topic.
+
+    `size` is their estimated memory in bytes; `written_at` is the time of the last write.
+    """
 
     __slots__ = ("sender", "shelves", "size", "writes", "written_at")
 
     def __init__(self, sender: bytes) -> None:
         self.sender = sender
-        self.shelves: dict[Topic, Shelf] = {}
+        self.shelves: dict[Topic, TopicShelf] = {}
         self.size = 0
         self.writes = 0
         self.written_at = 0.0
 
-    def activity(self, at: float) -> float:
-        """Return a number that is lowest for a sender that wrote little, and long ago."""
-        return self.writes / (abs(at - self.written_at) + 1.0)
+    def activity_score(self, timestamp: float) -> float:
+        """Return a score of the sender's write activity, which is lowest for few writes long ago."""
+        return self.writes / (abs(timestamp - self.written_at) + 1.0)
 
 
-class Shelf:
+class TopicShelf:
     """The entries of one sender and topic, the least recently written first."""
 
     __slots__ = ("entries", "share", "size", "topic")
 
-    def __init__(self, share: Share, topic: Topic) -> None:
+    def __init__(self, share: SenderShare, topic: Topic) -> None:
         self.share = share
         self.topic = topic
         self.entries: dict[Entry, None] = {}
@@ -94,11 +123,11 @@ class Shelf:
 
 
 class Entry:
-    """One value of the table. Times are in seconds since 1970."""
+    """One entry of the detection state table. Times are in seconds since 1970."""
 
     __slots__ = ("expires_at", "key", "shelf", "size", "value", "worth", "written_at")
 
-    def __init__(self, key: Key, shelf: Shelf) -> None:
+    def __init__(self, key: Key, shelf: TopicShelf) -> None:
         self.key = key
         self.shelf = shelf
         self.value: Any = None
@@ -107,20 +136,30 @@ class Entry:
         self.written_at = 0.0
         self.expires_at = 0.0
 
-    def eviction_rank(self, at: float) -> float:
+    def eviction_rank(self, timestamp: float) -> float:
         """Return a number that is lowest for the entry that a full table drops first."""
-        age = max(0.0, at - self.written_at) / max(1.0, self.expires_at - self.written_at)
+        age = max(0.0, timestamp - self.written_at) / max(1.0, self.expires_at - self.written_at)
         return -self.shelf.size * (age + MIN_AGE) / self.worth
 
 
-def worth_of_count(counted: int, needed: int) -> float:
-    """Return the worth of an entry that has `counted` of the `needed` earlier events: 1 to `MAX_WORTH`."""
-    return MAX_WORTH if counted >= needed else math.pow(MAX_WORTH, counted / needed)
+def retention_priority(events_counted: int, events_needed: int) -> float:
+    """Return the retention priority (1 to `MAX_WORTH`) of a frequency rule's counter.
+
+    The closer `events_counted` is to `events_needed`, the higher the priority.
+
+    When memory is full, entries with a higher priority are evicted later.
+    """
+    return (
+        MAX_WORTH if events_counted >= events_needed else math.pow(MAX_WORTH, events_counted / events_needed)
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cut:
-    """Entries that one sender lost from one topic before they expired. `at` is the last time, in seconds since 1970."""
+    """Record of the unexpired entries evicted from one sender and topic.
+
+    `at` is the time of the last eviction, in seconds since 1970.
+    """
 
     sender: bytes
     kind: str
@@ -130,10 +169,10 @@ class Cut:
 
 
 class MemoryTable:
-    """The entries of one analyzer, in at most `max_bytes` of estimated memory.
+    """Key-value table for one analyzer's detection state, limited to `max_bytes` of estimated memory.
 
-    Keys do not depend on the sender, so an entry can collect the events of several senders. It then belongs to the one
-    with the smaller share. `forgotten` counts the cut entries of each kind.
+    Several senders can write to the same entry. Its memory is then charged to the sender that uses less memory.
+    `forgotten` counts the evicted entries of each kind.
     """
 
     def __init__(self, max_bytes: int = DEFAULT_BYTES) -> None:
@@ -141,10 +180,10 @@ class MemoryTable:
         self.size = 0
         self.forgotten: dict[str, int] = dict.fromkeys(KINDS, 0)
         self._entries: dict[Key, Entry] = {}
-        self._shares: dict[bytes, Share] = {}
-        self._cuts: dict[tuple[bytes, str, bytes], Cut] = {}
-        self._on_cut: dict[str, Callable[[Key], None]] = {}
-        self._unswept: list[Share] = []
+        self._shares: dict[bytes, SenderShare] = {}
+        self._evictions: dict[tuple[bytes, str, bytes], Cut] = {}
+        self._eviction_listeners: dict[str, Callable[[Key], None]] = {}
+        self._unswept: list[SenderShare] = []
         self._swept_at = 0.0
         self._all_swept_at = 0.0
         self._writes = 0
@@ -153,38 +192,47 @@ class MemoryTable:
         return len(self._entries)
 
     def get(self, key: Key) -> Any:
-        """Return the value, or None. It may have expired: the caller compares times itself."""
+        """Return the value stored under `key`, or None. The entry may have expired; the caller must check that."""
         entry = self._entries.get(key)
         return None if entry is None else entry.value
 
     def put(
-        self, key: Key, value: Any, sender: bytes, size: int, at: float, expires_at: float, worth: float = 1.0
+        self,
+        key: Key,
+        value: Any,
+        sender: bytes,
+        size_bytes: int,
+        timestamp: float,
+        expires_at: float,
+        priority: float = 1.0,
     ) -> None:
-        """Store or renew an entry. `size` is the memory of the value and of the key's values, in bytes.
+        """Store or renew an entry of detection state.
 
-        `at` is the present time. A full table cuts entries afterwards, which may include this one. Entries of a higher
-        `worth` stay longer then.
+        `size_bytes` is the estimated memory of the value and the key, and is charged to `sender`.
+
+        `timestamp` is the current time. If the table is now over its limit, entries are evicted, possibly including
+        this one. Entries with a higher `priority` are evicted later.
         """
         entry = self._entries.get(key)
-        if entry is not None and not self._should_change_owner(sender, entry.shelf.share):
+        if entry is not None and not self._should_charge_entry_to_sender(sender, entry.shelf.share):
             del entry.shelf.entries[entry]
         else:
             if entry is not None:
                 self._remove(entry)
             entry = self._entries[key] = Entry(key, self._get_or_create_shelf(sender, key[0]))
         entry.shelf.entries[entry] = None
-        self._adjust_size(entry.shelf, size + ENTRY_BYTES - entry.size)
-        entry.value, entry.size, entry.worth = value, size + ENTRY_BYTES, worth
-        entry.written_at, entry.expires_at = at, expires_at
+        self._adjust_size(entry.shelf, size_bytes + ENTRY_BYTES - entry.size)
+        entry.value, entry.size, entry.worth = value, size_bytes + ENTRY_BYTES, priority
+        entry.written_at, entry.expires_at = timestamp, expires_at
         share = entry.shelf.share
         share.writes += 1
-        share.written_at = at
+        share.written_at = timestamp
         self._writes += 1
         if self._writes >= WRITES_PER_SWEEP:
             self._writes = 0
-            self._sweep_next(at)
+            self._remove_next_senders_expired_entries(timestamp)
         if self.size > self.max_bytes:
-            self._make_room(at)
+            self._evict_to_fit(timestamp)
 
     def remove(self, key: Key) -> None:
         """Remove an entry that is no longer needed, if it exists."""
@@ -192,44 +240,47 @@ class MemoryTable:
         if entry is not None:
             self._remove(entry)
 
-    def of_kind(self, kind: str) -> Iterator[tuple[bytes, Key]]:
-        """Yield sender and key of all entries of a kind, by sender and then oldest first. The table must not change."""
+    def iter_keys_of_kind(self, kind: str) -> Iterator[tuple[bytes, Key]]:
+        """Yield (sender, key) for all entries of one kind, by sender and oldest first.
+
+        Do not change the table while iterating.
+        """
         for share in self._shares.values():
             for shelf in share.shelves.values():
                 if shelf.topic[0] == kind:
                     for entry in shelf.entries:
                         yield share.sender, entry.key
 
-    def on_cut(self, kind: str, listener: Callable[[Key], None]) -> None:
-        """Call `listener` with the key of each entry of this kind that is cut."""
-        self._on_cut[kind] = listener
+    def set_eviction_listener(self, kind: str, listener: Callable[[Key], None]) -> None:
+        """Register `listener` to be called with the key of each evicted entry of this kind."""
+        self._eviction_listeners[kind] = listener
 
-    def cuts(self) -> list[Cut]:
-        """Return the recorded cuts, the latest last."""
-        return list(self._cuts.values())
+    def list_evictions(self) -> list[Cut]:
+        """Return the eviction records, oldest first."""
+        return list(self._evictions.values())
 
-    def _should_change_owner(self, sender: bytes, owner: Share) -> bool:
-        if owner.sender == sender:
+    def _should_charge_entry_to_sender(self, sender: bytes, current_owner: SenderShare) -> bool:
+        if current_owner.sender == sender:
             return False
         share = self._shares.get(sender)
-        return share is None or share.size < owner.size or owner.sender == STORED
+        return share is None or share.size < current_owner.size or current_owner.sender == STORED
 
-    def _get_or_create_shelf(self, sender: bytes, topic: Topic) -> Shelf:
+    def _get_or_create_shelf(self, sender: bytes, topic: Topic) -> TopicShelf:
         share = self._shares.get(sender)
         if share is None:
-            share = self._shares[sender] = Share(sender)
+            share = self._shares[sender] = SenderShare(sender)
             share.size = SHARE_BYTES
             self.size += SHARE_BYTES
         shelf = share.shelves.get(topic)
         if shelf is None:
-            shelf = share.shelves[topic] = Shelf(share, topic)
+            shelf = share.shelves[topic] = TopicShelf(share, topic)
             self._adjust_size(shelf, SHELF_BYTES)
         return shelf
 
-    def _adjust_size(self, shelf: Shelf, size: int) -> None:
-        shelf.size += size
-        shelf.share.size += size
-        self.size += size
+    def _adjust_size(self, shelf: TopicShelf, delta_bytes: int) -> None:
+        shelf.size += delta_bytes
+        shelf.share.size += delta_bytes
+        self.size += delta_bytes
 
     def _remove(self, entry: Entry) -> None:
         shelf = entry.shelf
@@ -247,96 +298,118 @@ class MemoryTable:
 
     # -- expiry
 
-    def _sweep_next(self, at: float) -> None:
+    def _remove_next_senders_expired_entries(self, timestamp: float) -> None:
         if self._unswept:
-            if self._remove_expired(self._unswept[-1], at, MAX_SWEPT_BYTES):
+            if self._remove_expired_entries(self._unswept[-1], timestamp, MAX_SWEPT_BYTES):
                 self._unswept.pop()
-        elif abs(at - self._swept_at) >= SWEEP_EVERY_S:
-            self._swept_at = at
+        elif abs(timestamp - self._swept_at) >= SWEEP_INTERVAL_S:
+            self._swept_at = timestamp
             self._unswept = list(self._shares.values())
 
-    def _remove_expired(self, share: Share, at: float, wanted_bytes: int) -> bool:
-        """Remove expired entries until `wanted_bytes` are free. Return True if they ran out before."""
+    def _remove_expired_entries(
+        self, sender_share: SenderShare, timestamp: float, bytes_to_free: int
+    ) -> bool:
+        """Remove a sender's expired entries until `bytes_to_free` are freed.
+
+        Return True if too few had expired to free that much.
+        """
         expired: list[Entry] = []
-        for shelf in share.shelves.values():
+        for shelf in sender_share.shelves.values():
             for entry in shelf.entries:
-                if entry.expires_at >= at or wanted_bytes <= 0:
+                if entry.expires_at >= timestamp or bytes_to_free <= 0:
                     break
                 expired.append(entry)
-                wanted_bytes -= entry.size
+                bytes_to_free -= entry.size
         for entry in expired:
             self._remove(entry)
-        return wanted_bytes > 0
+        return bytes_to_free > 0
 
     # -- a full table
 
-    def _make_room(self, at: float) -> None:
+    def _evict_to_fit(self, timestamp: float) -> None:
         target = self.max_bytes - self.max_bytes // CUT_FRACTION
-        if abs(at - self._all_swept_at) >= SWEEP_EVERY_S:
+        if abs(timestamp - self._all_swept_at) >= SWEEP_INTERVAL_S:
             for share in list(self._shares.values()):
-                if not self._remove_expired(share, at, self.size - target):
+                if not self._remove_expired_entries(share, timestamp, self.size - target):
                     return
-            self._all_swept_at = at
+            self._all_swept_at = timestamp
             if self.size <= self.max_bytes:
                 return
         shares = sorted(self._shares.values(), key=lambda share: -share.size)
-        level = _find_size_cap([share.size for share in shares], self.size - target)
-        crowd = [share for share in shares if not share.sender.isdigit()] if level < MIN_SHARE_BYTES else []
-        if sum([share.size for share in crowd]) <= self.max_bytes // 2:
-            self._cut_to_level(shares, level, target, at)
+        size_cap = _find_fair_per_sender_size_cap([share.size for share in shares], self.size - target)
+        agentless_shares = (
+            [share for share in shares if not share.sender.isdigit()] if size_cap < MIN_SHARE_BYTES else []
+        )
+        if sum([share.size for share in agentless_shares]) <= self.max_bytes // 2:
+            self._evict_from_largest_senders(shares, size_cap, target, timestamp)
             return
-        level = _find_size_cap([share.size for share in crowd], self.size - target)
-        self._cut_to_level(crowd, max(level, MIN_SHARE_BYTES), target, at)
-        for share in sorted(crowd, key=lambda share: share.activity(at)):
+        size_cap = _find_fair_per_sender_size_cap(
+            [share.size for share in agentless_shares], self.size - target
+        )
+        self._evict_from_largest_senders(agentless_shares, max(size_cap, MIN_SHARE_BYTES), target, timestamp)
+        for share in sorted(agentless_shares, key=lambda share: share.activity_score(timestamp)):
             if self.size <= target:
                 break
-            self._shrink_share(share, share.size - (self.size - target), at)
+            self._evict_sender_entries_down_to(share, share.size - (self.size - target), timestamp)
 
-    def _cut_to_level(self, shares: list[Share], level: int, target: int, at: float) -> None:
-        """Cut `shares`, the largest first, down to `level` until the table has at most `target` bytes."""
+    def _evict_from_largest_senders(
+        self, shares: list[SenderShare], size_cap: int, target_bytes: int, timestamp: float
+    ) -> None:
+        """Evict entries from the senders that use more than `size_cap` bytes, largest sender first.
+
+        Stops once the table holds at most `target_bytes`.
+        """
         for share in shares:
-            if self.size <= target or share.size <= level:
+            if self.size <= target_bytes or share.size <= size_cap:
                 break
-            self._remove_expired(share, at, share.size - level)
-            self._shrink_share(share, level, at)
+            self._remove_expired_entries(share, timestamp, share.size - size_cap)
+            self._evict_sender_entries_down_to(share, size_cap, timestamp)
 
-    def _shrink_share(self, share: Share, size: int, at: float) -> None:
-        """Drop entries until the share has at most `size`. Each shelf offers its oldest entry."""
+    def _evict_sender_entries_down_to(self, share: SenderShare, max_bytes: int, timestamp: float) -> None:
+        """Evict a sender's entries until they take at most `max_bytes`.
+
+        The candidates are the oldest entries of each topic.
+        """
         queues = [list(shelf.entries)[::-1] for shelf in share.shelves.values()]
-        offers = [(queue[-1].eviction_rank(at), place) for place, queue in enumerate(queues)]
-        heapq.heapify(offers)
+        candidates = [(queue[-1].eviction_rank(timestamp), index) for index, queue in enumerate(queues)]
+        heapq.heapify(candidates)
         lost: dict[Topic, int] = {}
-        while offers and share.size > size:
-            place = heapq.heappop(offers)[1]
-            entry = queues[place].pop()
+        while candidates and share.size > max_bytes:
+            index = heapq.heappop(candidates)[1]
+            entry = queues[index].pop()
             topic = entry.shelf.topic
             self._remove(entry)
-            if entry.expires_at >= at:
+            if entry.expires_at >= timestamp:
                 lost[topic] = lost.get(topic, 0) + 1
-            if topic[0] in self._on_cut:
-                self._on_cut[topic[0]](entry.key)
-            if queues[place]:
-                heapq.heappush(offers, (queues[place][-1].eviction_rank(at), place))
+            if topic[0] in self._eviction_listeners:
+                self._eviction_listeners[topic[0]](entry.key)
+            if queues[index]:
+                heapq.heappush(candidates, (queues[index][-1].eviction_rank(timestamp), index))
         for (kind, subject, _), entries in lost.items():
-            self._record_eviction(share.sender, kind, subject, entries, at)
+            self._record_eviction(share.sender, kind, subject, entries, timestamp)
 
-    def _record_eviction(self, sender: bytes, kind: str, subject: bytes, entries: int, at: float) -> None:
-        self.forgotten[kind] += entries
-        earlier = self._cuts.pop((sender, kind, subject), None)
-        entries += earlier.entries if earlier is not None else 0
-        self._cuts[sender, kind, subject] = Cut(
-            sender=sender, kind=kind, subject=subject, entries=entries, at=at
+    def _record_eviction(
+        self, sender: bytes, entry_kind: str, subject: bytes, evicted_count: int, timestamp: float
+    ) -> None:
+        self.forgotten[entry_kind] += evicted_count
+        earlier = self._evictions.pop((sender, entry_kind, subject), None)
+        evicted_count += earlier.entries if earlier is not None else 0
+        self._evictions[sender, entry_kind, subject] = Cut(
+            sender=sender, kind=entry_kind, subject=subject, entries=evicted_count, at=timestamp
         )
-        if len(self._cuts) > MAX_CUTS:
-            del self._cuts[next(iter(self._cuts))]
+        if len(self._evictions) > MAX_CUTS:
+            del self._evictions[next(iter(self._evictions))]
 
 
-def _find_size_cap(sizes: list[int], excess: int) -> int:
-    """Return the highest level that frees `excess` when all `sizes` above it are cut to it. The largest size is first."""
+def _find_fair_per_sender_size_cap(sizes: list[int], excess_bytes: int) -> int:
+    """Return the highest cap that frees `excess_bytes` when every size above the cap is reduced to it.
+
+    `sizes` must be sorted largest first.
+    """
     total = 0
-    for place, size in enumerate(sizes):
+    for index, size in enumerate(sizes):
         total += size
-        level = (total - excess) // (place + 1)
-        if place + 1 == len(sizes) or level >= sizes[place + 1]:
-            return max(level, 0)
+        size_cap = (total - excess_bytes) // (index + 1)
+        if index + 1 == len(sizes) or size_cap >= sizes[index + 1]:
+            return max(size_cap, 0)
     return 0

@@ -1,8 +1,8 @@
-"""A compiled ruleset: `compile` builds it and `run` evaluates it. Values only.
+"""Data classes for a compiled ruleset. The module `compile` builds them, and the module `run` evaluates them.
 
-Decoders form two lists of roots, each with one level of children. Rules form a tree. Both hold a `prefilter_id`: the
-number of the texts that must occur in the log before the pattern can match. One pass over the log (`prefilter`) finds
-all numbers. -1 means that the prefilter says nothing.
+Decoders form two lists of roots, each with one level of children. Rules form a tree. Each decoder and rule has a
+`prefilter_id`, which identifies the literal strings that its pattern requires. One scan of the log (`prefilter`) finds
+all ids that occur. The id -1 means that the pattern is always tried.
 """
 
 from __future__ import annotations
@@ -28,12 +28,13 @@ Test = Callable[[Event], bool]
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class RuleCondition:
-    """One stateless condition of a rule. The analysis needs only `test`; the other fields serve traces and the index.
+    """One stateless condition of a rule, such as `<match>` or `<srcip>`.
+
+    The predicate `test` evaluates it; the other fields are used for traces and the rule index.
 
     `option` is the element's name (`match`, `field`, `srcip`, `time` ...) and `text` its content. `subject` is the
-    value that `pattern` reads: `log`, a name that `conditions.value_of` knows, or a dynamic field's name in lower case
-    as bytes.
-    It is None without a pattern.
+    value that `pattern` reads: `log`, a name that `conditions.static_or_builtin_field_getter` knows, or a dynamic
+    field's name in lower case as bytes. `subject` is None if the condition has no pattern.
     """
 
     test: Test
@@ -47,7 +48,10 @@ class RuleCondition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FirstSeen:
-    """`<fts>` of a decoder: the static fields, and the decoder's own dynamic fields in the order of extraction."""
+    """The fields listed in a decoder's `<fts>` (first time seen) option.
+
+    `words` holds the static fields, and `dynamic` holds the decoder's dynamic fields in extraction order.
+    """
 
     words: frozenset[str]
     dynamic: tuple[bytes, ...] = ()
@@ -55,7 +59,7 @@ class FirstSeen:
 
 @dataclass(frozen=True, slots=True)
 class OrderWord:
-    """One word of `<order>`: the static field that it fills, or the name of a dynamic one."""
+    """One entry of a decoder's `<order>`: the static or dynamic field that a regex capture fills."""
 
     static: str | None
     name: bytes
@@ -63,7 +67,9 @@ class OrderWord:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class DecoderNode:
-    """One `<decoder>`. `goes_on` is true if the next decoder in the file continues this one.
+    """One compiled `<decoder>` with its children.
+
+    `goes_on` is True if a later decoder of the same name continues the extraction.
 
     A matching log begins with one of `first_bytes` (lower case); None if the pattern does not fix the first byte.
     """
@@ -100,13 +106,16 @@ class DecoderForest:
     unnamed: list[DecoderNode] = field(default_factory=list)
 
     def roots(self) -> list[DecoderNode]:
-        """Return the roots of both kinds."""
+        """Return all root decoders: first those with `<program_name>`, then those without."""
         return self.named + self.unnamed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Correlation:
-    """The `same_*` and `different_*` options of a rule: how an earlier event must relate to this one."""
+    """The `same_*` and `different_*` options of a rule.
+
+    They list the fields in which an earlier event must equal, or differ from, the current event.
+    """
 
     same: tuple[str, ...] = ()
     different: tuple[str, ...] = ()
@@ -117,13 +126,14 @@ class Correlation:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Search:
-    """The search of a composite rule among earlier events.
+    """Describes how a composite (frequency) rule searches earlier events for matches.
 
-    `window` is the number of the event list that it reads; None stands for the list of all events. The rule matches
-    when it finds more than `needed` earlier events. `needed` is the rule's `frequency` less two.
+    `window` is the index of the list of earlier events that is searched; None means all events. The rule matches
+    when it finds more than `needed` earlier events. `needed` is the rule's `frequency` minus two.
 
-    A rule with `<throttle>` `counts_alone`: it neither sets nor obeys the marks on counted events, and the event that
-    it takes still counts as one of its parent. So the match of one such rule never delays another.
+    `counts_alone` is True for a rule with `<throttle>`. Such a rule neither marks events as already counted nor skips
+    marked events, and an event that it matches still counts for its parent rule. One such rule therefore never delays
+    another.
     """
 
     window: int | None
@@ -136,12 +146,14 @@ class Search:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Rule:
-    """One rule, ready to run. `number` counts rules from 0 and is the index of the rule's counters.
+    """A compiled rule, ready to be evaluated.
 
-    `tests` belong to the stateless `conditions`. The stateful checks follow in this order: `keeps_difference`
-    (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the windows that record an
-    event which this rule matched; a window may occur several times. Rules of two programs have an equal `definition`
-    only if their texts are equal. `is_fallback`: only events that the stock ruleset left unanswered reach the rule.
+    `number` is its zero-based position in the ruleset, and indexes the per-rule counters.
+
+    `tests` holds the predicates of the stateless `conditions`. The stateful checks follow in this order:
+    `keeps_difference` (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the
+    correlation windows that record this rule's matches; a window may occur several times. `definition` is a hash of the
+    rule's XML. If `is_fallback` is True, the rule is tried only on events that matched no stock rule.
     """
 
     number: int
@@ -167,7 +179,7 @@ class Rule:
 
 @dataclass(slots=True, eq=False)
 class RuleNode:
-    """One position of a rule in the tree; a rule may have several. Children are in the order of trial.
+    """One node of the rule tree; a rule may occur in several nodes. Children are in evaluation order.
 
     `child_indexes` maps the name of the event's decoder to an index of the children; None stands for any other decoder.
     It is empty if there are few children.
@@ -179,7 +191,7 @@ class RuleNode:
 
 
 def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
-    """Return the path to each position of the tree, parents first. A path holds the rules from the root down."""
+    """Return the chain of rules from the root to each node of the rule tree, parents first."""
     node_paths: list[tuple[RuleNode, tuple[Rule, ...]]] = [(root, (root.rule,)) for root in roots]
     for node, path in node_paths:  # the list grows while it is read
         node_paths += [(child, (*path, child.rule)) for child in node.children]
@@ -188,11 +200,12 @@ def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
 
 @dataclass(slots=True, kw_only=True)
 class Fallback:
-    """The starter ruleset's own decoders and rules, for an event that the site's files leave without a rule.
+    """The starter ruleset's decoders and rules, tried when an event matches no rule of the site's files.
 
-    `is_apart` is True beside a ruleset with its own roots, such as the stock one. `Program.decoders` and
-    `Program.roots` then lack the starter ruleset. Otherwise they hold it, after the site's decoders and rules, and
-    the fallback is only for events that a decoder of the site has read. An event tries `first_roots` before `roots`.
+    `is_apart` is True if the site's ruleset has its own root rules, as the stock ruleset does. `Program.decoders` and
+    `Program.roots` then lack the starter ruleset. Otherwise they include the starter ruleset after the site's
+    definitions, and the fallback applies only to events that a site decoder matched. An event tries `first_roots`
+    before `roots`.
     """
 
     decoders: DecoderForest
@@ -203,18 +216,28 @@ class Fallback:
 
 @dataclass(slots=True, kw_only=True)
 class Program:
-    """Decoders, rules and lists, linked and ready to run. A program never changes; `Analyzer` holds the state."""
+    """A compiled ruleset: decoders, rules and CDB lists, linked and ready to run.
+
+    It is immutable; `Analyzer` holds the changing state.
+    """
 
     decoders: DecoderForest = field(default_factory=DecoderForest)
     roots: list[RuleNode] = field(default_factory=list)
     fallback: Fallback | None = None
     rules: list[Rule] = field(default_factory=list)
     moved_ids: Mapping[int, int] = field(default_factory=dict)
-    """The present id of each starter rule whose own id the site uses."""
+    """Maps the original id of each renumbered starter rule to its new id.
+
+    A starter rule is renumbered if one of the site's rules has the same id.
+    """
     left_out: int = 0
-    """The number of rules that are left out with a warning, or because their parent is."""
+    """The number of rules skipped with a warning, or because their parent rule was skipped."""
     windows: list[tuple[bytes, bytes]] = field(default_factory=list)
-    """The name of each list of counted events: a subject for operators, and a text that changes with its meaning."""
+    """A (label, fingerprint) pair for each correlation window, which is a list of earlier events that composite rules
+    count.
+
+    The fingerprint changes when the window's definition changes.
+    """
     prefilter: Prefilter | None = None
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
@@ -224,14 +247,14 @@ class Program:
 
     @property
     def rule_count(self) -> int:
-        """The number of all rules: those of the tree and Sigma rules."""
+        """The total number of Wazuh XML rules and Sigma rules."""
         return len(self.rules) + len(self.sigma.rules)
 
-    def all_roots(self) -> list[RuleNode]:
-        """Return the root rules, with those of the fallback."""
+    def list_root_rules(self) -> list[RuleNode]:
+        """Return all root rules, including those of the fallback (starter) ruleset."""
         return self.roots + self.fallback.roots if self.fallback and self.fallback.is_apart else self.roots
 
-    def all_decoders(self) -> list[DecoderNode]:
-        """Return the root decoders, with those of the fallback."""
-        own = self.decoders.roots()
-        return own + self.fallback.decoders.roots() if self.fallback and self.fallback.is_apart else own
+    def list_root_decoders(self) -> list[DecoderNode]:
+        """Return all root decoders, including those of the fallback (starter) ruleset."""
+        roots = self.decoders.roots()
+        return roots + self.fallback.decoders.roots() if self.fallback and self.fallback.is_apart else roots

@@ -1,9 +1,11 @@
-"""The analysis of events with a program. Pure, except for the state that the analyzer keeps between events.
+"""Runs events through the decoders and rules of a compiled ruleset.
+
+Pure, except for the state that the analyzer keeps between events.
 
     arrival ─▶ cut the syslog header ─▶ decoders ─▶ accumulator ─▶ rule tree ─▶ verdict
                                                                 └▶ Sigma rules ─▶ verdict.sigma
 
-The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the answer.
+The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the result.
 An event without a rule then goes to `Program.fallback`, the starter ruleset with its own decoders.
 Source: docs/protocol/decoding.md 1, 2; docs/protocol/rules.md 4, 8.
 """
@@ -15,11 +17,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from garrison.analysis.decoders.cjson import replace_nuls
-from garrison.analysis.decoders.decode import Decoding
+from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.decoders.fields import add_internal_field
-from garrison.analysis.decoders.header_forms import read_header
+from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
 from garrison.analysis.decoders.plugins import ENVELOPE
-from garrison.analysis.decoders.predecode import cut_header, program_key
+from garrison.analysis.decoders.predecode import program_sort_key, split_syslog_header
 from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, Arrival, Event, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
@@ -31,10 +33,10 @@ from garrison.analysis.sigma.run import SigmaMatcher
 from garrison.analysis.state import State, new_state
 
 NOT_FOR_RULES: Final = frozenset("5u")
-"""Queues whose messages no rule reads."""
+"""Wazuh queue identifiers whose messages are not evaluated by rules."""
 
 ARCHIVED_ONLY: Final = frozenset("3")
-"""Host information of very old agents: it is archived, and no rule reads it."""
+"""Queues whose events are archived but not checked by rules: the host information of very old agents."""
 
 REPLACED: Final = b"replaced_characters"
 """This field is added to events in which unreadable characters were replaced; its value is their number."""
@@ -46,12 +48,14 @@ _SIGNS: Final = (b"+", b"-")
 _FINDINGS: Final = b"vulnerability-detector"
 _IN_KEV: Final = b'"kev":'
 
-MAX_PLACE_BYTES: Final = 254
-"""Bound of the location and host name of a forwarded alert, as the protocol has it; longer ones are cut."""
+MAX_LOCATION_BYTES: Final = 254
+"""Maximum length of the location and host name of a forwarded alert, set by the protocol. Longer values are truncated."""
 
 
 class Analyzer:
-    """Evaluates events with one program. `state` holds counters, earlier events and first-seen lines.
+    """Decodes events and evaluates the rules of one compiled ruleset.
+
+    `state` holds counters, earlier events and first-seen lines.
 
     `tries_all` turns off all shortcuts. The verdicts are the same; tests compare both ways.
     """
@@ -69,205 +73,261 @@ class Analyzer:
         self.program = program
         self._short_name = host_name.partition(b".")[0]
         self._is_log_test = is_log_test
-        self._decoding = Decoding(program.decoders)
-        self._fallback_decoding = Decoding(program.fallback.decoders) if program.fallback else self._decoding
-        self._scanner = program.prefilter.scanner() if program.prefilter and not tries_all else None
+        self._decoding = EventDecoder(program.decoders)
+        self._fallback_decoding = (
+            EventDecoder(program.fallback.decoders) if program.fallback else self._decoding
+        )
+        self._scanner = program.prefilter.create_scanner() if program.prefilter and not tries_all else None
         self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
         self.state = state or new_state(program, memory_bytes)
         self._fired = self.state.fired
         self._rules_by_id: dict[int, Rule] | None = None
 
-    def analyze(self, arrival: Arrival) -> Verdict | None:
-        """Return the verdict; None if the message is no event for the rules, or cannot be read.
+    def analyze(self, raw_event: Arrival) -> Verdict | None:
+        """Decode a raw event, apply the rules and return the verdict.
+
+        Return None if the message is not meant for rules or is unreadable.
 
         The call ends within about four times `work_limit.MAX_S`. Patterns that were not searched by then count as "no
         match".
         """
-        decoded = self.decode(arrival)
+        decoded = self.decode(raw_event)
         return None if decoded is None else self.apply_rules(decoded)
 
-    def decode(self, arrival: Arrival) -> Decoded | None:
-        """Run the first half of `analyze`: header and decoders.
+    def decode(self, raw_event: Arrival) -> DecodedEvent | None:
+        """Parse the syslog header of a raw event and run the decoders. This is the first half of `analyze`.
 
         Decode many events first and apply the rules afterwards in the same order: this is faster because each half
         keeps its data in the processor's caches.
         """
-        WORK_LIMIT.begin()
-        decoded = self._decode(arrival, self._decoding)
-        if WORK_LIMIT.end() and decoded is not None:
+        WORK_LIMIT.begin_event()
+        decoded = self._decode_raw_event(raw_event, self._decoding)
+        if WORK_LIMIT.end_event() and decoded is not None:
             decoded.is_cut_short = True
         return decoded
 
-    def apply_rules(self, decoded: Decoded) -> Verdict:
-        """Run the second half of `analyze`: rules and memory."""
-        WORK_LIMIT.begin()
-        verdict = self._apply_rules(decoded)
-        event = verdict.event if decoded.event.decoder is None else decoded.event
+    def apply_rules(self, decoded_event: DecodedEvent) -> Verdict:
+        """Evaluate the rules on a decoded event, update the detection state, and return the verdict.
+
+        This is the second half of `analyze`.
+        """
+        WORK_LIMIT.begin_event()
+        verdict = self._apply_xml_rules(decoded_event)
+        event = verdict.event if decoded_event.event.decoder is None else decoded_event.event
         if self._sigma is not None and event.queue not in ARCHIVED_ONLY and event.category != FORWARDED:
-            verdict.sigma = self._sigma.verdict(event, self.state.sigma)
-        if WORK_LIMIT.end() or decoded.is_cut_short:
+            verdict.sigma = self._sigma.evaluate(event, self.state.sigma)
+        if WORK_LIMIT.end_event() or decoded_event.is_cut_short:
             self.state.unfinished += 1
         return verdict
 
-    def _decode(self, arrival: Arrival, decoding: Decoding) -> Decoded | None:
+    def _decode_raw_event(self, arrival: Arrival, event_decoder: EventDecoder) -> DecodedEvent | None:
         if arrival.queue in NOT_FOR_RULES:
             return None
-        event = self._event(arrival)
+        event = self._build_event(arrival)
         if event is None:
             return None
         if arrival.queue in ARCHIVED_ONLY:
-            return Decoded(arrival, event, None, None)
+            return DecodedEvent(arrival, event, None, None)
         module = MODULES.get(arrival.queue)
-        if module is not None and not self._decode_module(module, event):
+        if module is not None and not self._try_decode_module_message(module, event):
             return None
         hits: set[int] | None = self._scanner.scan(event.log) if self._scanner is not None else None
         node = None
         if module is None:
-            node = decoding.decode(event, hits, follows_byte=self._follows_byte)
+            node = event_decoder.decode(event, hits, follows_byte=self._follows_byte)
             if node is not None and node.plugin == ENVELOPE:
                 hits = self._scanner.scan(event.log) if self._scanner is not None else None
-                node = decoding.decode(event, hits, follows_byte=True) or node
+                node = event_decoder.decode(event, hits, follows_byte=True) or node
             elif (
                 node is None or event.program_name is None or event.full_log[0] < 0x41
-            ) and not _has_correct_header(event, node):
-                node, hits = self._repair_header(event, node, hits, decoding)
+            ) and not _has_standard_syslog_header(event, node):
+                node, hits = self._reparse_nonstandard_syslog_header(event, node, hits, event_decoder)
         if event.replaced:
             add_internal_field(event, REPLACED, b"%d" % event.replaced)
         if event.lacks_fields:
             add_internal_field(event, DROPPED_FIELDS, b"true")
-            self.state.lacking_fields += decoding is self._decoding
-        if event.refusal is not None and decoding is self._decoding:
-            self.state.modules.refuse(event, event.refusal)
-        return Decoded(arrival, event, node, hits)
+            self.state.lacking_fields += event_decoder is self._decoding
+        if event.refusal is not None and event_decoder is self._decoding:
+            self.state.modules.record_decode_failure(event, event.refusal)
+        return DecodedEvent(arrival, event, node, hits)
 
-    def _apply_rules(self, decoded: Decoded) -> Verdict:
-        event = decoded.event
+    def _apply_xml_rules(self, decoded_event: DecodedEvent) -> Verdict:
+        event = decoded_event.event
         if event.at >= self.state.hour_ends_at and not self._is_log_test:
-            self._begin_hour(event.at)
+            self._reset_hourly_counters(event.at)
         if event.queue in ARCHIVED_ONLY:
             return Verdict(event=event)
         if event.category == FORWARDED:
-            return self._forwarded_verdict(event, self.begin_walk(event, decoded.node, decoded.hits))
-        self._accumulate(decoded)
-        fallback, node = self.program.fallback, decoded.node
+            return self._build_verdict_for_forwarded_alert(
+                event, self.create_rule_tree_search(event, decoded_event.node, decoded_event.hits)
+            )
+        self._merge_accumulated_decoder_fields(decoded_event)
+        fallback, node = self.program.fallback, decoded_event.node
         if fallback is not None and (fallback.is_apart or (node is not None and not node.is_starter)):
-            verdict = self._walk_rules(fallback.first_roots, decoded)
+            verdict = self._evaluate_rule_tree(fallback.first_roots, decoded_event)
             if verdict is None:
-                return self._fallback_verdict(fallback, decoded)
+                return self._evaluate_starter_ruleset(fallback, decoded_event)
             if fallback.is_apart and verdict.is_recorded and event.location.endswith(_FINDINGS):
-                verdict.exploited = self._exploited_verdict(fallback, decoded, verdict.level)
+                verdict.exploited = self._evaluate_known_exploited_rules(
+                    fallback, decoded_event, verdict.level
+                )
             return verdict
-        return self._walk_rules(self.program.roots, decoded) or Verdict(event=event)
+        return self._evaluate_rule_tree(self.program.roots, decoded_event) or Verdict(event=event)
 
-    def _accumulate(self, decoded: Decoded) -> None:
-        event = decoded.event
-        if decoded.node is not None and event.decoder is not None and event.decoder.accumulates:
-            self.state.accumulator.accumulate(event)
+    def _merge_accumulated_decoder_fields(self, decoded_event: DecodedEvent) -> None:
+        event = decoded_event.event
+        if decoded_event.node is not None and event.decoder is not None and event.decoder.accumulates:
+            self.state.accumulator.merge_fields_from_related_events(event)
 
-    def _walk_rules(self, roots: list[RuleNode], decoded: Decoded) -> Verdict | None:
+    def _evaluate_rule_tree(self, roots: list[RuleNode], decoded_event: DecodedEvent) -> Verdict | None:
         """Return the verdict of the rules below `roots`; None if no rule matches."""
-        event = decoded.event
-        walk = self.begin_walk(event, decoded.node, decoded.hits)
+        event = decoded_event.event
+        walk = self.create_rule_tree_search(event, decoded_event.node, decoded_event.hits)
         for root in roots:
             if root.rule.category == event.category:
-                answer = walk.check(root)
-                if answer is not None:
-                    return self._build_verdict(event, answer, walk)
+                matched_rule = walk.find_matching_rule(root)
+                if matched_rule is not None:
+                    return self._build_verdict(event, matched_rule, walk)
         return None
 
-    def _fallback_verdict(self, fallback: Fallback, first: Decoded) -> Verdict:
-        """Return the starter ruleset's verdict on an event without a rule.
+    def _evaluate_starter_ruleset(self, fallback: Fallback, site_decoded_event: DecodedEvent) -> Verdict:
+        """Return the starter ruleset's verdict on an event that matched no rule of the site.
 
-        An event that a decoder of the site has read keeps that decoder, unless a starter rule above level 0 needs its
-        own.
+        If a site decoder matched the event, its decoding is kept, unless a starter rule above level 0 matches the
+        starter's own decoding.
         """
-        own = None if first.event.queue in MODULES else self._decode(first.arrival, self._fallback_decoding)
-        if own is not None and own.node is not None and own.event.category != FORWARDED:
-            self._accumulate(own)
+        starter_decoded = (
+            None
+            if site_decoded_event.event.queue in MODULES
+            else self._decode_raw_event(site_decoded_event.arrival, self._fallback_decoding)
+        )
+        if (
+            starter_decoded is not None
+            and starter_decoded.node is not None
+            and starter_decoded.event.category != FORWARDED
+        ):
+            self._merge_accumulated_decoder_fields(starter_decoded)
         else:
-            own = first.copy()
-        verdict = self._walk_rules(fallback.roots, own) or Verdict(event=own.event)
-        is_taken = verdict.level > 0 or first.node is None or own.node is first.node
-        return verdict if is_taken else Verdict(event=first.event)
+            starter_decoded = site_decoded_event.copy()
+        verdict = self._evaluate_rule_tree(fallback.roots, starter_decoded) or Verdict(
+            event=starter_decoded.event
+        )
+        is_taken = (
+            verdict.level > 0
+            or site_decoded_event.node is None
+            or starter_decoded.node is site_decoded_event.node
+        )
+        return verdict if is_taken else Verdict(event=site_decoded_event.event)
 
-    def _exploited_verdict(self, fallback: Fallback, first: Decoded, level: int) -> Verdict | None:
-        """Return the starter ruleset's verdict on a finding in KEV, which stock rules ignore, if it exceeds `level`."""
-        own = self._decode(first.arrival, self._fallback_decoding) if _IN_KEV in first.event.log else None
-        verdict = None if own is None else self._walk_rules(fallback.roots, own)
-        if verdict is None or verdict.level <= level:
+    def _evaluate_known_exploited_rules(
+        self, fallback: Fallback, site_decoded_event: DecodedEvent, site_level: int
+    ) -> Verdict | None:
+        """Evaluate the starter rules on a finding about a known exploited vulnerability (KEV).
+
+        Return their verdict if its level exceeds `site_level`, else None.
+
+        Stock rules ignore KEV.
+        """
+        starter_decoded = (
+            self._decode_raw_event(site_decoded_event.arrival, self._fallback_decoding)
+            if _IN_KEV in site_decoded_event.event.log
+            else None
+        )
+        verdict = (
+            None if starter_decoded is None else self._evaluate_rule_tree(fallback.roots, starter_decoded)
+        )
+        if verdict is None or verdict.level <= site_level:
             return None
         verdict.is_added = True
         return verdict
 
-    def _forwarded_verdict(self, event: Event, walk: RuleWalk) -> Verdict:
-        """Return the verdict of the rule that a forwarded alert names, without testing it.
+    def _build_verdict_for_forwarded_alert(self, event: Event, rule_walk: RuleWalk) -> Verdict:
+        """Return a verdict with the rule that a forwarded alert names, without evaluating that rule's conditions.
 
-        The log test and alerts with an unknown rule get no rule.
+        The verdict has no rule if the rule id is unknown, or during a log test.
         """
         alert = event.forwarded
-        rule = None if alert is None or self._is_log_test else self._rule_of(alert.rule_id)
+        rule = None if alert is None or self._is_log_test else self._find_rule_by_id(alert.rule_id)
         if alert is None or rule is None:
             return Verdict(event=event)
         event.location = b"%s|%s" % (event.location, alert.place)
         event.hostname = b"%s|%s" % (event.hostname, alert.place)
-        event.location, event.hostname = event.location[:MAX_PLACE_BYTES], event.hostname[:MAX_PLACE_BYTES]
+        event.location, event.hostname = (
+            event.location[:MAX_LOCATION_BYTES],
+            event.hostname[:MAX_LOCATION_BYTES],
+        )
         event.full_log = event.log = alert.log
         for name, value in (("srcip", alert.srcip), ("dstuser", alert.dstuser)):
             if value is not None:
                 event.static[name] = value
         self._fired[rule.number] += 1
-        return self._build_verdict(event, rule, walk)
+        return self._build_verdict(event, rule, rule_walk)
 
-    def _rule_of(self, number: int) -> Rule | None:
+    def _find_rule_by_id(self, rule_id: int) -> Rule | None:
         if self._rules_by_id is None:
             loud = (rule for rule in reversed(self.program.rules) if not rule.is_silent)
             self._rules_by_id = {rule.info.id: rule for rule in loud}
-        return self._rules_by_id.get(number)
+        return self._rules_by_id.get(rule_id)
 
-    def _repair_header(
-        self, event: Event, node: DecoderNode | None, hits: set[int] | None, decoding: Decoding
+    def _reparse_nonstandard_syslog_header(
+        self,
+        event: Event,
+        matched_decoder: DecoderNode | None,
+        prefilter_hits: set[int] | None,
+        event_decoder: EventDecoder,
     ) -> tuple[DecoderNode | None, set[int] | None]:
-        """Use the host and program of a header that `predecode` could not read; decode again if no decoder matched.
+        """Take the host and program name from a syslog header that pre-decoding misread.
 
-        If a decoder matched the log as `predecode` cut it, the log stays as it is: the decoder was written for that
-        form.
+        If no decoder had matched, decode the event again. Return the matching decoder and the prefilter hits.
+
+        If a decoder had already matched, the log text is left unchanged, because that decoder expects it in this form.
         """
-        header = read_header(event.full_log, is_decoded=node is not None)
-        if header is None or (node is not None and not header.follows_byte):
-            return node, hits
+        header = parse_syslog_or_device_header(
+            event.full_log, skip_device_headers=matched_decoder is not None
+        )
+        if header is None or (matched_decoder is not None and not header.follows_byte):
+            return matched_decoder, prefilter_hits
         is_known = (header.program_name, header.log) == (event.program_name, event.log)
         event.timestamp, event.program_name = header.timestamp, header.program_name
         event.header_host = header.hostname or (event.location if event.queue == FROM_NETWORK else None)
         if event.agent_id == LOCAL_AGENT:
             event.hostname = event.header_host or self._short_name
-        if node is not None or is_known:
-            return node, hits
+        if matched_decoder is not None or is_known:
+            return matched_decoder, prefilter_hits
         event.log, event.size = header.log, len(header.log)
-        hits = self._scanner.scan(event.log) if self._scanner is not None else None
-        return decoding.decode(event, hits, follows_byte=header.follows_byte), hits
+        prefilter_hits = self._scanner.scan(event.log) if self._scanner is not None else None
+        return event_decoder.decode(event, prefilter_hits, follows_byte=header.follows_byte), prefilter_hits
 
-    def _decode_module(self, module: Decode, event: Event) -> bool:
-        """Return False if the module's message is no event."""
+    def _try_decode_module_message(self, module_decoder: Decode, event: Event) -> bool:
+        """Decode an agent module's message into `event`.
+
+        Return False if the message is invalid or only updates host state.
+        """
         try:
-            module(event, self.state.modules)
+            module_decoder(event, self.state.modules)
         except StateOnly:
             return False
         except NoEvent as error:
-            self.state.modules.refuse(event, str(error))
+            self.state.modules.record_decode_failure(event, str(error))
             return False
         return True
 
-    def begin_walk(self, event: Event, node: DecoderNode | None, hits: set[int] | None) -> RuleWalk:
-        """Return the rule walk of one event. `TracingAnalyzer` overrides this to record each step."""
-        return RuleWalk(self, event, node, hits)
+    def create_rule_tree_search(
+        self, event: Event, matched_decoder: DecoderNode | None, prefilter_hits: set[int] | None
+    ) -> RuleWalk:
+        """Create the object that searches the rule tree for one event.
 
-    def _event(self, arrival: Arrival) -> Event | None:
-        message, replaced = arrival.message, 0
+        `TracingAnalyzer` overrides this to record each step.
+        """
+        return RuleWalk(self, event, matched_decoder, prefilter_hits)
+
+    def _build_event(self, raw_event: Arrival) -> Event | None:
+        message, replaced = raw_event.message, 0
         if 0 in message:
             message, replaced = replace_nuls(message)
-        header = cut_header(message)
+        header = split_syslog_header(message)
         self._follows_byte = header.follows_byte
-        agent, location, hostname = LOCAL_AGENT, arrival.location, header.hostname
+        agent, location, hostname = LOCAL_AGENT, raw_event.location, header.hostname
         header_host = hostname
         if location.startswith(b"["):
             agent, closed, rest = location[1:].partition(b"]")
@@ -280,12 +340,12 @@ class Analyzer:
                 hostname = name if closed else b""
         elif hostname is None:
             hostname = self._short_name
-            if arrival.queue == FROM_NETWORK:
+            if raw_event.queue == FROM_NETWORK:
                 hostname = location
                 header_host = None if header.timestamp is None else location
         event = Event(
-            at=arrival.at,
-            queue=arrival.queue,
+            at=raw_event.at,
+            queue=raw_event.queue,
             agent_id=agent,
             location=location,
             hostname=hostname,
@@ -299,22 +359,23 @@ class Analyzer:
         event.replaced = replaced
         return event
 
-    def _build_verdict(self, event: Event, rule: Rule, walk: RuleWalk) -> Verdict:
-        """Return the verdict of an event that matched `rule`. During the rule's `ignore` time its parent answers
-        instead.
+    def _build_verdict(self, event: Event, rule: Rule, rule_walk: RuleWalk) -> Verdict:
+        """Return the verdict of an event that matched `rule`.
+
+        During the rule's `ignore` period, its parent rule is used instead.
         """
         fired = self._fired[rule.number]
         previous: tuple[bytes, ...] = ()
-        if walk.previous:
-            previous = tuple([walk.previous[at] for at in sorted(walk.previous)])
+        if rule_walk.previous:
+            previous = tuple([rule_walk.previous[position] for position in sorted(rule_walk.previous)])
         is_recorded = rule.info.level > 0
-        if is_recorded and rule.ignore_s and self._is_ignored(event, rule):
+        if is_recorded and rule.ignore_s and self._is_ignored_else_start_period(event, rule):
             if self._is_log_test:
                 is_recorded = False
-            elif walk.parent is None:
+            elif rule_walk.parent is None:
                 return Verdict(event=event)
             else:
-                rule, previous = walk.parent, ()
+                rule, previous = rule_walk.parent, ()
         info = rule.info
         verdict = Verdict(
             event=event,
@@ -322,10 +383,10 @@ class Analyzer:
             description=rule.describe(event),
             fired_times=fired,
             previous=previous,
-            previous_log=walk.previous_log,
+            previous_log=rule_walk.previous_log,
         )
         if is_recorded:
-            self.state.earlier.record(event, rule, walk.passed)
+            self.state.earlier.add_to_correlation_windows(event, rule, rule_walk.passed)
             verdict.is_recorded = True
             verdict.is_alert = info.is_logged
             verdict.is_mailed = info.is_mailed
@@ -333,13 +394,14 @@ class Analyzer:
                 verdict.is_alert = info.level >= self.program.log_alert_level
             throttle = rule.throttle
             if throttle is not None and verdict.is_alert:
-                verdict.is_alert = self.state.throttles.admits(throttle, event, info.level)
+                verdict.is_alert = self.state.throttles.admit_alert(throttle, event, info.level)
                 verdict.is_mailed = info.is_mailed and verdict.is_alert
         return verdict
 
-    def _is_ignored(self, event: Event, rule: Rule) -> bool:
-        """Return True within `ignore_s` after the alert that began the time. The log test ends such times but begins
-        none.
+    def _is_ignored_else_start_period(self, event: Event, rule: Rule) -> bool:
+        """Return True if the rule is within its `ignore` period; otherwise start a new period.
+
+        In the log test, an expired period is only cleared.
         """
         now, began = int(event.at), self.state.ignored_since
         since = began.get(rule.number)
@@ -351,52 +413,54 @@ class Analyzer:
             began[rule.number] = now
         return False
 
-    def _begin_hour(self, at: float) -> None:
-        """Reset the counters of matches for each rule. This happens at every full hour of local time."""
-        local = time.localtime(at)
-        self.state.hour_ends_at = float(int(at) - local.tm_min * 60 - local.tm_sec + 3_600)
+    def _reset_hourly_counters(self, timestamp: float) -> None:
+        """Reset the match counter (`firedtimes`) of every rule, and schedule the next reset for the next full hour of
+        local time.
+        """
+        local = time.localtime(timestamp)
+        self.state.hour_ends_at = float(int(timestamp) - local.tm_min * 60 - local.tm_sec + 3_600)
         self._fired[:] = [0] * len(self._fired)
         self.state.sigma.fired.clear()
 
     @property
-    def forgotten(self) -> int:
-        """The number of entries of all kinds that were dropped to keep the memory bounded."""
-        return sum(self.state.forgotten().values())
+    def evicted_count(self) -> int:
+        """The total number of detection state entries evicted to limit memory use."""
+        return sum(self.state.get_drop_counts().values())
 
 
-def build_form() -> str:
+def get_build_variant() -> str:
     """Return `compiled` if this module is native code (docs/decisions/019-compiled-form.md), else `plain`."""
     return "plain" if __file__.endswith(".py") else "compiled"
 
 
-def _has_correct_header(event: Event, node: DecoderNode | None) -> bool:
-    """Return True if `predecode` read one of the two usual syslog headers correctly.
+def _has_standard_syslog_header(event: Event, matched_decoder: DecoderNode | None) -> bool:
+    """Return True if pre-decoding correctly parsed the event's header as one of the two standard syslog formats.
 
-    Two kinds of messages only seem to have a program name. `relay 2026-12-18T15:02:53Z host su: ...` shows the hour of
-    a second timestamp, and `host CEF:0|...` shows the name of its format, which a decoder may match.
+    Two kinds of messages yield a false program name. `relay 2026-12-18T15:02:53Z host su: ...` yields part of a second
+    timestamp. `host CEF:0|...` yields the format name, which is accepted only if a decoder matched.
     """
     program = event.program_name
     if program is None or event.timestamp is None:
         return False
-    if node is None and program in (b"CEF", b"LEEF"):
+    if matched_decoder is None and program in (b"CEF", b"LEEF"):
         return False
     if event.full_log[:1].isupper():
         return not program[:1].isdigit()
     return event.timestamp[-6:-5] in _SIGNS and b" " not in event.timestamp
 
 
-def decoding_order(arrivals: Sequence[Arrival]) -> list[int]:
-    """Return the positions of the arrivals in the best order for decoding: logs of the same program follow each other.
+def decoding_order(raw_events: Sequence[Arrival]) -> list[int]:
+    """Return the indexes of the raw events, sorted so that logs of the same program are decoded one after another.
 
-    This is about a sixth faster than the order of arrival from a thousand agents. Decoders of logs keep no state, so
-    the order is free. Events of modules stay in order, because modules do keep state.
+    With a thousand agents, this is about a sixth faster than arrival order. Log decoders are stateless, so any order is
+    safe. Events from agent modules keep their order, because their decoders have state.
     """
-    kinds = [b"" if arrival.queue in MODULES else program_key(arrival.message) for arrival in arrivals]
+    kinds = [b"" if arrival.queue in MODULES else program_sort_key(arrival.message) for arrival in raw_events]
     return sorted(range(len(kinds)), key=kinds.__getitem__)
 
 
-class Decoded:
-    """An event after the decoders and before the rules."""
+class DecodedEvent:
+    """An event that has been decoded but not yet checked against the rules."""
 
     __slots__ = ("arrival", "event", "hits", "is_cut_short", "node")
 
@@ -409,15 +473,18 @@ class Decoded:
         self.hits = hits
         self.is_cut_short = False
 
-    def copy(self) -> Decoded:
-        """Return a copy for a second analyzer, because rules mark events and add fields."""
-        copy = Decoded(self.arrival, self.event.copy(), self.node, self.hits)
+    def copy(self) -> DecodedEvent:
+        """Return a copy of the decoded event for a second evaluation.
+
+        A copy is needed because rules modify the event and add fields.
+        """
+        copy = DecodedEvent(self.arrival, self.event.copy(), self.node, self.hits)
         copy.is_cut_short = self.is_cut_short
         return copy
 
 
 class RuleWalk:
-    """The search of one event through the rule tree."""
+    """Searches the rule tree depth first for the rule that matches one event."""
 
     __slots__ = (
         "_analyzer",
@@ -443,10 +510,10 @@ class RuleWalk:
         self.previous_log: bytes | None = None
         self.parent: Rule | None = None
         self.passed: tuple[Rule, ...] = ()
-        """The rules for which the event still counts, although a rule below them answers."""
+        """Ancestor rules that still count the event for correlation, although a descendant rule produced the verdict."""
 
-    def check(self, node: RuleNode) -> Rule | None:
-        """Return the matching rule at or below `node`; None if the conditions of `node` do not hold."""
+    def find_matching_rule(self, node: RuleNode) -> Rule | None:
+        """Return the deepest rule that matches the event in the subtree of `node`, or None if no rule there matches."""
         rule = node.rule
         if rule.decoded_as is not None and rule.decoded_as != self._name:
             return None
@@ -456,45 +523,50 @@ class RuleWalk:
                 return None
         for fill in rule.aliases:
             fill(event)
-        if not self.holds_in_memory(rule):
+        if not self.passes_stateful_conditions(rule):
             return None
         children: list[RuleNode] = node.children
         if self._hits is not None and node.child_indexes:
             child_index = node.child_indexes.get(self._name) or node.child_indexes[None]
-            children = child_index.candidates(event, self._hits)
+            children = child_index.find_candidate_rules(event, self._hits)
         for child in children:
-            answer = self.check(child)
-            if answer is not None:
+            matched_rule = self.find_matching_rule(child)
+            if matched_rule is not None:
                 if self.parent is None:
                     self.parent = rule
                 search = child.rule.search
                 if search is not None and search.counts_alone and rule.info.level > 0 and not rule.is_silent:
                     self.passed += (rule,)
-                return answer
+                return matched_rule
         if rule.is_silent:
             return None
         self._analyzer._fired[rule.number] += 1
         return rule
 
-    def _is_first_seen(self) -> bool:
+    def _is_event_first_time_seen(self) -> bool:
         event = self._event
         if event.is_first_seen is not None:
             return event.is_first_seen
-        return self._node is not None and self._analyzer.state.first_seen.is_first(event, self._node)
+        return self._node is not None and self._analyzer.state.first_seen.record_if_first_seen(
+            event, self._node
+        )
 
-    def holds_in_memory(self, rule: Rule) -> bool:
+    def passes_stateful_conditions(self, rule: Rule) -> bool:
+        """Return True if the event passes the rule's `check_diff`, `if_fts`, list lookups and search of earlier
+        events.
+        """
         state, event = self._analyzer.state, self._event
         if rule.keeps_difference:
-            before = state.differences.differs(event, rule.info.id)
+            before = state.differences.store_log_and_get_previous_if_changed(event, rule.info.id)
             if before is None:
                 return False
             self.previous_log = before
             self.previous = {0: b"Previous output:", 1: before}
-        if rule.asks_first_seen and not self._is_first_seen():
+        if rule.asks_first_seen and not self._is_event_first_time_seen():
             return False
         for lookup in rule.lookups:
             if not lookup(event):
                 return False
         if rule.search is not None:
-            return state.earlier.search(rule.search, rule.info.level, event, self.previous)
+            return state.earlier.try_fire_frequency_rule(rule.search, rule.info.level, event, self.previous)
         return True

@@ -18,7 +18,9 @@ class SourceFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Thresholds:
-    """Levels (0 to 16) from which alerts are written and mailed; the defaults are those of the stock configuration.
+    """The minimum rule levels (0 to 16) at which alerts are logged and emailed.
+
+    The defaults match Wazuh's stock configuration.
 
     `timeframe_s` is the time span of composite rules without their own `timeframe`: `analysisd.default_timeframe`.
     """
@@ -30,9 +32,11 @@ class Thresholds:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Source:
-    """A whole ruleset. `decoders` and `rules` are sorted; `lists` maps the names that rules use to the lists' texts.
+    """The unparsed files of a whole ruleset.
 
-    `faults` come from loading and are mostly warnings: a missing file, a missing list.
+    `decoders` and `rules` are in loading order. `lists` maps each CDB list's name to its content.
+
+    `faults` holds the diagnostics from reading the files, mostly warnings about missing files or lists.
     """
 
     decoders: tuple[SourceFile, ...] = ()
@@ -42,21 +46,28 @@ class Source:
     faults: tuple[Diagnostic, ...] = ()
 
 
-def with_files(source: Source, files: Mapping[str, bytes | None]) -> Source:
-    """Return the ruleset with these contents of files, in loading order. None removes a file."""
+def apply_ruleset_file_changes(source: Source, files: Mapping[str, bytes | None]) -> Source:
+    """Return a copy of the ruleset with `files` added or replaced, in loading order.
 
-    def texts(kind: str, present: Mapping[str, bytes]) -> dict[str, bytes]:
-        changed = {path: content for path, content in files.items() if path.split("/")[1:2] == [kind]}
-        return {path: content for path, content in {**present, **changed}.items() if content is not None}
+    A content of None removes the file.
+    """
 
-    def ordered(kind: str, present: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
-        contents = texts(kind, {file.path: file.text for file in present})
+    def merge_contents(folder_name: str, existing_contents: Mapping[str, bytes]) -> dict[str, bytes]:
+        changed = {path: content for path, content in files.items() if path.split("/")[1:2] == [folder_name]}
+        return {
+            path: content for path, content in {**existing_contents, **changed}.items() if content is not None
+        }
+
+    def merge_and_sort_files(
+        folder_name: str, existing_files: tuple[SourceFile, ...]
+    ) -> tuple[SourceFile, ...]:
+        contents = merge_contents(folder_name, {file.path: file.text for file in existing_files})
         paths = sorted(contents, key=lambda path: path.rpartition("/")[2].encode("utf-8", "surrogateescape"))
         return tuple(SourceFile(path=path, text=contents[path]) for path in paths)
 
     return replace(
         source,
-        decoders=ordered("decoders", source.decoders),
-        rules=ordered("rules", source.rules),
-        lists=texts("lists", source.lists),
+        decoders=merge_and_sort_files("decoders", source.decoders),
+        rules=merge_and_sort_files("rules", source.rules),
+        lists=merge_contents("lists", source.lists),
     )

@@ -1,4 +1,5 @@
-"""The starter ruleset beside the files of a site: which file is whose, and which ids give way. Pure.
+"""Identifies the files of the built-in starter ruleset, and renumbers starter rules whose ids conflict with the site's
+own rules. Pure.
 
 Source: docs/decisions/041-the-starter-ruleset-gives-way.md.
 """
@@ -11,20 +12,26 @@ from itertools import chain
 from garrison.ruleset import NAMES
 
 ROOT_IDS = 10
-"""Rules with smaller ids are roots, as in 4.x."""
+"""Rules with an id below this value are roots of the rule tree, as in Wazuh 4.x."""
 
 MOVE_STEP = 10_000
 MOVED_IDS = range(210_000, 300_000)
-"""The ids between those of the starter ruleset and those of Sigma rules."""
+"""The id range for renumbered starter rules, between the starter ruleset's ids and those of Sigma rules."""
 
 
-def is_starter(path: str) -> bool:
-    """Return True for a file of the starter ruleset. All other files are the site's, also those of the stock ruleset."""
+def is_starter_ruleset_file(path: str) -> bool:
+    """Return True if `path` names a file of Garrison's built-in starter ruleset.
+
+    All other files, including Wazuh's stock ruleset, count as the site's own.
+    """
     return path.rpartition("/")[2] in NAMES
 
 
-def moved_ids(starter_ids: Collection[int], site_ids: Collection[int]) -> dict[int, int]:
-    """Map each starter id that the site defines too to a free id, if possible one with the same last four digits."""
+def remap_conflicting_ids(starter_ids: Collection[int], site_ids: Collection[int]) -> dict[int, int]:
+    """Return `{old id: new id}` for the starter rules whose ids conflict with the user's rules. Each new id is unused.
+
+    The new id keeps the last four digits if possible.
+    """
     taken, moved = {*starter_ids, *site_ids}, {}
     for old in sorted(set(starter_ids).intersection(site_ids)):
         if old >= ROOT_IDS:

@@ -1,10 +1,10 @@
-"""The state of an analyzer between events, and its transfer to a new program. Pure.
+"""Holds the state that an analyzer keeps between events, and carries it over when the ruleset is reloaded. Pure.
 
     state = new_state(program, memory_bytes)
-    state = transferred(state, old_program, new_program, memory_bytes)      after a change of the ruleset
+    state = transfer_state(state, old_program, new_program, memory_bytes)      after a change of the ruleset
 
-Rules are paired by id and equal text. The new rule keeps the old one's counter and its ignore time. The table of the
-memory passes to the new state as it is, so a burst that began before a reload is still detected.
+A rule whose id and XML are unchanged keeps its match counter and its `ignore` period. The detection state
+table passes to the new state as it is, so a burst that began before a reload is still detected.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines
 from garrison.analysis.memory_table import DEFAULT_BYTES, MemoryTable
-from garrison.analysis.modules.assessment_results import Results
+from garrison.analysis.modules.assessment_results import AssessmentResults
 from garrison.analysis.modules.dispatch import ModuleMemory
 from garrison.analysis.program import Program, Rule
 from garrison.analysis.rules.throttle import Throttles
@@ -43,24 +43,26 @@ class State:
     ignored_since: dict[int, int] = field(default_factory=dict)
     hour_ends_at: float = 0.0
     unfinished: int = 0
-    """Events whose patterns were not fully searched, because they took too long."""
+    """Number of events whose pattern searches were aborted because they took too long."""
 
     lacking_fields: int = 0
-    """Events with more fields than the decoders keep."""
+    """Number of events that lost fields because they exceeded the decoders' field limit."""
 
-    def forgotten(self) -> Mapping[str, int]:
-        """Return how many entries of each kind were dropped to bound memory and time."""
+    def get_drop_counts(self) -> Mapping[str, int]:
+        """Return counts by cause of what the analyzer dropped: evicted state entries, events that lost fields, aborted
+        searches and undecodable messages.
+        """
         return {
             **self.table.forgotten,
             "fields": self.lacking_fields,
             "unfinished": self.unfinished,
-            "modules": self.modules.forgotten,
+            "modules": self.modules.evicted_count,
             "undecoded": self.modules.refused,
         }
 
 
 def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
-    """Return the state of a new analyzer, whose table holds at most `memory_bytes`."""
+    """Return empty state for a new analyzer. Its detection state table may use at most `memory_bytes`."""
     table = MemoryTable(memory_bytes)
     first_seen = FirstSeenLines(table)
     return State(
@@ -70,16 +72,21 @@ def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
         first_seen=first_seen,
         differences=Differences(table),
         accumulator=Accumulator(table),
-        modules=ModuleMemory(Results(first_seen)),
+        modules=ModuleMemory(AssessmentResults(first_seen)),
         sigma=SigmaMemory(CorrelationGroups(table)),
         fired=[0] * len(program.rules),
     )
 
 
-def transfer_state(state: State, old: Program, new: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
-    """Return the state for program `new`. It takes over the parts of `state`, which must not be used any more."""
-    successors = _map_old_to_new_rules(old.rules, new.rules)
-    fired = [0] * len(new.rules)
+def transfer_state(
+    state: State, old_program: Program, new_program: Program, memory_bytes: int = DEFAULT_BYTES
+) -> State:
+    """Return the analyzer state for the reloaded ruleset `new_program`, carrying over counters and detection state.
+
+    `state` must not be used afterwards.
+    """
+    successors = _map_old_to_new_rules(old_program.rules, new_program.rules)
+    fired = [0] * len(new_program.rules)
     ignored: dict[int, int] = {}
     for number, rule in successors.items():
         fired[rule.number] = state.fired[number]
@@ -89,8 +96,8 @@ def transfer_state(state: State, old: Program, new: Program, memory_bytes: int =
     table.max_bytes = memory_bytes
     return replace(
         state,
-        earlier=EarlierEvents(new, table),
-        throttles=_make_throttles(new, table),
+        earlier=EarlierEvents(new_program, table),
+        throttles=_make_throttles(new_program, table),
         fired=fired,
         ignored_since=ignored,
     )
@@ -102,12 +109,12 @@ def _make_throttles(program: Program, table: MemoryTable) -> Throttles:
 
 def _map_old_to_new_rules(old: Sequence[Rule], new: Sequence[Rule]) -> dict[int, Rule]:
     """Map the number of each old rule to the new rule with the same id and text; equal rules are paired in order."""
-    waiting: dict[tuple[int, bytes], list[Rule]] = {}
+    unpaired: dict[tuple[int, bytes], list[Rule]] = {}
     for rule in reversed(new):
-        waiting.setdefault((rule.info.id, rule.definition), []).append(rule)
+        unpaired.setdefault((rule.info.id, rule.definition), []).append(rule)
     new_rules: dict[int, Rule] = {}
     for rule in old:
-        same = waiting.get((rule.info.id, rule.definition))
+        same = unpaired.get((rule.info.id, rule.definition))
         if same:
             new_rules[rule.number] = same.pop()
     return new_rules

@@ -22,9 +22,12 @@ MAX_TEXT_BYTES = 20_480
 MAX_DEPTH = 1_024
 MAX_ATTRIBUTES = 48
 MAX_VARIABLE_NAME_BYTES = 255
-"""These four are bounds of the dialect itself. Smaller: stock files are refused; larger: files do not load elsewhere."""
-MAX_SHOWN = 10
-"""Known variables in a message."""
+"""Maximum length of a `<var>` name.
+
+This limit and the three above match Wazuh's XML dialect, so that the same files load in both.
+"""
+MAX_LISTED_VARIABLES = 10
+"""Maximum number of defined variables listed in an "unknown variable" error."""
 
 _NAME = re.compile(rb"[^\s/>=<]*")
 _BLANKS = re.compile(rb"\s*")
@@ -41,7 +44,7 @@ class Spot(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class RuleElementNode:
-    """One element. `spot` is the position of its tag; names keep their letter case."""
+    """One XML element of a ruleset file. `spot` is the position of its start tag; names keep their letter case."""
 
     name: str
     spot: Spot
@@ -51,27 +54,29 @@ class RuleElementNode:
 
     @property
     def line(self) -> int:
-        """The line of the tag."""
+        """The line number of the element's start tag."""
         return self.spot.line
 
-    def attribute(self, name: str) -> bytes | None:
+    def get_attribute(self, name: str) -> bytes | None:
         """Return the value of attribute `name` in any letter case; None if it is absent."""
-        for own, value in self.attributes:
-            if own.lower() == name:
+        for attribute_name, value in self.attributes:
+            if attribute_name.lower() == name:
                 return value
         return None
 
 
 def read_elements(text: bytes, path: str) -> list[RuleElementNode]:
-    """Return the root elements of a file, with variables replaced and their definitions removed.
+    """Parse a ruleset XML file and return its root elements.
 
-    Raises `RuleError` with the first syntax error, or with all errors of variables.
+    `$NAME` variables are substituted, and the `<var>` elements are removed.
+
+    Raises `RuleError` for the first syntax error, or with all errors in the use of variables.
     """
     roots = _DialectReader(text, path).read()
     variables = _Variables(path)
-    roots = variables.apply(roots)
-    if variables.faults:
-        raise RuleError(variables.faults)
+    roots = variables.expand(roots)
+    if variables.diagnostics:
+        raise RuleError(variables.diagnostics)
     return roots
 
 
@@ -85,31 +90,33 @@ class _DialectReader:
         text = self._text
         roots: list[RuleElementNode] = []
         open_elements: list[RuleElementNode] = []
-        pieces: list[list[bytes]] = []
-        at = 0
-        while (tag := text.find(b"<", at)) >= 0:
-            if text.startswith(b"<!", tag):
-                if pieces:
-                    pieces[-1].append(text[at:tag])
-                at = self._skip_comment(tag)
+        text_parts: list[list[bytes]] = []
+        position = 0
+        while (tag_start := text.find(b"<", position)) >= 0:
+            if text.startswith(b"<!", tag_start):
+                if text_parts:
+                    text_parts[-1].append(text[position:tag_start])
+                position = self._skip_comment(tag_start)
                 continue
-            if self._is_escaped(tag, at):
-                if pieces:
-                    pieces[-1].append(text[at : tag + 1])
-                at = tag + 1
+            if self._is_tag_start_escaped(tag_start, position):
+                if text_parts:
+                    text_parts[-1].append(text[position : tag_start + 1])
+                position = tag_start + 1
                 continue
-            if text.startswith(b"</", tag):
-                at = self._read_end_tag(tag, at, open_elements, pieces)
+            if text.startswith(b"</", tag_start):
+                position = self._read_end_tag(tag_start, position, open_elements, text_parts)
                 continue
-            element, at, is_closed = self._read_start_tag(tag)
+            element, position, is_closed = self._read_start_tag(tag_start)
             (open_elements[-1].children if open_elements else roots).append(element)
-            if pieces:
-                pieces[-1].clear()
+            if text_parts:
+                text_parts[-1].clear()
             if not is_closed:
                 open_elements.append(element)
-                pieces.append([])
+                text_parts.append([])
                 if len(open_elements) > MAX_DEPTH:
-                    raise self._make_error(tag, "elements nested too deep", f"at most {MAX_DEPTH} levels")
+                    raise self._make_error(
+                        tag_start, "elements nested too deep", f"at most {MAX_DEPTH} levels"
+                    )
         if open_elements:
             name = open_elements[-1].name
             raise RuleError(
@@ -121,105 +128,117 @@ class _DialectReader:
             )
         return roots
 
-    def _skip_comment(self, tag: int) -> int:
-        match = _COMMENT_END.search(self._text, tag + 2)
-        if match is None and self._text.startswith(b"<![CDATA[", tag):
+    def _skip_comment(self, tag_start: int) -> int:
+        match = _COMMENT_END.search(self._text, tag_start + 2)
+        if match is None and self._text.startswith(b"<![CDATA[", tag_start):
             raise self._make_error(
-                tag, "CDATA sections are not supported", "write plain text, with \\< for a literal '<'"
+                tag_start, "CDATA sections are not supported", "write plain text, with \\< for a literal '<'"
             )
         if match is None:
-            raise self._make_error(tag, "a comment is never closed", "expected '-->'")
+            raise self._make_error(tag_start, "a comment is never closed", "expected '-->'")
         return match.end()
 
-    def _is_escaped(self, tag: int, start: int) -> bool:
+    def _is_tag_start_escaped(self, tag_start: int, text_start: int) -> bool:
         backslashes = 0
-        while tag - backslashes > start and self._text[tag - backslashes - 1] == 0x5C:
+        while tag_start - backslashes > text_start and self._text[tag_start - backslashes - 1] == 0x5C:
             backslashes += 1
         return backslashes % 2 == 1
 
     def _read_end_tag(
-        self, tag: int, at: int, open_elements: list[RuleElementNode], pieces: list[list[bytes]]
+        self,
+        tag_start: int,
+        text_start: int,
+        open_elements: list[RuleElementNode],
+        text_parts: list[list[bytes]],
     ) -> int:
-        end = self._text.find(b">", tag)
+        end = self._text.find(b">", tag_start)
         if end < 0:
-            raise self._make_error(tag, "an end tag is never closed", "expected '>'")
-        name = self._text[tag + 2 : end].strip().decode("utf-8", "replace")
+            raise self._make_error(tag_start, "an end tag is never closed", "expected '>'")
+        name = self._text[tag_start + 2 : end].strip().decode("utf-8", "replace")
         if not open_elements:
-            raise self._make_error(tag, f"</{name}> closes no element", "remove it")
+            raise self._make_error(tag_start, f"</{name}> closes no element", "remove it")
         element = open_elements.pop()
         if element.name != name:
             raise self._make_error(
-                tag, f"</{name}> while <{element.name}> is open", f"expected </{element.name}>"
+                tag_start, f"</{name}> while <{element.name}> is open", f"expected </{element.name}>"
             )
-        own = pieces.pop()
-        own.append(self._text[at:tag])
-        element.text = b"".join(own)
+        element_parts = text_parts.pop()
+        element_parts.append(self._text[text_start:tag_start])
+        element.text = b"".join(element_parts)
         if len(element.text) > MAX_TEXT_BYTES:
             raise self._make_error(
-                tag, f"the content of <{name}> is too long", f"at most {MAX_TEXT_BYTES} bytes"
+                tag_start, f"the content of <{name}> is too long", f"at most {MAX_TEXT_BYTES} bytes"
             )
         return end + 1
 
-    def _read_start_tag(self, tag: int) -> tuple[RuleElementNode, int, bool]:
-        """Return (element, position after its tag, True for `<x/>`)."""
-        name = _NAME.match(self._text, tag + 1)
+    def _read_start_tag(self, tag_start: int) -> tuple[RuleElementNode, int, bool]:
+        """Parse an XML start tag and return (element, offset after the tag, True if it is self-closing)."""
+        name = _NAME.match(self._text, tag_start + 1)
         if name and name[0].startswith(b"?"):
             raise self._make_error(
-                tag, f"<{printable(name[0], 20)} ...?> is not supported", "remove this line"
+                tag_start, f"<{printable(name[0], 20)} ...?> is not supported", "remove this line"
             )
         if not name or not name[0]:
-            raise self._make_error(tag, "'<' without an element name", "write \\< for a literal '<'")
-        element = RuleElementNode(name[0].decode("utf-8", "replace"), self._line_and_column(tag))
-        at = name.end()
+            raise self._make_error(tag_start, "'<' without an element name", "write \\< for a literal '<'")
+        element = RuleElementNode(name[0].decode("utf-8", "replace"), self._line_and_column(tag_start))
+        position = name.end()
         while True:
-            at = self._skip_blanks(at)
-            here = self._text[at : at + 1]
+            position = self._skip_blanks(position)
+            here = self._text[position : position + 1]
             if here == b">":
-                return element, at + 1, False
-            if here == b"/" and self._text[at + 1 : at + 2] == b">":
-                return element, at + 2, True
-            at = self._read_attribute(at, element)
+                return element, position + 1, False
+            if here == b"/" and self._text[position + 1 : position + 2] == b">":
+                return element, position + 2, True
+            position = self._read_attribute(position, element)
 
-    def _read_attribute(self, at: int, element: RuleElementNode) -> int:
-        name = _NAME.match(self._text, at)
-        end = name.end() if name else at
+    def _read_attribute(self, position: int, element: RuleElementNode) -> int:
+        name = _NAME.match(self._text, position)
+        end = name.end() if name else position
         if not name or not name[0] or self._text[end : end + 1] != b"=":
-            raise self._make_error(at, f"bad attribute in <{element.name}>", 'expected name="value"')
-        word = name[0].decode("utf-8", "replace")
+            raise self._make_error(position, f"bad attribute in <{element.name}>", 'expected name="value"')
+        attribute_name = name[0].decode("utf-8", "replace")
         start = self._skip_blanks(end + 1)
         quote = self._text[start : start + 1]
         stop = self._text.find(quote, start + 1) if quote in (b'"', b"'") else -1
         if stop < 0:
             raise self._make_error(
-                at, f"attribute {word} of <{element.name}> has no quoted value", "put the value in quotes"
+                position,
+                f"attribute {attribute_name} of <{element.name}> has no quoted value",
+                "put the value in quotes",
             )
         value = self._text[start + 1 : stop]
         if b">" in value:
-            raise self._make_error(at, f"'>' in the value of attribute {word}", "remove the '>'")
-        if any(own == word for own, _ in element.attributes):
-            raise self._make_error(at, f"attribute {word} twice in <{element.name}>", "each attribute once")
+            raise self._make_error(
+                position, f"'>' in the value of attribute {attribute_name}", "remove the '>'"
+            )
+        if any(existing_name == attribute_name for existing_name, _ in element.attributes):
+            raise self._make_error(
+                position, f"attribute {attribute_name} twice in <{element.name}>", "each attribute once"
+            )
         if len(value) > MAX_TEXT_BYTES or len(element.attributes) >= MAX_ATTRIBUTES:
             raise self._make_error(
-                at,
+                position,
                 f"the attributes of <{element.name}> are too long or too many",
                 f"at most {MAX_ATTRIBUTES} attributes of {MAX_TEXT_BYTES} bytes",
             )
-        element.attributes.append((word, value))
+        element.attributes.append((attribute_name, value))
         return stop + 1
 
-    def _skip_blanks(self, at: int) -> int:
-        match = _BLANKS.match(self._text, at)
-        return match.end() if match else at
+    def _skip_blanks(self, position: int) -> int:
+        match = _BLANKS.match(self._text, position)
+        return match.end() if match else position
 
     def _line_and_column(self, offset: int) -> Spot:
         before = bisect_right(self._newlines, offset - 1)
         return Spot(before + 1, offset - (self._newlines[before - 1] if before else -1))
 
-    def _make_error(self, offset: int, found: str, expected: str) -> RuleError:
-        return RuleError([self._make_diagnostic(self._line_and_column(offset), found, expected)])
+    def _make_error(self, offset: int, problem: str, expected: str) -> RuleError:
+        return RuleError([self._make_diagnostic(self._line_and_column(offset), problem, expected)])
 
-    def _make_diagnostic(self, spot: Spot, found: str, expected: str) -> Diagnostic:
-        return Diagnostic(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
+    def _make_diagnostic(self, location: Spot, problem: str, expected: str) -> Diagnostic:
+        return Diagnostic(
+            path=self._path, line=location.line, column=location.column, found=problem, expected=expected
+        )
 
 
 class _Variables:
@@ -228,73 +247,79 @@ class _Variables:
     def __init__(self, path: str) -> None:
         self._path = path
         self._values: dict[bytes, bytes] = {}
-        self.faults: list[Diagnostic] = []
+        self.diagnostics: list[Diagnostic] = []
 
-    def apply(self, roots: list[RuleElementNode]) -> list[RuleElementNode]:
-        """Return `roots` with variables replaced and definitions removed, at any depth."""
+    def expand(self, roots: list[RuleElementNode]) -> list[RuleElementNode]:
+        """Substitute the `$NAME` variables in the XML trees `roots`, remove all `<var>` elements, and return the
+        remaining roots.
+        """
         whole = RuleElementNode("", Spot(0), children=roots)
-        waiting = [whole]
-        while waiting:
-            element = waiting.pop()
+        pending = [whole]
+        while pending:
+            element = pending.pop()
             if element.name.lower() == "var":
-                self._define(element)
+                self._record_variable_definition(element)
                 continue
             if self._values:
                 element.attributes = [(n, self._substitute(v, element.spot)) for n, v in element.attributes]
                 element.text = self._substitute(element.text, element.spot)
-            waiting.extend(reversed(element.children))
+            pending.extend(reversed(element.children))
             if any(child.name.lower() == "var" for child in element.children):
                 element.children = [child for child in element.children if child.name.lower() != "var"]
         return whole.children
 
-    def _define(self, element: RuleElementNode) -> None:
-        if len(element.attributes) != 1 or element.attributes[0][0].lower() != "name":
+    def _record_variable_definition(self, var_element: RuleElementNode) -> None:
+        if len(var_element.attributes) != 1 or var_element.attributes[0][0].lower() != "name":
             self._add_diagnostic(
-                element.spot, "<var> without a name", 'expected <var name="X"> without other attributes'
+                var_element.spot, "<var> without a name", 'expected <var name="X"> without other attributes'
             )
             return
-        name = element.attributes[0][1]
+        name = var_element.attributes[0][1]
         if len(name) > MAX_VARIABLE_NAME_BYTES:
-            self._add_diagnostic(element.spot, "the name of a <var> is too long", "at most 255 bytes")
+            self._add_diagnostic(var_element.spot, "the name of a <var> is too long", "at most 255 bytes")
             return
-        self._values[name.lower()] = element.text
+        self._values[name.lower()] = var_element.text
 
-    def _substitute(self, text: bytes, spot: Spot) -> bytes:
+    def _substitute(self, text: bytes, location: Spot) -> bytes:
         if len(text) <= 2 or b"$" not in text:
             return text
-        pieces: list[bytes] = []
-        at = added = 0
-        while (dollar := text.find(b"$", at)) >= 0:
-            pieces.append(text[at:dollar])
+        parts: list[bytes] = []
+        position = added = 0
+        while (dollar := text.find(b"$", position)) >= 0:
+            parts.append(text[position:dollar])
             match = _VARIABLE_NAME_END.search(text, dollar + 1)
             end = match.start() if match else len(text)
             name = text[dollar + 1 : end]
             if not name or name.startswith(b"("):
-                pieces.append(text[dollar : dollar + 1])
-                at = dollar + 1
+                parts.append(text[dollar : dollar + 1])
+                position = dollar + 1
                 continue
             value = self._values.get(name.lower())
             if value is None:
                 shown = printable(name, 80)
-                known = ", ".join(
-                    f"${printable(variable, 80)}" for variable in sorted(self._values)[:MAX_SHOWN]
+                defined_names = ", ".join(
+                    f"${printable(variable, 80)}" for variable in sorted(self._values)[:MAX_LISTED_VARIABLES]
                 )
                 self._add_diagnostic(
-                    spot, f"unknown variable ${shown}", f"variables defined above it: {known or 'none'}"
+                    location,
+                    f"unknown variable ${shown}",
+                    f"variables defined above it: {defined_names or 'none'}",
                 )
-            pieces.append(value or b"")
+            parts.append(value or b"")
             added += len(value or b"")
             if added > MAX_TEXT_BYTES:
                 self._add_diagnostic(
-                    spot,
+                    location,
                     "this text is too long after variables are replaced",
                     f"at most {MAX_TEXT_BYTES} bytes from variables",
                 )
                 return b""
-            at = end
-        return b"".join([*pieces, text[at:]])
+            position = end
+        return b"".join([*parts, text[position:]])
 
-    def _add_diagnostic(self, spot: Spot, found: str, expected: str) -> None:
-        self.faults.append(
-            Diagnostic(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
+    def _add_diagnostic(self, location: Spot, problem: str, expected: str) -> None:
+        self.diagnostics.append(
+            Diagnostic(
+                path=self._path, line=location.line, column=location.column, found=problem, expected=expected
+            )
         )

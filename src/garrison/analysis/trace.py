@@ -3,15 +3,16 @@
     analyzer = TracingAnalyzer(program, host_name=b"gate", is_log_test=True)
     verdict, trace = analyzer.analyze_traced(arrival)
 
-The verdicts are those of `Analyzer`. Shortcuts are off: all decoders and rules are tried in the specified order.
-Source: docs/protocol/rules.md 4 (order of trial); docs/protocol/alerts.md 8.4 (texts of `debug_lines`).
+The verdicts are those of `Analyzer`. Prefilters and indexes are disabled: all decoders and rules are tried in the
+specified order.
+Source: docs/protocol/rules.md 4 (order of trial); docs/protocol/alerts.md 8.4 (texts of `format_debug_lines`).
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from garrison.analysis.decoders.decode import DecodeAttempt, Decoding
+from garrison.analysis.decoders.decode import DecodeAttempt, EventDecoder
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
@@ -26,7 +27,10 @@ from garrison.analysis.window import EarlierEvents
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecoderTry:
-    """One tried pattern of a decoder. `option` is `program_name`, `prematch` or `regex`."""
+    """Trace record of one decoder pattern that was tried on an event.
+
+    `option` is `program_name`, `prematch` or `regex`.
+    """
 
     decoder: DecoderNode
     option: str
@@ -36,7 +40,10 @@ class DecoderTry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuleRefusal:
-    """The failed condition of a rule: option, expected text, the event's value (None if absent), and line in the file."""
+    """Trace record of the rule condition that an event failed.
+
+    `option` is the XML element's name, `text` is the expected value, and `value` is the event's value (None if absent).
+    """
 
     option: str
     text: bytes = b""
@@ -56,7 +63,10 @@ class CounterState:
 
 @dataclass(slots=True, kw_only=True)
 class RuleTry:
-    """One tried rule at `depth` of the tree. `refusal` is None if the rule matched."""
+    """Trace record of one rule that was tried, at `depth` in the rule tree.
+
+    `refusal` is the failed condition, or None if the rule matched.
+    """
 
     rule: Rule
     depth: int
@@ -67,14 +77,14 @@ class RuleTry:
 
 @dataclass(slots=True)
 class Trace:
-    """All steps in order."""
+    """The decoders and rules that were tried for one event, in order."""
 
     decoders: list[DecoderTry] = field(default_factory=list)
     rules: list[RuleTry] = field(default_factory=list)
 
 
 class TracingAnalyzer(Analyzer):
-    """An analyzer that records its steps."""
+    """An analyzer that records every decoder and rule that it tries."""
 
     def __init__(
         self,
@@ -100,50 +110,58 @@ class TracingAnalyzer(Analyzer):
         )
         self._fallback_decoding = self._fallback_tracing
         self._trace = Trace()
-        self._above: dict[int, set[Rule]] = {}
-        """For each rule id, the rules on its paths; `retrace` fills it."""
+        self._path_rules_by_id: dict[int, set[Rule]] = {}
+        """Maps each rule id to the rules on its paths from the roots; filled by `reconstruct_trace`."""
 
-    def analyze_traced(self, arrival: Arrival) -> tuple[Verdict | None, Trace]:
-        """Return the verdict and its trace."""
+    def analyze_traced(self, raw_event: Arrival) -> tuple[Verdict | None, Trace]:
+        """Analyze a raw event, and return the verdict with a trace of the decoders and rules that were tried."""
         self._trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
-        return self.analyze(arrival), self._trace
+        return self.analyze(raw_event), self._trace
 
-    def retrace(self, arrival: Arrival, verdict: Verdict, earlier: EarlierEvents) -> Trace:
-        """Return the trace of the newest verdict of another analyzer with this program, whose memory is `earlier`.
+    def reconstruct_trace(
+        self, raw_event: Arrival, verdict: Verdict, correlation_state: EarlierEvents
+    ) -> Trace:
+        """Rebuild the trace for an event that another analyzer with the same ruleset has just analyzed.
 
-        The memory is only read. A stateful condition counts as true if its rule is on the path to the verdict's rule.
+        `correlation_state` holds that analyzer's correlation state.
+
+        That state is only read. A stateful condition counts as true if its rule is on the path to the verdict's rule.
         """
-        if not self._above:
-            for path in rule_paths(self.program.all_roots()):
-                self._above.setdefault(path[-1].info.id, set()).update(path)
+        if not self._path_rules_by_id:
+            for path in rule_paths(self.program.list_root_rules()):
+                self._path_rules_by_id.setdefault(path[-1].info.id, set()).update(path)
         trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
-        decoded = self.decode(arrival)
-        WORK_LIMIT.begin()
+        decoded = self.decode(raw_event)
+        WORK_LIMIT.begin_event()
         if (
             decoded is not None
             and decoded.event.decoder != verdict.event.decoder
-            and arrival.queue not in MODULES
+            and raw_event.queue not in MODULES
         ):
-            self._decode(arrival, self._fallback_decoding)
-        held = self._above.get(verdict.rule.id if verdict.rule else -1, set())
-        walk = _RetracedWalk(self, verdict.event, trace, held, earlier)
-        for root in self.program.all_roots():
-            if root.rule.category == verdict.event.category and walk.check(root) is not None:
+            self._decode_raw_event(raw_event, self._fallback_decoding)
+        path_rules = self._path_rules_by_id.get(verdict.rule.id if verdict.rule else -1, set())
+        walk = _RetracedWalk(self, verdict.event, trace, path_rules, correlation_state)
+        for root in self.program.list_root_rules():
+            if root.rule.category == verdict.event.category and walk.find_matching_rule(root) is not None:
                 break
-        WORK_LIMIT.end()
+        WORK_LIMIT.end_event()
         return trace
 
-    def begin_walk(self, event: Event, node: DecoderNode | None, hits: set[int] | None) -> RuleWalk:
-        return _TracedWalk(self, event, node, self._trace)
+    def create_rule_tree_search(
+        self, event: Event, matched_decoder: DecoderNode | None, prefilter_hits: set[int] | None
+    ) -> RuleWalk:
+        return _TracedWalk(self, event, matched_decoder, self._trace)
 
 
-class _TracedDecoding(Decoding):
+class _TracedDecoding(EventDecoder):
     def __init__(self, forest: DecoderForest) -> None:
         super().__init__(forest)
         self.trace = Trace()
 
-    def begin(self, event: Event, hits: set[int] | None, follows_byte: bool) -> DecodeAttempt:
-        return _TracedAttempt(event, hits, follows_byte, self.trace)
+    def create_decode_attempt(
+        self, event: Event, prefilter_hits: set[int] | None, follows_byte: bool
+    ) -> DecodeAttempt:
+        return _TracedAttempt(event, prefilter_hits, follows_byte, self.trace)
 
 
 class _TracedAttempt(DecodeAttempt):
@@ -153,26 +171,30 @@ class _TracedAttempt(DecodeAttempt):
         super().__init__(event, hits, follows_byte)
         self._trace = trace
 
-    def _record_attempt(self, node: DecoderNode, option: str, text: bytes, fits: bool) -> None:
-        self._trace.decoders.append(DecoderTry(decoder=node, option=option, text=text, fits=fits))
+    def _add_decoder_attempt_to_trace(
+        self, node: DecoderNode, element_name: str, pattern_text: bytes, is_match: bool
+    ) -> None:
+        self._trace.decoders.append(
+            DecoderTry(decoder=node, option=element_name, text=pattern_text, fits=is_match)
+        )
 
-    def enters(self, root: DecoderNode) -> bool:
-        fits = super().enters(root)
+    def match_root(self, root: DecoderNode) -> bool:
+        fits = super().match_root(root)
         option, pattern = "prematch", root.prematch
         if pattern is None:
             option, pattern = "program_name", root.program_name
-        self._record_attempt(root, option, pattern.source if pattern is not None else b"", fits)
+        self._add_decoder_attempt_to_trace(root, option, pattern.source if pattern is not None else b"", fits)
         return fits
 
-    def child_end(self, child: DecoderNode, prematch: Pattern, after_root: int) -> int | None:
-        end = super().child_end(child, prematch, after_root)
-        self._record_attempt(child, "prematch", prematch.source, end is not None)
+    def match_child_prematch(self, child: DecoderNode, prematch: Pattern, root_match_end: int) -> int | None:
+        end = super().match_child_prematch(child, prematch, root_match_end)
+        self._add_decoder_attempt_to_trace(child, "prematch", prematch.source, end is not None)
         return end
 
-    def assign(self, node: DecoderNode, start: int) -> int | None:
-        end = super().assign(node, start)
+    def extract_regex_fields(self, node: DecoderNode, start: int) -> int | None:
+        end = super().extract_regex_fields(node, start)
         assert node.regex is not None
-        self._record_attempt(node, "regex", node.regex.source, end is not None)
+        self._add_decoder_attempt_to_trace(node, "regex", node.regex.source, end is not None)
         return end
 
 
@@ -187,30 +209,30 @@ class _TracedWalk(RuleWalk):
         self._trace = trace
         self._depth = -1
 
-    def check(self, node: RuleNode) -> Rule | None:
+    def find_matching_rule(self, node: RuleNode) -> Rule | None:
         rule = node.rule
         attempt = RuleTry(rule=rule, depth=self._depth + 1, has_children=bool(node.children))
         self._trace.rules.append(attempt)
-        attempt.refusal = self._stateless_refusal(rule)
+        attempt.refusal = self._find_failed_condition(rule)
         if attempt.refusal is not None:
             return None
         if rule.search is not None:
-            attempt.count = self._count(rule.search, rule)
+            attempt.count = self._get_frequency_progress(rule.search, rule)
         self._depth += 1
-        attempt.refusal = self._memory_refusal(rule)
+        attempt.refusal = self._pick_likely_failing_condition(rule)
         try:
-            return super().check(node)
+            return super().find_matching_rule(node)
         finally:
             self._depth -= 1
 
-    def holds_in_memory(self, rule: Rule) -> bool:
-        holds = super().holds_in_memory(rule)
+    def passes_stateful_conditions(self, rule: Rule) -> bool:
+        holds = super().passes_stateful_conditions(rule)
         if holds:
             attempt = next(tried for tried in reversed(self._trace.rules) if tried.rule is rule)
             attempt.refusal = None
         return holds
 
-    def _stateless_refusal(self, rule: Rule) -> RuleRefusal | None:
+    def _find_failed_condition(self, rule: Rule) -> RuleRefusal | None:
         event = self._event
         if rule.decoded_as is not None and rule.decoded_as != self._name:
             return RuleRefusal(
@@ -219,7 +241,7 @@ class _TracedWalk(RuleWalk):
         for condition in rule.conditions:
             if not condition.test(event):
                 subject = condition.subject
-                value = None if subject is None else conditions.subject_getter(subject)(event)
+                value = None if subject is None else conditions.condition_subject_getter(subject)(event)
                 return RuleRefusal(
                     option=condition.option,
                     text=condition.text,
@@ -229,12 +251,18 @@ class _TracedWalk(RuleWalk):
                 )
         return None
 
-    def _count(self, search: Search, rule: Rule) -> CounterState:
-        seen = self._tracing.state.earlier.count_correlated(search, rule.info.level, self._event)
+    def _get_frequency_progress(self, search: Search, rule: Rule) -> CounterState:
+        seen = self._tracing.state.earlier.count_correlated_events(search, rule.info.level, self._event)
         return CounterState(seen=seen + 1, needed=search.needed + 2, timeframe_s=search.timeframe_s)
 
-    def _memory_refusal(self, rule: Rule) -> RuleRefusal | None:
-        """Return the stateful condition that may fail. `holds_in_memory` removes it if all of them hold."""
+    def _pick_likely_failing_condition(self, rule: Rule) -> RuleRefusal | None:
+        """Return the condition that the trace names as the cause if the rule does not match: `list`, `if_fts`,
+        `check_diff` or `frequency`.
+
+        Return None if there is no such candidate.
+
+        `passes_stateful_conditions` removes this entry from the trace if all stateful conditions pass.
+        """
         line = rule.info.line
         if not all(lookup(self._event) for lookup in rule.lookups):
             return RuleRefusal(option="list", line=line)
@@ -246,30 +274,37 @@ class _TracedWalk(RuleWalk):
 
 
 class _RetracedWalk(_TracedWalk):
-    __slots__ = ("_earlier", "_held")
+    __slots__ = ("_earlier", "_path_rules")
 
     def __init__(
-        self, analyzer: TracingAnalyzer, event: Event, trace: Trace, held: set[Rule], earlier: EarlierEvents
+        self,
+        analyzer: TracingAnalyzer,
+        event: Event,
+        trace: Trace,
+        path_rules: set[Rule],
+        earlier: EarlierEvents,
     ) -> None:
         super().__init__(analyzer, event, None, trace)
-        self._held = held
+        self._path_rules = path_rules
         self._earlier = earlier
 
-    def holds_in_memory(self, rule: Rule) -> bool:
+    def passes_stateful_conditions(self, rule: Rule) -> bool:
         attempt = self._trace.rules[-1]
-        if rule in self._held:
+        if rule in self._path_rules:
             attempt.refusal = None
         return attempt.refusal is None
 
-    def _count(self, search: Search, rule: Rule) -> CounterState:
+    def _get_frequency_progress(self, search: Search, rule: Rule) -> CounterState:
         seen = needed = search.needed + 2
-        if rule not in self._held:
-            seen = self._earlier.count_correlated(search, rule.info.level, self._event) + 1
+        if rule not in self._path_rules:
+            seen = self._earlier.count_correlated_events(search, rule.info.level, self._event) + 1
         return CounterState(seen=seen, needed=needed, timeframe_s=search.timeframe_s)
 
 
-def debug_lines(trace: Trace) -> list[str]:
-    """Return the lines of `rules_debug` in the log test, one for each step."""
+def format_debug_lines(trace: Trace) -> list[str]:
+    """Format a trace as the `rules_debug` lines of Wazuh's log test, which list each rule that was tried and whether it
+    matched.
+    """
     lines: list[str] = []
     for attempt in trace.rules:
         info = attempt.rule.info

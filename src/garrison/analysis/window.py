@@ -1,9 +1,10 @@
-"""The earlier events that composite rules count: a small window for each kind of search and key. Pure.
+"""Stores the earlier events that composite (frequency) rules count, in one small window for each search and correlation
+key. Pure.
 
     key (agent, values of the `same_*` options)  ->  the newest events that a search can still need
 
 An event enters only the windows of rules that count it. A search reads no more events than its rule's `frequency`, so a
-window keeps no more. Other traffic therefore cannot push an event out before its `timeframe` ends. The reference differs:
+window keeps no more. Other traffic therefore cannot push an event out before its `timeframe` ends. Wazuh differs:
 all its rules and agents share one list of `memory_size` events.
 Source: docs/protocol/rules.md 5.1, 5.3 to 5.5.
 """
@@ -13,24 +14,33 @@ from __future__ import annotations
 from typing import Any, Final
 
 from garrison.analysis.event import Event
-from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic, worth_of_count
+from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic, retention_priority
 from garrison.analysis.program import Correlation, Program, Rule, Search
 
-MAX_PREVIOUS: Final = 11
-"""Earlier logs in one alert, as in 4.x."""
+MAX_PREVIOUS_LOGS: Final = 11
+"""Maximum number of earlier logs included in one alert, as in Wazuh 4.x."""
 
 WINDOW_BYTES: Final = 200
 SIGHTING_BYTES: Final = 210
-"""Memory of the objects around the data, measured by `benchmarks/detection_memory.py`."""
+"""Estimated Python object overhead of one event in a window.
+
+This and WINDOW_BYTES were measured by `benchmarks/detection_memory.py`.
+"""
 
 Values = tuple[bytes | None, ...]
-"""The values that the `different_*` options of a search compare; None for a missing one, which differs from all."""
+"""The event field values that a rule's `different_*` options compare.
+
+None stands for a missing field, which differs from every value.
+"""
 
 _NO_VALUES: Final[Values] = ()
 
 
-class Sighting:
-    """An event as its windows share it. `at` is in whole seconds since 1970, and `mark` is that of `Event`."""
+class RecordedEvent:
+    """An earlier event stored for correlation, shared by all windows that count it.
+
+    `at` is in whole seconds since 1970; `mark` is the level of the composite rule that has already counted the event.
+    """
 
     __slots__ = ("at", "log", "mark")
 
@@ -41,17 +51,23 @@ class Sighting:
 
 
 class Window:
-    """The events of one key, oldest first, each with its values. `size` is the estimated memory in bytes."""
+    """The earlier events with one correlation key, oldest first, each with its `different_*` values.
+
+    `size` is the estimated memory in bytes.
+    """
 
     __slots__ = ("events", "size")
 
     def __init__(self, size: int) -> None:
-        self.events: list[tuple[Sighting, Values]] = []
+        self.events: list[tuple[RecordedEvent, Values]] = []
         self.size = size
 
 
 class WindowPlan:
-    """The windows that equal searches share. They keep `depth` events for `timeframe_s`, the most that a search needs."""
+    """The settings of the correlation windows that composite rules with identical searches share.
+
+    Each window retains up to `depth` events for `timeframe_s` seconds.
+    """
 
     __slots__ = ("completed_by", "correlation", "depth", "search", "timeframe_s", "topic")
 
@@ -63,14 +79,16 @@ class WindowPlan:
         self.timeframe_s = 0
         self.completed_by: Event | None = None  # this event ended a count, so it does not begin the next
 
-    def key(self, event: Event) -> Key | None:
-        """Return the key of the event's window; None if it lacks a value that must be equal."""
+    def get_window_key(self, event: Event) -> Key | None:
+        """Return the table key of the correlation window for an event; None if the event lacks a field that a `same_*`
+        option requires.
+        """
         correlation = self.correlation
         key: list[Any] = [self.topic, b"" if correlation.crosses_agents else event.agent_id]
         if self.search.window is None:
             key.append(event.category)
         for name in correlation.same:
-            value = _static_value(event, name)
+            value = _get_static_field_or_location(event, name)
             if value is None:
                 return None
             key.append(value)
@@ -83,111 +101,134 @@ class WindowPlan:
 
 
 class EarlierEvents:
-    """The windows of one program in `table`. Another program finds them there if it counts the same rules alike."""
+    """Stores in `table` the earlier events that composite rules count.
+
+    The stored events survive a ruleset reload if the rules that count them are unchanged.
+    """
 
     def __init__(self, program: Program, table: MemoryTable) -> None:
         self._table = table
         self._plans: dict[Search, WindowPlan] = {}
-        self._of_window: list[list[WindowPlan]] = [[] for _ in program.windows]
-        self._of_all: list[tuple[WindowPlan, bool]] = []
+        self._plans_by_window: list[list[WindowPlan]] = [[] for _ in program.windows]
+        self._plans_for_all_events: list[tuple[WindowPlan, bool]] = []
         self._last_event: Event | None = None
-        self._last_sighting: Sighting | None = None
+        self._last_sighting: RecordedEvent | None = None
         by_topic: dict[Topic, WindowPlan] = {}
         for rule in program.rules:
             search = rule.search
             if search is None:
                 continue
-            topic = _topic(program, rule, search)
+            topic = _build_window_key_prefix(program, rule, search)
             plan = by_topic.get(topic)
             if plan is None:
                 plan = by_topic[topic] = WindowPlan(topic, search)
                 if search.window is None:
-                    self._of_all.append((plan, rule.is_fallback))
+                    self._plans_for_all_events.append((plan, rule.is_fallback))
                 else:
-                    self._of_window[search.window].append(plan)
+                    self._plans_by_window[search.window].append(plan)
             plan.depth = max(plan.depth, search.needed + 1)
             plan.timeframe_s = max(plan.timeframe_s, search.timeframe_s)
             self._plans[search] = plan
 
-    def record(self, event: Event, rule: Rule, parents: tuple[Rule, ...]) -> None:
-        """Put `event` into the windows that count `rule`, or one of the `parents` that a rule above them took it from."""
-        feeds = rule.feeds
+    def add_to_correlation_windows(self, event: Event, matched_rule: Rule, parents: tuple[Rule, ...]) -> None:
+        """Add an event to the correlation windows that count matches of `matched_rule`, or of any rule in `parents`."""
+        feeds = matched_rule.feeds
         for parent in parents:
             feeds += tuple([window for window in parent.feeds if window not in feeds])
-        if not feeds and not self._of_all:
+        if not feeds and not self._plans_for_all_events:
             return
-        sighting = Sighting(int(event.at), event.full_log, event.mark)
+        sighting = RecordedEvent(int(event.at), event.full_log, event.mark)
         self._last_event, self._last_sighting = event, sighting
         for window in feeds:
-            for plan in self._of_window[window]:
-                self._add(plan, event, sighting)
-        for plan, is_fallback in self._of_all:
+            for plan in self._plans_by_window[window]:
+                self._add_to_window(plan, event, sighting)
+        for plan, is_fallback in self._plans_for_all_events:
             pattern = plan.search.pattern
-            if (is_fallback or not rule.is_fallback) and (pattern is None or pattern.test(event.log)):
-                self._add(plan, event, sighting)
+            if (is_fallback or not matched_rule.is_fallback) and (pattern is None or pattern.test(event.log)):
+                self._add_to_window(plan, event, sighting)
 
-    def _add(self, plan: WindowPlan, event: Event, sighting: Sighting) -> None:
-        key = plan.key(event)
-        if key is None or event is plan.completed_by:
+    def _add_to_window(self, window_plan: WindowPlan, event: Event, recorded_event: RecordedEvent) -> None:
+        key = window_plan.get_window_key(event)
+        if key is None or event is window_plan.completed_by:
             return
         window: Window | None = self._table.get(key)
         if window is None:
             window = Window(WINDOW_BYTES + sum([VALUE_BYTES + len(value) for value in key[1:]]))
-        events, values = window.events, _differing_values(plan.correlation, event)
-        events.append((sighting, values))
-        window.size += _estimate_size(sighting, values)
-        earliest = sighting.at - plan.timeframe_s
-        while events[0][0].at < earliest or (not values and len(events) > plan.depth):
-            window.size -= _estimate_size(*events.pop(0))
-        if values and len(events) % (2 * plan.depth) == 0:
-            _drop_unreachable(window, plan.depth)
-        expires_at, worth = event.at + plan.timeframe_s + 1, worth_of_count(len(window.events), plan.depth)
-        self._table.put(key, window, event.sender(), window.size, event.at, expires_at, worth)
+        events, values = window.events, _get_different_option_values(window_plan.correlation, event)
+        events.append((recorded_event, values))
+        window.size += _estimate_recorded_event_bytes(recorded_event, values)
+        earliest = recorded_event.at - window_plan.timeframe_s
+        while events[0][0].at < earliest or (not values and len(events) > window_plan.depth):
+            window.size -= _estimate_recorded_event_bytes(*events.pop(0))
+        if values and len(events) % (2 * window_plan.depth) == 0:
+            _drop_events_no_rule_can_count(window, window_plan.depth)
+        expires_at, priority = (
+            event.at + window_plan.timeframe_s + 1,
+            retention_priority(len(window.events), window_plan.depth),
+        )
+        self._table.put(key, window, event.sender_id(), window.size, event.at, expires_at, priority)
 
-    def search(self, search: Search, level: int, event: Event, previous: dict[int, bytes]) -> bool:
-        """Return True if enough earlier events correlate; `previous` then gets their logs, the newest at 0.
+    def try_fire_frequency_rule(
+        self, search: Search, rule_level: int, event: Event, previous_logs: dict[int, bytes]
+    ) -> bool:
+        """Return True if enough earlier events correlate with `event` for a composite rule to fire.
 
-        The newest counted event and this one are marked with `level`, so that the next count begins after them.
-        A search that counts alone empties its window instead.
+        If so, `previous_logs` is filled with the logs of those events, with the newest at key 0.
+
+        The newest counted event and this one are marked with `rule_level`, so that the next count begins after them.
+        A rule with `<throttle>` empties its window instead.
         """
-        counted = self._find_correlated(search, level, event)
+        counted = self._find_correlated(search, rule_level, event)
         if len(counted) <= search.needed:
-            previous.clear()
+            previous_logs.clear()
             return False
         shown = search.needed if search.window is None else search.needed + 1
-        for place in range(min(shown, MAX_PREVIOUS)):
-            previous.setdefault(place, counted[place].log)
+        for index in range(min(shown, MAX_PREVIOUS_LOGS)):
+            previous_logs.setdefault(index, counted[index].log)
         if not search.counts_alone:
-            event.mark = level
+            event.mark = rule_level
             if search.needed:
-                counted[0].mark = level
+                counted[0].mark = rule_level
         elif search.needed:
             plan = self._plans[search]
             plan.completed_by = event
-            self._table.remove(plan.key(event) or ())
+            self._table.remove(plan.get_window_key(event) or ())
         return True
 
-    def count_correlated(self, search: Search, level: int, event: Event) -> int:
-        """Return how many earlier events `search` would count for `event`, at most the needed ones. Mark none."""
-        own = self._last_sighting if event is self._last_event else None
+    def count_correlated_events(self, search: Search, rule_level: int, event: Event) -> int:
+        """Return how many earlier events a composite rule's `search` would count for `event`.
+
+        Counting stops at the number needed to fire. No event is marked as counted.
+        """
+        current = self._last_sighting if event is self._last_event else None
         return len(
-            [sighting for sighting in self._find_correlated(search, level, event) if sighting is not own]
+            [
+                sighting
+                for sighting in self._find_correlated(search, rule_level, event)
+                if sighting is not current
+            ]
         )
 
-    def _find_correlated(self, search: Search, level: int, event: Event) -> list[Sighting]:
-        """Return the correlating events, newest first, up to one that a rule of this level has already counted."""
-        counted: list[Sighting] = []
-        key = self._plans[search].key(event)
+    def _find_correlated(self, search: Search, rule_level: int, event: Event) -> list[RecordedEvent]:
+        """Return the earlier events that correlate with `event`, newest first.
+
+        Stop at an event that a rule of `rule_level` or higher has already counted.
+        """
+        counted: list[RecordedEvent] = []
+        key = self._plans[search].get_window_key(event)
         window: Window | None = None if key is None else self._table.get(key)
         if window is None:
             return counted
-        earliest, mine = int(event.at) - search.timeframe_s, _differing_values(search.correlation, event)
+        earliest, event_values = (
+            int(event.at) - search.timeframe_s,
+            _get_different_option_values(search.correlation, event),
+        )
         for sighting, values in reversed(window.events):
             if sighting.at < earliest:
                 break
-            if mine and not _all_values_differ(mine, values):
+            if event_values and not _all_values_differ(event_values, values):
                 continue
-            if sighting.mark >= level and not search.counts_alone:
+            if sighting.mark >= rule_level and not search.counts_alone:
                 break
             counted.append(sighting)
             if len(counted) > search.needed:
@@ -195,7 +236,7 @@ class EarlierEvents:
         return counted
 
 
-def _topic(program: Program, rule: Rule, search: Search) -> Topic:
+def _build_window_key_prefix(program: Program, rule: Rule, search: Search) -> Topic:
     if search.window is not None:
         subject, detail = program.windows[search.window]
     else:
@@ -206,56 +247,61 @@ def _topic(program: Program, rule: Rule, search: Search) -> Topic:
     return WINDOWS, subject, detail + repr(search.correlation).encode()
 
 
-def _static_value(event: Event, name: str) -> bytes | None:
+def _get_static_field_or_location(event: Event, name: str) -> bytes | None:
     return event.location if name == "location" else event.static.get(name)
 
 
-def _differing_values(correlation: Correlation, event: Event) -> Values:
+def _get_different_option_values(correlation: Correlation, event: Event) -> Values:
     if not correlation.different and not correlation.different_fields:
         return _NO_VALUES
-    values = [_static_value(event, name) for name in correlation.different]
+    values = [_get_static_field_or_location(event, name) for name in correlation.different]
     if correlation.different_fields:
         values += [event.by_name.get(field) for field in correlation.different_fields]
         values.append(None if event.dynamic else b"")  # two events without any dynamic field do not differ
     return tuple(values)
 
 
-def _all_values_differ(mine: Values, others: Values) -> bool:
-    return all(value is None or value != others[place] for place, value in enumerate(mine))
+def _all_values_differ(values: Values, other_values: Values) -> bool:
+    return all(value is None or value != other_values[index] for index, value in enumerate(values))
 
 
-def _estimate_size(sighting: Sighting, values: Values) -> int:
-    """Estimate the memory of one event in a window. Each window counts the log, although they share it."""
-    size = SIGHTING_BYTES + len(sighting.log)
-    for value in values:
+def _estimate_recorded_event_bytes(recorded_event: RecordedEvent, different_option_values: Values) -> int:
+    """Estimate the memory, in bytes, of one event in a correlation window.
+
+    The log text is included, although several windows may share it.
+    """
+    size = SIGHTING_BYTES + len(recorded_event.log)
+    for value in different_option_values:
         size += VALUE_BYTES + (0 if value is None else len(value))
     return size
 
 
-def _drop_unreachable(window: Window, depth: int) -> None:
-    """Remove the events that no search reaches, because it would always count `depth` newer ones first.
+def _drop_events_no_rule_can_count(window: Window, depth: int) -> None:
+    """Remove from a correlation window the events that can never be counted.
 
-    A search skips the events that share a value with the present one. To count an event, it must differ from it in all
-    values. At worst, it then skips the newer events with the most frequent other value of each field.
+    An event is removed if every search would find `depth` newer matching events first.
+
+    With `different_*` options, a search counts only events that differ from the current event in all compared fields.
+    In the worst case, the search skips the newer events that have the most frequent other value of each field.
     """
-    kept: list[tuple[Sighting, Values]] = []
+    retained: list[tuple[RecordedEvent, Values]] = []
     equals: dict[Values, int] = {}
     fields = [_ValueCounts() for _ in window.events[0][1]]
     for sighting, values in reversed(window.events):
-        skipped = sum([counts.most_besides(values[place]) for place, counts in enumerate(fields)])
-        if equals.get(values, 0) >= depth or len(kept) - skipped >= depth:
-            window.size -= _estimate_size(sighting, values)
+        skipped = sum([counts.max_count_excluding(values[index]) for index, counts in enumerate(fields)])
+        if equals.get(values, 0) >= depth or len(retained) - skipped >= depth:
+            window.size -= _estimate_recorded_event_bytes(sighting, values)
             continue
-        kept.append((sighting, values))
+        retained.append((sighting, values))
         equals[values] = equals.get(values, 0) + 1
-        for place, counts in enumerate(fields):
-            counts.add(values[place])
-    kept.reverse()
-    window.events = kept
+        for index, counts in enumerate(fields):
+            counts.add(values[index])
+    retained.reverse()
+    window.events = retained
 
 
 class _ValueCounts:
-    """Counts the values of one field, and knows the two highest counts."""
+    """Counts the occurrences of each value of one field, and tracks the two highest counts."""
 
     def __init__(self) -> None:
         self._counts: dict[bytes, int] = {}
@@ -274,5 +320,5 @@ class _ValueCounts:
         else:
             self._second = max(self._second, count)
 
-    def most_besides(self, value: bytes | None) -> int:
+    def max_count_excluding(self, value: bytes | None) -> int:
         return self._second if value == self._leader else self._first

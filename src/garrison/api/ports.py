@@ -1,4 +1,7 @@
-"""The protocols through which the API uses its node: the node implements them, tests replace them."""
+"""The interfaces (protocols) through which the API accesses its node.
+
+The node implements them, and tests substitute fakes.
+"""
 
 from __future__ import annotations
 
@@ -29,114 +32,135 @@ T = TypeVar("T")
 
 
 class AgentsPort(Protocol):
-    """The agents, read from this node's memory."""
+    """Read access to the registered agents and their statuses, from this node's memory."""
 
-    def agent(self, identity: str) -> Agent | None:
-        """The live agent with that id."""
+    def get_agent(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id, or None if it is unknown or removed."""
         ...
 
-    def record(self, identity: str) -> Agent | None:
-        """The agent with that id, also a removed one that was not purged."""
+    def get_agent_including_removed(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id, even if it was removed but not yet purged."""
         ...
 
     def snapshot(self) -> list[Agent]:
-        """All agents, including those removed ones, in no order. Any thread may call it."""
+        """Return all agents, including removed ones, in no particular order. Thread-safe."""
         ...
 
-    def index(self) -> AgentIndex:
-        """An index of all live agents for listings. Call it in `ThreadPoolPort`, because it may take long; any thread may
-        call it."""
+    def get_listing_index(self) -> AgentIndex:
+        """Return an index of all agents that are not removed, for list queries.
+
+        It is thread-safe and may be slow, so call it through `ThreadPoolPort`.
+        """
         ...
 
-    def status(self, identity: str) -> AgentStatus | None:
-        """The agent's connection status; None when it never connected."""
+    def get_status(self, agent_id: str) -> AgentStatus | None:
+        """Return the agent's connection status, or None if the agent never connected."""
         ...
 
 
 class Groups(Protocol):
-    """The groups and their files on this node."""
+    """Read access to the agent groups and their shared files on this node."""
 
-    def groups(self) -> list[str]:
-        """The names of all groups, sorted."""
+    def list_groups(self) -> list[str]:
+        """Return the names of all agent groups, sorted."""
         ...
 
     def group_exists(self, name: str) -> bool:
-        """True when the group has a folder on this node."""
+        """Return True if an agent group of this name exists on this node."""
         ...
 
-    def contents_of(self, group: str) -> dict[str, bytes]:
-        """File -> content, including the bundle (`merged.mg`) and `ar.conf`. Error 1710."""
+    def read_group_files(self, group: str) -> dict[str, bytes]:
+        """Return the contents of a group's files by name, including `merged.mg` and `ar.conf`.
+
+        Raise API error 1710 if the group does not exist.
+        """
         ...
 
 
 class ClusterPort(Protocol):
-    """The nodes of the cluster, queries to them, and commands that change them."""
+    """The API's interface to the cluster: lists nodes, sends requests to them, and changes shared files."""
 
     name: str
     host_name: str
     cluster_name: str
     is_cluster: bool
 
-    def host_of(self, node: str) -> str:
-        """The host name of a node; the node's own name when the host name is not known."""
+    def get_host_name(self, node: str) -> str:
+        """Return the host name of a cluster node, or the node name if the host name is unknown."""
         ...
 
-    def nodes(self) -> Sequence[NodeInfo]:
-        """The live nodes: the master first, then the workers in the order of joining. `type` is the present role."""
+    def list_live_nodes(self) -> Sequence[NodeInfo]:
+        """Return the live nodes: the master first, then the workers in the order in which they joined.
+
+        Each node's `type` field holds its current role, master or worker.
+        """
         ...
 
-    def absent(self) -> Sequence[NodeInfo]:
-        """The nodes that belong to the cluster but are down or unreachable."""
+    def list_offline_nodes(self) -> Sequence[NodeInfo]:
+        """Return the nodes that belong to the cluster but are down or unreachable."""
         ...
 
-    async def ask(self, node: str, request: Request[A]) -> A:
-        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`,
-        `CoordinationError`."""
+    async def call_node(self, node: str, request: Request[A]) -> A:
+        """Send an RPC request to a node, which may be this one, and return its response.
+
+        Raise `Refused`, `NodeUnavailable` or `CoordinationError` on failure.
+        """
         ...
 
     async def call_all(self, nodes: Sequence[str], request: Request[A]) -> Gathered[A]:
-        """Ask several nodes at once."""
+        """Send an RPC request to several nodes concurrently, and collect their responses and failures."""
         ...
 
-    async def do(self, request: Request[A], who: str, *, is_noted: bool = True) -> A:
-        """Run a command of the tools, and record its change in the journal under `who`.
+    async def run_command(self, request: Request[A], actor: str, *, is_journaled: bool = True) -> A:
+        """Run an administrative cluster command on behalf of `actor`, and return its response.
 
-        A caller that repeats one order for many agents passes `is_noted=False` and records it once with `note`.
+        A change is recorded in the audit journal.
+
+        A caller that repeats one command for many agents passes `is_journaled=False`, and writes a single entry with
+        `record_change`.
         """
         ...
 
-    async def note(self, kind: Noted, about: str, who: str) -> None:
-        """Record a change in the journal."""
+    async def record_change(self, kind: Noted, description: str, actor: str) -> None:
+        """Add an entry to the cluster's audit journal, with the type of change, a description, and the name of the user
+        (`actor`) who made it.
+        """
         ...
 
-    async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
-        """The faults that the ruleset would have with this content of the file, in the file itself and elsewhere."""
+    async def validate_ruleset_draft(self, path: str, content: bytes) -> Sequence[Diagnostic]:
+        """Return the diagnostics that the whole ruleset would have if the file at `path` had this content."""
         ...
 
-    async def try_with(
+    async def run_logtest_with_draft(
         self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
     ) -> tuple[Sequence[Diagnostic], Sequence[Mapping[str, Any]]]:
-        """The same faults, and the log test's replies to `logs`. There are no replies when the ruleset does not load."""
-        ...
+        """Run the log test on `logs`, using the unsaved `content` in place of the ruleset file at `path`.
 
-    async def versions(self, path: str) -> Sequence[Mapping[str, Any]]:
-        """The present and former versions of a shared file, newest first: digest, size, at, who, node, present.
-
-        `Refused` 1006.
+        Return the ruleset's diagnostics and the replies; there are no replies if the ruleset does not load.
         """
         ...
 
-    async def version(self, path: str, digest: str) -> bytes:
-        """The content of one version of the file. `Refused` 1006."""
+    async def list_file_versions(self, path: str) -> Sequence[Mapping[str, Any]]:
+        """Return the current and earlier versions of a shared file, newest first.
+
+        Each version is a mapping with the keys `digest`, `size`, `at`, `who`, `node` and `present`.
+
+        Raises `Refused` with code 1006 if the versions cannot be listed.
+        """
         ...
 
-    async def change_file(
-        self, path: str, content: bytes | None, who: str, wanted: Sequence[str] = ()
-    ) -> None:
-        """Write a shared file on the master, or delete it (None); it is checked first and then published to all
-        nodes.
+    async def read_file_version(self, path: str, digest: str) -> bytes:
+        """Return the content of the shared file's version with this digest. Raise `Refused` 1006 if it cannot be read."""
+        ...
 
-        `Refused` 412 when the present file does not match `wanted`: see `filesync.precondition`.
+    async def change_shared_file(
+        self, path: str, content: bytes | None, actor: str, precondition: Sequence[str] = ()
+    ) -> None:
+        """Write a shared file on the master, or delete it if `content` is None.
+
+        The change is validated first, then published to all nodes.
+
+        Raises `Refused` with code 412 if the current file does not satisfy `precondition` (see `filesync.precondition`).
         """
         ...
 
@@ -144,76 +168,83 @@ class ClusterPort(Protocol):
 class Ruleset(Protocol):
     """The files of rules, decoders and lists on this node."""
 
-    async def files(self, kind: Kind) -> list[RulesetFile]:
-        """All files of the kind."""
+    async def list_files(self, file_type: Kind) -> list[RulesetFile]:
+        """Return all rule, decoder or CDB list files, depending on `file_type`."""
         ...
 
-    async def items(self, kind: Kind) -> list[dict[str, Any]]:
-        """The rules, decoders or lists in these files."""
+    async def list_parsed_definitions(self, file_type: Kind) -> list[dict[str, Any]]:
+        """Return all rules, all decoders or all CDB lists as JSON objects, depending on `file_type`."""
         ...
 
-    async def sigma_rules(self) -> list[dict[str, Any]]:
-        """The rules in the sets of Sigma rules."""
+    async def list_sigma_rules(self) -> list[dict[str, Any]]:
+        """Return the rules of all Sigma rule sets, as JSON objects."""
         ...
 
-    def folders(self, kind: Kind) -> list[str]:
-        """The configured folders."""
+    def list_folders(self, file_type: Kind) -> list[str]:
+        """Return the configured folders for rules, decoders or CDB lists, depending on `file_type`."""
         ...
 
     def folder_exists(self, folder: str) -> bool:
-        """True when the folder exists."""
+        """Return True if the ruleset folder, such as `etc/rules`, exists on this node."""
         ...
 
 
 class AlertListener(Protocol):
-    """Receives alerts as any node writes them."""
+    """A subscription to the live alerts of all nodes."""
 
     buffer: ListenerBuffer
-    """Alerts that were received and not read yet; bounded."""
+    """A bounded buffer of the alerts that have arrived but have not been read yet."""
     is_over: bool
-    """True when the node stops."""
+    """True once the subscription has ended because the node is stopping."""
 
-    async def wait(self, within_s: float) -> None:
-        """Return when alerts have arrived, when `is_over` is set, or after `within_s` seconds."""
+    async def wait_for_alerts(self, timeout_s: float) -> None:
+        """Wait until alerts have arrived, the subscription has ended, or `timeout_s` seconds have passed."""
         ...
 
-    def leave(self) -> None:
-        """Stop receiving and drop the buffer."""
+    def unsubscribe(self) -> None:
+        """Stop receiving alerts and drop the buffered ones."""
         ...
 
 
 class AlertStreamPort(Protocol):
     """The live stream of alerts from all nodes."""
 
-    def listen(self, min_level: int) -> AlertListener:
-        """Receive alerts of at least that level from now on. `Refused` when there are too many listeners."""
+    def add_listener(self, min_level: int) -> AlertListener:
+        """Subscribe to new alerts of at least `min_level`. Raise `Refused` if there are too many listeners."""
         ...
 
 
 class HostStatesPort(Protocol):
-    """This node's copy of the states of all hosts."""
+    """Access to this node's database of host state, such as the inventory, file integrity and SCA results of all
+    agents.
+    """
 
-    async def read(self, work: Callable[[HostReader], T], *, is_fleet: bool = False) -> T:
-        """Run `work` in a thread. Work on the fleet never delays work on one host. Error 1405, `StoreError`."""
+    async def read(self, query: Callable[[HostReader], T], *, is_fleet_wide: bool = False) -> T:
+        """Run `query` on the host inventory in a thread, and return its result.
+
+        Fleet-wide queries never delay single-host queries. May raise API error 1405 or `StoreError`.
+        """
         ...
 
     @property
     def clear(self) -> Callable[[Sequence[int], Sequence[HostTable]], Awaitable[None]]:
-        """Ends the present rows of these agents in these tables, on all nodes."""
+        """A function that clears the current inventory rows of the given agents in the given tables, on all nodes."""
         ...
 
 
 class ThreadPoolPort(Protocol):
-    """Runs long work over many agents outside of the event loop."""
+    """Runs slow, blocking functions in threads, so that they do not stall the event loop."""
 
     async def __call__(self, work: Callable[[], T]) -> T:
-        """Run `work` in a thread and return its result. It may only read values."""
+        """Run `work` in a thread and return its result. `work` must not modify shared state."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Api:
-    """Everything that the handlers of one node's API use."""
+    """The dependencies that are passed to every API handler: settings, accounts, and access to agents, groups, the
+    cluster, the ruleset, alerts and host state.
+    """
 
     home: Home
     settings: ApiSettings

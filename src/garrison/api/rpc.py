@@ -1,4 +1,4 @@
-"""The questions of the API to a node, which may be the called one. Pure."""
+"""The RPC requests that the API sends to a node, which may be the local one. Pure."""
 
 from __future__ import annotations
 
@@ -16,87 +16,93 @@ from garrison.core.rpc import (
     Request,
     SignedRequest,
     Via,
+    max_length_constraint,
     rpc,
-    text_limit,
 )
 from garrison.core.tally import AlertCounts
 
-WITHIN_S = 10.0
-"""Time for a node's answer."""
+RPC_TIMEOUT_S = 10.0
+"""Default timeout for a node's response to an RPC request."""
 
-LOG_TEST_WITHIN_S = 30.0
-"""Time for one log test. The first one of a session also compiles the ruleset."""
+LOG_TEST_TIMEOUT_S = 30.0
+"""Timeout for one log test. The first test of a session also compiles the ruleset."""
 
-FILE_WITHIN_S = 60.0
-"""Time for the change of a file. The master compiles the ruleset first."""
+FILE_CHANGE_TIMEOUT_S = 60.0
+"""Timeout for changing a file. The master compiles the ruleset first."""
 
-TRUST_WITHIN_S = 3.0
-"""Time for a node's answer about its enrollment certificate."""
+CERTIFICATE_CHECK_TIMEOUT_S = 3.0
+"""Timeout for a node's response about its enrollment certificate."""
 
 MAX_CONFIGURATION_CHARS = 4 << 20
 
 MAX_ADDRESSES = 256
-"""Addresses in one question."""
+"""Maximum number of addresses in one `CheckCertificate` request."""
 
 MAX_EVENTS, MAX_EVENT_BYTES = 100, 65535
 """The limits of `POST /events` in 4.x."""
 
 MAX_OTLP_RECORDS, MAX_OTLP_BYTES = 10_000, 4 << 20
-"""One request, unpacked."""
+"""The limits of one OTLP request, after decompression."""
 
 
 class ItemList(Struct, frozen=True):
-    """Items in the form of the stock API, and their number before paging."""
+    """A page of items in the format of the Wazuh API, and their total number before paging."""
 
     items: Sequence[Any]
     total: int
 
 
-@rpc("status", Via.API, WITHIN_S)
+@rpc("status", Via.API, RPC_TIMEOUT_S)
 class ListDaemons(Request[ItemList], frozen=True):
-    """Return the state of each 4.x daemon."""
+    """RPC request for the state (running or stopped) of each Wazuh 4.x daemon name that the node stands in for."""
 
 
-@rpc("info", Via.API, WITHIN_S)
+@rpc("info", Via.API, RPC_TIMEOUT_S)
 class DescribeManager(Request[ItemList], frozen=True):
-    """Return the node's version, folder and time zone."""
+    """RPC request for the node's version, installation folder and time zone."""
 
 
 class Readiness(Struct, frozen=True):
-    """The reasons why a node takes no agents; none when it takes them."""
+    """The reasons why a node accepts no agents; empty if the node is ready."""
 
     reasons: Sequence[str]
 
 
-@rpc("readiness", Via.API, WITHIN_S)
+@rpc("readiness", Via.API, RPC_TIMEOUT_S)
 class ShowReadiness(Request[Readiness], frozen=True):
-    """Return whether the node takes agents."""
+    """Return whether the node is ready to accept agents."""
 
 
-@rpc("api_config", Via.API, WITHIN_S)
+@rpc("api_config", Via.API, RPC_TIMEOUT_S)
 class ShowApiSettings(Request[Document], frozen=True):
     """Return the node's `api.yaml` with all defaults."""
 
 
-@rpc("restart", Via.API, WITHIN_S)
+@rpc("restart", Via.API, RPC_TIMEOUT_S)
 class RestartManager(Request[Acknowledged], frozen=True):
-    """Restart the node after the answer is sent."""
+    """Restart the node after the response is sent."""
 
 
-@rpc("reload", Via.API, WITHIN_S)
+@rpc("reload", Via.API, RPC_TIMEOUT_S)
 class ReloadManager(Request[ItemList], frozen=True):
-    """Apply changed files; return one text for each fault and each section that needs a restart."""
+    """Reload changed configuration and ruleset files.
+
+    Return one message for each error and for each section that needs a restart.
+    """
 
 
 class LogItems(ItemList, frozen=True):
-    """Items from the end of `ossec.log`. With `is_cut`, the file has older lines that were not read."""
+    """Entries from the end of `ossec.log`. `is_cut` is True if the file has older lines that were not read."""
 
     is_cut: bool = False
 
 
-@rpc("logs", Via.API, WITHIN_S)
+@rpc("logs", Via.API, RPC_TIMEOUT_S)
 class ReadLog(Request[LogItems], frozen=True):
-    """Return one page of the end of `ossec.log`. The members after `level` are those of `ListOptions`."""
+    """RPC request for one page of recent `ossec.log` entries, filtered by `tag` and `level`.
+
+    The other fields are the paging and search options of `ListOptions`.
+    """
 
     tag: str | None = None
     level: str | None = None
@@ -109,34 +115,39 @@ class ReadLog(Request[LogItems], frozen=True):
     distinct: bool = False
 
 
-@rpc("logs_summary", Via.API, WITHIN_S)
+@rpc("logs_summary", Via.API, RPC_TIMEOUT_S)
 class SummarizeLog(Request[LogItems], frozen=True):
     """Count the lines at the end of `ossec.log` by tag and level."""
 
 
-@rpc("ruleset_digest", Via.API, WITHIN_S)
+@rpc("ruleset_digest", Via.API, RPC_TIMEOUT_S)
 class DigestRuleset(Request[str], frozen=True):
-    """Return one digest of all custom rules, decoders and lists."""
+    """RPC request for one hash over all of a node's custom rules, decoders and CDB lists, to compare them between
+    nodes.
+    """
 
 
-@rpc("logtest", Via.API, LOG_TEST_WITHIN_S)
+@rpc("logtest", Via.API, LOG_TEST_TIMEOUT_S)
 class RunLogTest(Request[Document], frozen=True):
-    """Return the reply to a request in the stock log test's protocol."""
+    """Run a command of Wazuh's logtest protocol, and return the reply."""
 
     command: str
     parameters: Document
 
 
-@rpc("ingest", Via.API, WITHIN_S)
+@rpc("ingest", Via.API, RPC_TIMEOUT_S)
 class IngestEvents(Request[Acknowledged], frozen=True):
-    """Analyze logs, and answer when they are written. `Refused` 6005 when the caller must try again later."""
+    """Analyze logs, and respond once they are written. Fails with `Refused` 6005 if the caller must retry later."""
 
     events: Annotated[Sequence[Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
 
 
-@rpc("ingest_logs", Via.API, WITHIN_S)
+@rpc("ingest_logs", Via.API, RPC_TIMEOUT_S)
 class IngestLogs(Request[Acknowledged], frozen=True):
-    """As `IngestEvents`, for pairs of location and text, and without a limit of calls."""
+    """Analyze logs given as (location, text) pairs, and respond once they are written.
+
+    Unlike `IngestEvents`, this has no rate limit.
+    """
 
     logs: Annotated[
         Sequence[
@@ -147,14 +158,17 @@ class IngestLogs(Request[Acknowledged], frozen=True):
 
 
 class ConfigurationItems(ItemList, frozen=True):
-    """Sections of `ossec.conf` as items, or its text in `raw`."""
+    """The response to `ReadConfiguration`.
+
+    It holds either the parsed sections of `ossec.conf` in `items`, or the file's text in `raw`.
+    """
 
     items: Sequence[Any] = ()
     total: int = 0
     raw: str | None = None
 
 
-@rpc("configuration", Via.API, WITHIN_S)
+@rpc("configuration", Via.API, RPC_TIMEOUT_S)
 class ReadConfiguration(Request[ConfigurationItems], frozen=True):
     """Return `ossec.conf`, one section of it, or one field of a section."""
 
@@ -164,72 +178,78 @@ class ReadConfiguration(Request[ConfigurationItems], frozen=True):
     shows_secrets: bool = False
 
 
-@rpc("live_config", Via.API, WITHIN_S)
+@rpc("live_config", Via.API, RPC_TIMEOUT_S)
 class ShowLiveConfiguration(Request[Document], frozen=True):
-    """Return a part of the configuration in use, as the stock API names it."""
+    """Return one section of a component's running configuration, selected by the names that the Wazuh API uses."""
 
-    component: Annotated[str, text_limit(64)]
-    configuration: Annotated[str, text_limit(64)]
+    component: Annotated[str, max_length_constraint(64)]
+    configuration: Annotated[str, max_length_constraint(64)]
 
 
-@rpc("validation", Via.API, WITHIN_S)
+@rpc("validation", Via.API, RPC_TIMEOUT_S)
 class ValidateConfiguration(Request[ItemList], frozen=True):
-    """Check the configuration and the ruleset on the disk; `Refused` 1908 has the faults."""
+    """Validate the configuration and the ruleset on disk. Errors are reported as `Refused` 1908."""
 
 
-@rpc("set_configuration", Via.API, FILE_WITHIN_S)
+@rpc("set_configuration", Via.API, FILE_CHANGE_TIMEOUT_S)
 class ReplaceConfiguration(Request[Acknowledged], frozen=True):
-    """Replace `etc/ossec.conf` after a check; the old file stays as `ossec.conf.bak`."""
+    """RPC request to validate a new `etc/ossec.conf` and install it. The old file is kept as `ossec.conf.bak`."""
 
-    text: Annotated[str, text_limit(MAX_CONFIGURATION_CHARS)]
+    text: Annotated[str, max_length_constraint(MAX_CONFIGURATION_CHARS)]
 
 
-@rpc("change_file_here", Via.CALL, FILE_WITHIN_S)
+@rpc("change_file_here", Via.CALL, FILE_CHANGE_TIMEOUT_S)
 class ChangeSharedFile(SignedRequest[Acknowledged], frozen=True):
-    """Make the master check and publish a file. `digest` names its content in the engine; None deletes the file."""
+    """Make the master validate and publish a shared file.
 
-    path: Annotated[str, text_limit(500)]
-    digest: Annotated[str, text_limit(64)] | None = None
-    wanted: Annotated[str, text_limit(4096)] = ""
-    """The preconditions, separated by spaces."""
+    `digest` identifies the content in the cluster engine; None deletes the file.
+    """
+
+    path: Annotated[str, max_length_constraint(500)]
+    digest: Annotated[str, max_length_constraint(64)] | None = None
+    wanted: Annotated[str, max_length_constraint(4096)] = ""
+    """The preconditions on the file's current content, separated by spaces."""
 
 
-@rpc("daemon_stats", Via.API, WITHIN_S)
+@rpc("daemon_stats", Via.API, RPC_TIMEOUT_S)
 class ShowDaemonFigures(Request[ItemList], frozen=True):
-    """Return the figures of these 4.x daemons, or of all."""
+    """Return the statistics of the listed Wazuh 4.x daemons, or of all if the list is empty."""
 
     daemons_list: Sequence[str] = ()
 
 
-@rpc("stats", Via.API, WITHIN_S)
+@rpc("stats", Via.API, RPC_TIMEOUT_S)
 class ShowDayFigures(Request[ItemList], frozen=True):
-    """Return events and alerts by hour on an ISO date; by default today."""
+    """RPC request for the hourly event and alert counts of one day. `date` is an ISO date; empty means today."""
 
-    date: Annotated[str, text_limit(10)] = ""
+    date: Annotated[str, max_length_constraint(10)] = ""
 
 
-@rpc("hourly", Via.API, WITHIN_S)
+@rpc("hourly", Via.API, RPC_TIMEOUT_S)
 class ShowHourlyMeans(Request[ItemList], frozen=True):
     """Return the mean number of events by hour of the day."""
 
 
-@rpc("weekly", Via.API, WITHIN_S)
+@rpc("weekly", Via.API, RPC_TIMEOUT_S)
 class ShowWeeklyMeans(Request[ItemList], frozen=True):
-    """Return the same for each day of the week."""
+    """Return the mean number of events per hour for each day of the week."""
 
 
-@rpc("analysisd_stats", Via.API, WITHIN_S)
+@rpc("analysisd_stats", Via.API, RPC_TIMEOUT_S)
 class ShowAnalysisFigures(Request[ItemList], frozen=True):
-    """Return the deprecated figures of the analysis."""
+    """Return the deprecated flat statistics of `wazuh-analysisd`."""
 
 
-@rpc("remoted_stats", Via.API, WITHIN_S)
+@rpc("remoted_stats", Via.API, RPC_TIMEOUT_S)
 class ShowChannelFigures(Request[ItemList], frozen=True):
-    """Return the deprecated figures of the agents' port."""
+    """Return the deprecated flat statistics of `wazuh-remoted`."""
 
 
 class MetricFigures(Struct, kw_only=True, frozen=True):
-    """A node's status, and its further figures; `api.nodes.metrics` describes each."""
+    """The values from which a node's Prometheus metrics are built.
+
+    The module `api.nodes.metrics` describes each metric.
+    """
 
     status: OwnStatus
     alerts: AlertCounts
@@ -243,18 +263,20 @@ class MetricFigures(Struct, kw_only=True, frozen=True):
     logged: Mapping[str, int]
     started_at: float = 0.0
     disks: Mapping[str, tuple[int, int]] = {}
-    """Folder -> free bytes and size of its file system."""
+    """Maps each data folder's name to (free bytes, total bytes) of its file system."""
     resident_bytes: Mapping[str, int] = {}
     host_memory: Mapping[str, int] = {}
 
 
-@rpc("metrics", Via.API, WITHIN_S)
+@rpc("metrics", Via.API, RPC_TIMEOUT_S)
 class ShowMetrics(Request[MetricFigures], frozen=True):
-    """Return the figures for `/metrics`."""
+    """Return the node's values for the Prometheus endpoint `/metrics`."""
 
 
 class EnrollmentAccess(Struct, frozen=True):
-    """The ports of a node, and the enrollment password, which all nodes share."""
+    """The settings that an agent needs to enroll: the node's agent and enrollment ports, and the cluster-wide
+    enrollment password.
+    """
 
     needs_password: bool
     password: str | None
@@ -262,37 +284,48 @@ class EnrollmentAccess(Struct, frozen=True):
     enroll_port: int
 
 
-@rpc("enrollment", Via.API, WITHIN_S)
+@rpc("enrollment", Via.API, RPC_TIMEOUT_S)
 class ShowEnrollment(Request[EnrollmentAccess], frozen=True):
-    """Return the node's settings for new agents; the password only with `reveal`."""
+    """Return the node's agent enrollment settings. The password is included only if `reveal` is set."""
 
     reveal: bool = False
 
 
 class CertificateCheck(Struct, frozen=True):
-    """The certificates (PEM) that sign a node's own, the asked addresses that it names, and why agents refuse it."""
+    """The result of checking a node's enrollment certificate.
+
+    `trusted` holds its CA certificates (PEM), and `named` lists the requested addresses for which it is valid. If
+    agents would reject the certificate, the last field gives the reason.
+    """
 
     trusted: str
     named: Sequence[str]
     fault: str
 
 
-@rpc("enrollment_trust", Via.API, TRUST_WITHIN_S)
+@rpc("enrollment_trust", Via.API, CERTIFICATE_CHECK_TIMEOUT_S)
 class CheckCertificate(Request[CertificateCheck], frozen=True):
-    """Check the certificate that the node's enrollment shows."""
+    """RPC request to check whether agents can verify the node's enrollment TLS certificate, and for which of
+    `addresses` it is valid.
+    """
 
-    addresses: Annotated[Sequence[Annotated[str, text_limit(253)]], Meta(max_length=MAX_ADDRESSES)]
+    addresses: Annotated[Sequence[Annotated[str, max_length_constraint(253)]], Meta(max_length=MAX_ADDRESSES)]
 
 
 class Reachability(Struct, frozen=True):
-    """The resolved addresses, and port -> `open`, `refused`, `silent` or `unreachable`."""
+    """The result of a connection test: the resolved IP addresses, and for each port `open`, `refused`, `silent` or
+    `unreachable`.
+    """
 
     addresses: Sequence[str]
     ports: Mapping[str, str]
 
 
-@rpc("reach", Via.API, WITHIN_S)
+@rpc("reach", Via.API, RPC_TIMEOUT_S)
 class ReachAddress(Request[Reachability], frozen=True):
-    """Test an address on the two ports that agents need. Callers cannot choose other ports."""
+    """RPC request to test whether the node can connect to `address` on the enrollment port and the agent port.
 
-    address: Annotated[str, text_limit(253)]
+    Callers cannot choose other ports.
+    """
+
+    address: Annotated[str, max_length_constraint(253)]

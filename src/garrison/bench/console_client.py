@@ -24,22 +24,29 @@ FIRST_PASSWORDS = "api/configuration/security/first-passwords.txt"
 USER = "wazuh"
 
 
-class ConsoleReader:
-    """A user with a session. All calls block, so run them in a thread."""
+class ConsoleClient:
+    """An HTTPS client for the web console, with a login session. All calls block, so run them in a thread."""
 
     def __init__(self, address: str, port: int, certificate: Path | None) -> None:
-        """`certificate` is the console's expected certificate; None: the system's trusted authorities verify it."""
+        """Prepare the HTTPS connection to the console.
+
+        `certificate` is the path of the certificate to trust. If it is None, the system's certificate authorities are
+        trusted.
+        """
         context = ssl.create_default_context()
         if certificate is not None:
             context.check_hostname = False
             context.load_verify_locations(certificate)
         self._connection = http.client.HTTPSConnection(address, port, timeout=TIMEOUT_S, context=context)
         self._connection._create_connection = open_blocking_socket  # type: ignore[attr-defined]
-        self._place = f"https://{address}:{port}"
+        self._base_url = f"https://{address}:{port}"
         self._cookie = ""
 
     def log_in(self, user: str, password: str) -> None:
-        """Log in; raises `Refused` when the console refuses the login or does not answer."""
+        """Log in to the console and store the session cookie.
+
+        Raise `Refused` if the console rejects the login or does not respond.
+        """
         form = urlencode({"user": user, "password": password})
         try:
             self._connection.request(
@@ -48,22 +55,27 @@ class ConsoleReader:
             response = self._connection.getresponse()
             response.read()
         except (OSError, http.client.HTTPException) as error:
-            raise Refused(f"the console at {self._place} does not answer: {error}") from error
+            raise Refused(f"the console at {self._base_url} does not answer: {error}") from error
         if response.status != 303:
-            raise Refused(f"the console at {self._place} refuses the user {user}: status {response.status}")
+            raise Refused(
+                f"the console at {self._base_url} refuses the user {user}: status {response.status}"
+            )
         self._cookie = response.headers["Set-Cookie"].partition(";")[0]
 
-    def get(self, path: str) -> PageAnswer:
-        """Return the page; raises `Refused` without an answer."""
-        began = time.monotonic()
+    def fetch_page(self, path: str) -> PageAnswer:
+        """Request a console page, and return the response with its duration.
+
+        Raise `Refused` if the console does not respond.
+        """
+        started_at = time.monotonic()
         try:
             self._connection.request("GET", path, headers={"Cookie": self._cookie, "Accept-Language": "en"})
             response = self._connection.getresponse()
             content = response.read()
         except (OSError, http.client.HTTPException) as error:
-            raise Refused(f"{self._place}{path} did not answer: {error}") from error
-        took = time.monotonic() - began
-        return PageAnswer(response.status, content.decode("utf-8", "replace"), took, len(content))
+            raise Refused(f"{self._base_url}{path} did not answer: {error}") from error
+        duration_s = time.monotonic() - started_at
+        return PageAnswer(response.status, content.decode("utf-8", "replace"), duration_s, len(content))
 
     def close(self) -> None:
         """Close the connection."""
@@ -71,7 +83,10 @@ class ConsoleReader:
 
 
 def read_initial_password(home: Path) -> str:
-    """Return the first administrator's password from the master's home; raises `Refused` if it is missing."""
+    """Return the initial password of the `wazuh` user, read from the master's home directory.
+
+    Raise `Refused` if the password is missing.
+    """
     path = home / FIRST_PASSWORDS
     try:
         lines = path.read_text("utf-8").splitlines()
@@ -84,20 +99,20 @@ def read_initial_password(home: Path) -> str:
 
 
 AskPage = Callable[[str], Awaitable[PageAnswer]]
-"""Requests a page of the console by path and query."""
+"""A function that fetches a console page by its path and query string."""
 
 
-async def log_in(target: BenchmarkTarget, login: str | None) -> AskPage:
+async def log_in(target: BenchmarkTarget, user_and_password: str | None) -> AskPage:
     """Log in to the manager's console; return a function that requests pages."""
     if target.console is None:
         raise Refused("pages: the manager has no console")
-    if login is not None:
-        user, _, password = login.partition(":")
+    if user_and_password is not None:
+        user, _, password = user_and_password.partition(":")
     elif target.home is not None:
         user, password = USER, read_initial_password(target.home)
     else:
         raise Refused("pages: a login is needed: give --login USER:PASSWORD, or the manager's --home")
     certificate = target.home / CERTIFICATE if target.home is not None else None
-    reader = ConsoleReader(*target.console, certificate)
+    reader = ConsoleClient(*target.console, certificate)
     await asyncio.to_thread(reader.log_in, user, password)
-    return lambda path: asyncio.to_thread(reader.get, path)
+    return lambda path: asyncio.to_thread(reader.fetch_page, path)

@@ -1,7 +1,7 @@
-"""The console pages that a run requests, and the check of the answers. Pure.
+"""The console pages that a benchmark run requests, and the validation of the responses. Pure.
 
-The subjects of pages (a node, group, agent or rule) are taken from links on the list pages, so any console can be
-measured.
+Detail pages need an existing node, group, agent or rule. Its id is taken from a link on a list page, so the benchmark
+works with any console.
 """
 
 from __future__ import annotations
@@ -11,16 +11,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from html import unescape
 
-ROWS = 50
-"""Agents on one page of their list."""
+AGENTS_PER_PAGE = 50
+"""Number of agents on one page of the console's agent list."""
 
-TOPICS = {
+LIST_PAGE_BY_ENTITY_TYPE = {
     "node": ("/nodes", re.compile(r'href="/nodes/([^"/?]+)"')),
     "group": ("/groups", re.compile(r'href="/groups/([^"/?]+)"')),
     "agent": ("/agents", re.compile(r'href="/agents/(\d{3,8})"')),
     "rule": ("/rules", re.compile(r'href="/rules/(\d+)"')),
 }
-"""Topic -> the page with its list, and the pattern of a link to one entry."""
+"""Maps each entity type (node, group, agent, rule) to the path of its list page and to a regex for the links to its
+detail pages.
+"""
 
 PAGES = (
     "/",
@@ -63,14 +65,17 @@ PAGES = (
     "/account",
     "/alerts?text=root&level=5",
 )
-"""Pages with alert searches are not neighbors, because the node prepares a new search process after each one."""
+"""The console pages to benchmark.
+
+The alert searches are placed far apart in this list, because the node prepares a new search process after each search.
+"""
 
 _UNKNOWN = re.compile(r'<p class="unknown">(Not available now: [^<]{0,200})')
 
 
 @dataclass(frozen=True, slots=True)
 class PageAnswer:
-    """The answer to a page request. `seconds` is the time until its last byte."""
+    """The response to a console page request. `seconds` is the time until its last byte."""
 
     status: int
     text: str
@@ -78,21 +83,31 @@ class PageAnswer:
     size_bytes: int
 
 
-def find_topic_entry(name: str, text: str) -> str | None:
-    """Return the first entry of a topic that a page links to; None without one."""
-    match = TOPICS[name][1].search(text)
+def find_first_linked_id(entity_kind: str, html: str) -> str | None:
+    """Return the name or id of the first node, group, agent or rule that a list page links to, or None."""
+    match = LIST_PAGE_BY_ENTITY_TYPE[entity_kind][1].search(html)
     return unescape(match[1]) if match else None
 
 
-def list_page_paths(topics: Mapping[str, str], agents: int) -> list[str]:
-    """Return the pages, without those whose topic has no entry. `agents` is the length of the agents' list."""
-    known = {**topics, "last": str(max(0, agents - 1) // ROWS * ROWS)}
-    return [page.format_map(known) for page in PAGES if set(re.findall(r"\{(\w+)\}", page)) <= known.keys()]
+def list_page_paths(id_by_entity_kind: Mapping[str, str], agent_count: int) -> list[str]:
+    """Return the console paths to benchmark, with their placeholders filled in.
+
+    A page is omitted if `id_by_entity_kind` has no id for the entity that it shows.
+    """
+    placeholders = {
+        **id_by_entity_kind,
+        "last": str(max(0, agent_count - 1) // AGENTS_PER_PAGE * AGENTS_PER_PAGE),
+    }
+    return [
+        page.format_map(placeholders)
+        for page in PAGES
+        if set(re.findall(r"\{(\w+)\}", page)) <= placeholders.keys()
+    ]
 
 
-def find_page_error(answer: PageAnswer) -> str | None:
-    """Return the fault of an answer; None for a correct page."""
-    if answer.status != 200:
-        return f"status {answer.status}"
-    match = _UNKNOWN.search(answer.text)
+def find_page_error(response: PageAnswer) -> str | None:
+    """Return the error that a console page's response shows, or None if the page is correct."""
+    if response.status != 200:
+        return f"status {response.status}"
+    match = _UNKNOWN.search(response.text)
     return unescape(match[1]) if match else None

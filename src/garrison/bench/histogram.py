@@ -1,6 +1,6 @@
-"""Counts durations in buckets with relative width. Histograms of several processes can be added. Pure.
+"""A histogram of durations with logarithmic buckets. The histograms of several processes can be merged. Pure.
 
-A percentile is exact within 1 %, because a bucket holds only durations within 1 % of its middle.
+Percentiles are accurate to 1 %, because every duration in a bucket is within 1 % of the bucket's midpoint.
 """
 
 from __future__ import annotations
@@ -8,13 +8,16 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping
 
-STEP = math.log(1.02)
+LOG_BUCKET_WIDTH = math.log(1.02)
 MIN_S = 1e-6
-"""Shorter durations count as this, because clocks cannot measure them."""
+"""The shortest duration that the histogram distinguishes.
+
+Shorter durations are rounded up to it, because clocks cannot measure them.
+"""
 
 
 class Histogram:
-    """Durations in seconds."""
+    """A mergeable histogram of durations in seconds, with logarithmic buckets."""
 
     __slots__ = ("_counts", "_maximum", "_sum")
 
@@ -24,8 +27,11 @@ class Histogram:
         self._sum = 0.0
 
     def add(self, seconds: float) -> None:
-        """Count one duration; a negative one (from clocks of two processes) counts as 0."""
-        bucket = math.floor(math.log(max(seconds, MIN_S) / MIN_S) / STEP)
+        """Add one duration to the histogram.
+
+        A negative duration, which the clocks of two processes can produce, counts as 0.
+        """
+        bucket = math.floor(math.log(max(seconds, MIN_S) / MIN_S) / LOG_BUCKET_WIDTH)
         self._counts[bucket] = self._counts.get(bucket, 0) + 1
         self._maximum = max(self._maximum, seconds)
         self._sum += max(seconds, 0.0)
@@ -35,37 +41,40 @@ class Histogram:
 
     @property
     def maximum(self) -> float:
-        """The exact longest duration; 0 without any."""
+        """The exact longest duration in seconds, or 0 if the histogram is empty."""
         return self._maximum
 
     @property
     def mean(self) -> float:
-        """The mean; 0 without any duration."""
+        """The mean duration in seconds; 0 if the histogram is empty."""
         return self._sum / len(self) if self._counts else 0.0
 
-    def percentile(self, share: float) -> float:
-        """Return the duration that a `share` (0 to 1) of all do not exceed, within 1 %; 0 without any."""
-        wanted, seen = math.ceil(share * len(self)), 0
+    def percentile(self, quantile: float) -> float:
+        """Return the duration at a quantile (0 to 1), accurate to 1 %. Return 0 if the histogram is empty."""
+        rank, seen = math.ceil(quantile * len(self)), 0
         for bucket in sorted(self._counts):
             seen += self._counts[bucket]
-            if seen >= wanted:
-                return min(self._maximum, MIN_S * math.exp((bucket + 0.5) * STEP))
+            if seen >= rank:
+                return min(self._maximum, MIN_S * math.exp((bucket + 0.5) * LOG_BUCKET_WIDTH))
         return 0.0
 
     def merge(self, other: Histogram) -> None:
-        """Add the counts of `other`."""
+        """Add all durations of the histogram `other` to this histogram."""
         for bucket, count in other._counts.items():
             self._counts[bucket] = self._counts.get(bucket, 0) + count
         self._maximum = max(self._maximum, other._maximum)
         self._sum += other._sum
 
     def to_json(self) -> dict[str, object]:
-        """Return the histogram for another process."""
+        """Serialize the histogram as a JSON object, to send it to another process."""
         return {"most": self._maximum, "sum": self._sum, "counts": sorted(self._counts.items())}
 
     @classmethod
     def from_json(cls, fields: Mapping[str, object]) -> Histogram:
-        """Return the histogram of `to_json`. Only for data of our own processes."""
+        """Rebuild a histogram from the output of `to_json`.
+
+        Use it only for trusted data from the benchmark's own processes.
+        """
         histogram = cls()
         counts, maximum, total = fields["counts"], fields["most"], fields["sum"]
         assert (
@@ -76,9 +85,9 @@ class Histogram:
         return histogram
 
 
-def merge_histograms(parts: Iterable[Histogram]) -> Histogram:
+def merge_histograms(histograms: Iterable[Histogram]) -> Histogram:
     """Return the sum of all histograms."""
     total = Histogram()
-    for part in parts:
+    for part in histograms:
         total.merge(part)
     return total

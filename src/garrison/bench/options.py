@@ -1,4 +1,4 @@
-"""The options of a benchmark, and their check. Pure."""
+"""The options of a benchmark run, and their parsing and validation. Pure."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ ENROLL_PORT = 1515
 CONSOLE_PORT = 8443
 MAX_AGENTS = 1_000_000
 MAX_RATE = 10_000_000.0
-"""Events or connections per second."""
+"""The highest allowed rate of events or connections per second."""
 
 _SETTING = re.compile(r"[a-z_]{1,40}\.[a-z0-9_]{1,80}=\d{1,10}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BenchmarkTarget:
-    """One manager. `home` and `alerts` are set if it runs on this computer; `pids` are its main processes."""
+    """A manager under test. `home` and `alerts` are set if it runs on this machine; `pids` are its main processes."""
 
     address: str
     agent_port: int = AGENT_PORT
@@ -29,11 +29,11 @@ class BenchmarkTarget:
     alerts: Path | None = None
     pids: tuple[int, ...] = ()
     console: tuple[str, int] | None = None
-    """Address and port of its console; None without one."""
+    """The address and port of the manager's web console, or None if it has no console."""
 
     @property
-    def place(self) -> tuple[str, int]:
-        """Address and port for agents."""
+    def agent_endpoint(self) -> tuple[str, int]:
+        """The address and port that agents connect to."""
         return self.address, self.agent_port
 
     @property
@@ -68,14 +68,14 @@ class BenchmarkOptions:
     """`USER:PASSWORD` for the console."""
     connected: int = 1000
     alerts: int = 20_000
-    """Number of earlier alerts in the files of our own nodes."""
+    """Number of past alerts in the alert files of the nodes that the benchmark creates."""
     processes: int = 0
     kill_pids: tuple[int, ...] = ()
     kill_command: str | None = None
 
 
 def validate_options(options: BenchmarkOptions) -> None:
-    """Check the options; raises `Refused` with the name of a wrong one."""
+    """Raise `Refused` with the option's name if a benchmark option is invalid."""
     for name, value, minimum, maximum in (
         ("--agents", options.agents, 1, MAX_AGENTS),
         ("--seconds", options.seconds, 0.1, 86_400),
@@ -103,8 +103,11 @@ def validate_options(options: BenchmarkOptions) -> None:
             raise Refused(f"{name} {path}: no such file")
 
 
-def parse_rates(text: str) -> tuple[float, ...]:
-    """Return the rates of a text such as `1000,2000,5000`; raises `ValueError` for others."""
+def parse_event_rates(text: str) -> tuple[float, ...]:
+    """Parse a comma-separated list of event rates, such as `1000,2000,5000`.
+
+    Raise `ValueError` unless all are positive numbers.
+    """
     rates = tuple(float(word) for word in text.split(","))
     if not rates or not all(rate > 0 for rate in rates):
         raise ValueError(text)
@@ -112,7 +115,10 @@ def parse_rates(text: str) -> tuple[float, ...]:
 
 
 def parse_endpoint(text: str, default_port: int) -> tuple[str, int]:
-    """Return address and port of `ADDRESS`, `ADDRESS:PORT` or `[ADDRESS]:PORT`; raises `ValueError` for others."""
+    """Parse `ADDRESS`, `ADDRESS:PORT` or `[ADDRESS]:PORT` into an address and a port.
+
+    Raise `ValueError` for any other text.
+    """
     address, port = text, ""
     if text.startswith("["):
         address, closed, rest = text[1:].partition("]")

@@ -1,6 +1,6 @@
-"""Creates, starts and stops manager nodes for one run.
+"""Creates, starts and stops temporary local manager nodes for one benchmark run.
 
-Each node has its own loopback address, is a member of the engine, and can become the master.
+Each node has its own loopback address, is a member of the cluster engine, and can become the master.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ START_TIMEOUT_S = 120.0
 END_TIMEOUT_S = 60.0
 ENGINE_PORTS = (1516, 1517)
 API_PORT = 55000
-NO_LIMIT = "access:\n  max_request_per_minute: 0\n"
-"""A benchmark sends more requests than a user, so the rate limit is off."""
+NO_RATE_LIMIT_YAML = "access:\n  max_request_per_minute: 0\n"
+"""The `api.yaml` snippet that disables the API's rate limit, because a benchmark sends more requests than a user."""
 
 
 @dataclass(slots=True)
-class OwnNode:
-    """One node and its process."""
+class LocalNode:
+    """A manager node that the benchmark runs on this machine, and its process."""
 
     name: str
     address: str
@@ -53,12 +53,12 @@ class OwnNode:
 
     @property
     def pid(self) -> int:
-        """Its process id."""
+        """The id of the node's process."""
         assert self.process is not None
         return self.process.pid
 
     def kill(self) -> None:
-        """Kill node and engine member, as when a host fails."""
+        """Kill the node and its cluster engine process with SIGKILL, to simulate a host failure."""
         pids = [self.pid]
         engine = self.home / "queue/engine/engine.pid"
         if engine.is_file():
@@ -69,7 +69,7 @@ class OwnNode:
         self.process.wait(10)
 
     def stop(self) -> None:
-        """Stop the node; kill it when that takes too long."""
+        """Stop the node's process with SIGTERM, and kill the process if it does not exit within `END_TIMEOUT_S`."""
         if self.process is None or self.process.poll() is not None:
             return
         self.process.terminate()
@@ -79,7 +79,10 @@ class OwnNode:
             self.kill()
 
     def is_ready(self) -> bool:
-        """Return True when the node accepts agents; raises `Refused` with its output when it has ended."""
+        """Return True if the node accepts agents.
+
+        If the node's process has exited, raise `Refused` with the process's last output.
+        """
         if self.process is None or self.process.poll() is not None:
             log = self.home / "logs/terminal.log"
             raise Refused(f"{self.name} did not start:\n{log.read_text(errors='replace')[-2000:]}")
@@ -91,17 +94,20 @@ class OwnNode:
 
 @dataclass(slots=True, kw_only=True)
 class OwnNodes:
-    """All nodes of a run. `settings` are internal options, `component.option=number`."""
+    """The manager nodes that a benchmark run creates on this machine.
+
+    `settings` are internal options in the form `component.option=number`.
+    """
 
     folder: Path
     count: int
     ruleset: Path | None = None
     logall: bool = False
     settings: tuple[str, ...] = ()
-    nodes: list[OwnNode] = field(default_factory=list)
+    nodes: list[LocalNode] = field(default_factory=list)
     _ports: tuple[int, ...] = ()
 
-    def lay_out(self) -> None:
+    def create_node_home_directories(self) -> None:
         """Create a home folder for each node."""
         if self.count == 2:
             raise Refused("--nodes 2: two nodes cannot form a majority; use 1 or 3")
@@ -112,40 +118,42 @@ class OwnNodes:
         for number, address in enumerate(addresses):
             name = f"bench-{number + 1}"
             home = self.folder / name
-            self._init_home(name, home, address, ",".join(addresses), key)
+            self._init_node_home_directory(name, home, address, ",".join(addresses), key)
             if self.ruleset is not None:
                 install_ruleset(home, self.ruleset)
             if self.settings:
                 (home / "etc" / LOCAL_FILE).write_text("".join(f"{line}\n" for line in self.settings))
-            self.nodes.append(OwnNode(name, address, home))
+            self.nodes.append(LocalNode(name, address, home))
 
-    def _init_home(self, name: str, home: Path, address: str, members: str, key: str) -> None:
+    def _init_node_home_directory(
+        self, node_name: str, home: Path, address: str, member_addresses: str, cluster_key: str
+    ) -> None:
         agent_port, enroll_port, port, engine_port, api_port, console_port = self._ports
-        words = [
-            *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", "master",
-            "--bind", address, "--nodes", members, "--key", key, "--port", str(port),
+        command = [
+            *GARRISON, "init", "manager", "--home", str(home), "--node-name", node_name, "--node-type", "master",
+            "--bind", address, "--nodes", member_addresses, "--key", cluster_key, "--port", str(port),
             "--engine-port", str(engine_port), "--agent-port", str(agent_port), "--enroll-port", str(enroll_port),
             "--api-port", str(api_port), "--console-port", str(console_port), "--no-password",
         ]  # fmt: skip
         if self.logall:
-            words.append("--logall")
-        done = subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
-        if done.returncode != 0:
-            raise Refused(f"a home folder could not be created in {self.folder}: {done.stderr.strip()}")
+            command.append("--logall")
+        completed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        if completed.returncode != 0:
+            raise Refused(f"a home folder could not be created in {self.folder}: {completed.stderr.strip()}")
         with (home / "api/configuration/api.yaml").open("a") as file:
-            file.write(NO_LIMIT)
+            file.write(NO_RATE_LIMIT_YAML)
 
     async def start(self) -> float:
         """Start all nodes; return the seconds until all are ready."""
-        began = time.monotonic()
+        started_at = time.monotonic()
         for node in self.nodes:
             node.start()
         for node in self.nodes:
             await wait_until_ready(node)
-        return time.monotonic() - began
+        return time.monotonic() - started_at
 
-    def targets(self) -> tuple[BenchmarkTarget, ...]:
-        """Return the nodes as targets of a scenario."""
+    def list_benchmark_targets(self) -> tuple[BenchmarkTarget, ...]:
+        """Return a `BenchmarkTarget` for each local node, with its address, ports, alert file and process id."""
         return tuple(
             BenchmarkTarget(
                 address=node.address,
@@ -159,15 +167,15 @@ class OwnNodes:
             for node in self.nodes
         )
 
-    def end(self, *, keep: bool) -> None:
-        """Stop all nodes, and delete their folders unless `keep`."""
+    def stop(self, *, keep_folders: bool) -> None:
+        """Stop all nodes, and delete their folders unless `keep_folders` is set."""
         for node in self.nodes:
             node.stop()
-        if not keep:
+        if not keep_folders:
             shutil.rmtree(self.folder, ignore_errors=True)
 
 
-async def wait_until_ready(node: OwnNode) -> None:
+async def wait_until_ready(node: LocalNode) -> None:
     """Wait until the node is ready; raises `Refused` after START_TIMEOUT_S."""
     deadline = time.monotonic() + START_TIMEOUT_S
     while not await asyncio.to_thread(node.is_ready):
@@ -177,7 +185,7 @@ async def wait_until_ready(node: OwnNode) -> None:
 
 
 def install_ruleset(home: Path, folder: Path) -> None:
-    """Replace the node's starter ruleset with that of `folder` (decoders/, rules/, lists/)."""
+    """Replace the node's starter ruleset with the `decoders/`, `rules/` and `lists/` subfolders of `folder`."""
     if not (folder / "rules").is_dir() or not (folder / "decoders").is_dir():
         raise Refused(f"--ruleset {folder}: this folder needs decoders/ and rules/")
     for name in ("decoders", "rules"):
@@ -200,11 +208,15 @@ def install_ruleset(home: Path, folder: Path) -> None:
 
 
 def find_free_ports(addresses: list[str]) -> tuple[int, ...]:
-    """Return free ports for agents, enrollment, engine (two), API and console; the usual ones if they are free."""
-    wanted = (AGENT_PORT, ENROLL_PORT, *ENGINE_PORTS, API_PORT, CONSOLE_PORT)
-    if all(is_port_free(address, port) for address in addresses for port in wanted):
-        return wanted
-    probes = [socket.socket() for _ in wanted]
+    """Return six free ports: one for agents, one for enrollment, two for the cluster engine, one for the API and one
+    for the console.
+
+    The default ports are used if all are free.
+    """
+    default_ports = (AGENT_PORT, ENROLL_PORT, *ENGINE_PORTS, API_PORT, CONSOLE_PORT)
+    if all(is_port_free(address, port) for address in addresses for port in default_ports):
+        return default_ports
+    probes = [socket.socket() for _ in default_ports]
     try:
         for probe in probes:
             probe.bind((addresses[0], 0))

@@ -16,18 +16,21 @@ from dataclasses import dataclass
 from garrison.core.errors import Refused
 
 RESERVED_FILES = 128
-"""Open files of a process besides its connections."""
+"""The number of file descriptors that each load process reserves for purposes other than agent connections."""
 
 AGENTS_PER_SOURCE = 500
-"""Managers serve agents by source address."""
+"""Number of simulated agents that share one source IP address.
+
+Managers group the agents that they serve by source address.
+"""
 
 MAX_PROCESSES = 64
 EVENTS_PER_PROCESS = 20_000
-"""Events per second that one process can send in time."""
+"""The number of events per second that one load process can send without falling behind."""
 
 AGENTS_PER_PROCESS = 15_000
-SOURCES = ipaddress.IPv4Address("127.90.0.1")
-"""The first source address on loopback, away from the usual addresses of nodes."""
+FIRST_SOURCE_ADDRESS = ipaddress.IPv4Address("127.90.0.1")
+"""The first loopback address that simulated agents connect from. It lies outside the addresses that nodes usually use."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,9 +44,11 @@ class LoadLimits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentSlice:
-    """The agents of one process: `first` to `first + count - 1`, in groups of AGENTS_PER_SOURCE for each source address.
+    """The range of simulated agents that one load process runs: `count` agents, starting at index `first`.
 
-    Without sources, the kernel chooses the address.
+    Each address in `sources` is used by `AGENTS_PER_SOURCE` agents.
+
+    If `sources` is empty, the kernel chooses the source address.
     """
 
     number: int
@@ -60,59 +65,79 @@ def is_loopback(address: str) -> bool:
         return False
 
 
-def distribute_agents(
-    agents: int, limits: LoadLimits, managers: Sequence[str], *, events_per_s: float = 0.0, processes: int = 0
+def distribute_agents_over_processes(
+    agent_count: int,
+    limits: LoadLimits,
+    manager_addresses: Sequence[str],
+    *,
+    events_per_s: float = 0.0,
+    process_count: int = 0,
 ) -> tuple[AgentSlice, ...]:
-    """Return the agents of each process. Raises `Refused` with the exceeded limit and a solution.
+    """Split the simulated agents among load processes, and return each process's range of agents and source addresses.
 
-    `processes` 0 means as few as the limits and the rate allow.
+    If a limit is exceeded, raise `Refused` naming the limit and a remedy.
+
+    If `process_count` is 0, use the fewest processes that the limits and the event rate allow.
     """
-    of_process = limits.files - RESERVED_FILES
-    if of_process < 1:
+    connections_per_process = limits.files - RESERVED_FILES
+    if connections_per_process < 1:
         raise Refused(f"a process may open {limits.files} files, too few for any agent: raise ulimit -n")
-    minimum = max(1, -(-agents // of_process))
-    wanted = max(minimum, -(-agents // AGENTS_PER_PROCESS), round(events_per_s / EVENTS_PER_PROCESS + 0.49))
-    if processes and processes < minimum:
+    minimum = max(1, -(-agent_count // connections_per_process))
+    default_count = max(
+        minimum, -(-agent_count // AGENTS_PER_PROCESS), round(events_per_s / EVENTS_PER_PROCESS + 0.49)
+    )
+    if process_count and process_count < minimum:
         raise Refused(
-            f"{agents} agents need {minimum} processes, as each may open {limits.files} files: "
+            f"{agent_count} agents need {minimum} processes, as each may open {limits.files} files: "
             f"give --processes {minimum} or more, or raise ulimit -n"
         )
-    count = processes or wanted
+    count = process_count or default_count
     if count > MAX_PROCESSES:
         raise Refused(
-            f"{agents} agents would need {count} processes of at most {of_process} connections; "
+            f"{agent_count} agents would need {count} processes of at most {connections_per_process} connections; "
             f"{MAX_PROCESSES} is the maximum: raise ulimit -n (now {limits.files})"
         )
-    count = max(1, min(count, agents))
-    return tuple(_build_agent_slice(number, agents, count, limits, managers) for number in range(count))
-
-
-def _build_agent_slice(
-    number: int, agents: int, processes: int, limits: LoadLimits, managers: Sequence[str]
-) -> AgentSlice:
-    first, last = number * agents // processes, (number + 1) * agents // processes
-    if not all(map(is_loopback, managers)):
-        if agents > limits.ports:
-            raise Refused(
-                f"{agents} connections to another host need as many ports of this one, which has {limits.ports} "
-                "(net.ipv4.ip_local_port_range): widen the range, or run the benchmark on the manager's machine"
-            )
-        return AgentSlice(number=number, first=first, count=last - first, sources=())
-    if limits.ports < AGENTS_PER_SOURCE:
-        raise Refused(f"an address has only {limits.ports} ports here: widen net.ipv4.ip_local_port_range")
-    needed = -(-(last - first) // AGENTS_PER_SOURCE) if last > first else 1
-    base = SOURCES + number * 256
-    return AgentSlice(
-        number=number,
-        first=first,
-        count=last - first,
-        sources=tuple(str(base + place) for place in range(needed)),
+    count = max(1, min(count, agent_count))
+    return tuple(
+        _build_agent_slice(number, agent_count, count, limits, manager_addresses) for number in range(count)
     )
 
 
-def count_due_events(target: float, done: int, behind: int) -> int:
-    """Return how many events are due now: `target` should have been sent, `done` were.
+def _build_agent_slice(
+    process_index: int,
+    agent_count: int,
+    process_count: int,
+    limits: LoadLimits,
+    manager_addresses: Sequence[str],
+) -> AgentSlice:
+    first, last = (
+        process_index * agent_count // process_count,
+        (process_index + 1) * agent_count // process_count,
+    )
+    if not all(map(is_loopback, manager_addresses)):
+        if agent_count > limits.ports:
+            raise Refused(
+                f"{agent_count} connections to another host need as many ports of this one, which has {limits.ports} "
+                "(net.ipv4.ip_local_port_range): widen the range, or run the benchmark on the manager's machine"
+            )
+        return AgentSlice(number=process_index, first=first, count=last - first, sources=())
+    if limits.ports < AGENTS_PER_SOURCE:
+        raise Refused(f"an address has only {limits.ports} ports here: widen net.ipv4.ip_local_port_range")
+    needed = -(-(last - first) // AGENTS_PER_SOURCE) if last > first else 1
+    base = FIRST_SOURCE_ADDRESS + process_index * 256
+    return AgentSlice(
+        number=process_index,
+        first=first,
+        count=last - first,
+        sources=tuple(str(base + offset) for offset in range(needed)),
+    )
 
-    Returns at most `behind`, so that a delayed process sends more slowly instead of a burst.
+
+def count_due_events(expected_total: float, sent: int, max_burst: int) -> int:
+    """Return how many events to send now.
+
+    `expected_total` events should have been sent by now, and `sent` events have been sent.
+
+    The result is capped at `max_burst`, so that a delayed process does not send its whole backlog at once.
     """
-    return max(0, min(int(target) - done, behind))
+    return max(0, min(int(expected_total) - sent, max_burst))

@@ -1,4 +1,4 @@
-"""The result of a benchmark: figures, steps, processes and problems; as JSON and back. Pure.
+"""The result of a benchmark (measurements, steps, processes and problems), and its JSON encoding. Pure.
 
 {"garrison_bench": 1, "scenario": "steady", "figures": {"connects": {"value": 240.1, "unit": "1/s", ...}}, ...}
 """
@@ -13,13 +13,16 @@ from typing import Any, Literal
 from garrison.bench.histogram import Histogram
 from garrison.core.errors import Refused
 
-FORM = 1
+FORMAT_VERSION = 1
 Better = Literal["more", "less", ""]
 
 
 @dataclass(frozen=True, slots=True)
 class ResultFigure:
-    """One value. `better` is the direction of an improvement; empty for a neutral figure. None is unknown."""
+    """One benchmark measurement; a `value` of None is unknown.
+
+    `better` is "more" if a higher value is better, "less" if a lower value is better, and otherwise empty.
+    """
 
     value: float | None
     unit: str = ""
@@ -27,14 +30,15 @@ class ResultFigure:
 
 
 Step = Mapping[str, float | str]
-"""A row of figures by name. The first one is the subject of the row."""
+"""One row of a benchmark's result table: measurements by column name. The first column is the row's label."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Result:
-    """The result of one run.
+    """The result of one benchmark run.
 
-    `wish` holds its options, `steps` rows of the same figures. A run with `problems` has failed.
+    `wish` holds the run's options, and `steps` the rows of a table of repeated measurements. A run with `problems` has
+    failed.
     """
 
     scenario: str
@@ -46,27 +50,32 @@ class Result:
     processes: list[dict[str, Any]] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
 
-    def note(self, name: str, value: float | None, unit: str = "", better: Better = "") -> None:
-        """Add a figure; the table shows figures in the order of these calls."""
+    def record_measurement(self, name: str, value: float | None, unit: str = "", better: Better = "") -> None:
+        """Add a named measurement to the benchmark result.
+
+        The report lists measurements in the order in which they were added.
+        """
         self.figures[name] = ResultFigure(value, unit, better)
 
-    def record_durations(self, name: str, times: Histogram) -> None:
-        """Add median, 99th percentile and maximum of durations, if there are any."""
-        if len(times):
-            self.note(f"{name}, median", times.percentile(0.5), "s", "less")
-            self.note(f"{name}, 99 %", times.percentile(0.99), "s", "less")
-            self.note(f"{name}, most", times.maximum, "s", "less")
+    def record_duration_percentiles(self, name: str, histogram: Histogram) -> None:
+        """Add the median, 99th percentile and maximum of a histogram to the benchmark result, unless the histogram is
+        empty.
+        """
+        if len(histogram):
+            self.record_measurement(f"{name}, median", histogram.percentile(0.5), "s", "less")
+            self.record_measurement(f"{name}, 99 %", histogram.percentile(0.99), "s", "less")
+            self.record_measurement(f"{name}, most", histogram.maximum, "s", "less")
 
     def to_json(self) -> str:
-        """Return the text of a result file."""
-        return json.dumps({"garrison_bench": FORM, **asdict(self)}, indent=1, default=str) + "\n"
+        """Serialize the benchmark result as the JSON text of a result file."""
+        return json.dumps({"garrison_bench": FORMAT_VERSION, **asdict(self)}, indent=1, default=str) + "\n"
 
 
-def read_result(text: str, path: str) -> Result:
-    """Return the result in a text of `to_json`; raises `Refused` with `path` for any other."""
+def parse_result(text: str, path: str) -> Result:
+    """Parse the JSON text of a benchmark result file. Raise `Refused` naming `path` if the text is not such a file."""
     try:
         fields = json.loads(text)
-        if not isinstance(fields, dict) or fields.pop("garrison_bench") != FORM:
+        if not isinstance(fields, dict) or fields.pop("garrison_bench") != FORMAT_VERSION:
             raise ValueError("another format")
         figures: Mapping[str, Mapping[str, Any]] = fields.pop("figures")
         result = Result(**fields)

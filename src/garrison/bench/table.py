@@ -8,7 +8,7 @@ from garrison.bench.result import Result, ResultFigure
 
 
 def format_number(value: float) -> str:
-    """Return at least three digits of a value, never as 1e+05: 0.00123, 1.23, 12.3, 123, 12,300."""
+    """Format a number with about three significant digits and no exponent: 0.00123, 1.23, 12.3, 123, 12,300."""
     if value == 0:
         return "0"
     size = abs(value)
@@ -18,24 +18,24 @@ def format_number(value: float) -> str:
     return f"{value:.{digits}f}"
 
 
-def format_figure(figure: ResultFigure) -> str:
-    """Return a value with its unit; short times are in milliseconds."""
-    if figure.value is None:
+def format_measurement(measurement: ResultFigure) -> str:
+    """Format a benchmark measurement with its unit. Times below one second are shown in milliseconds."""
+    if measurement.value is None:
         return "unknown"
-    if figure.unit == "s" and 0 < abs(figure.value) < 1:
-        return f"{format_number(figure.value * 1000)} ms"
-    return f"{format_number(figure.value)} {figure.unit}".rstrip()
+    if measurement.unit == "s" and 0 < abs(measurement.value) < 1:
+        return f"{format_number(measurement.value * 1000)} ms"
+    return f"{format_number(measurement.value)} {measurement.unit}".rstrip()
 
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Return rows as lines: the first column aligned to the left, the others to the right."""
+    """Format the rows as aligned text lines. The first column is left-aligned, and the others are right-aligned."""
     if not rows:
         return []
-    widths = [max(len(row[place]) for row in rows) for place in range(len(rows[0]))]
+    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
     return [
         "  ".join(
-            cell.ljust(width) if place == 0 else cell.rjust(width)
-            for place, (cell, width) in enumerate(zip(row, widths, strict=True))
+            cell.ljust(width) if column == 0 else cell.rjust(width)
+            for column, (cell, width) in enumerate(zip(row, widths, strict=True))
         ).rstrip()
         for row in rows
     ]
@@ -46,10 +46,12 @@ def _format_cell(value: float | str) -> str:
 
 
 def format_result(result: Result) -> str:
-    """Return the complete result: figures, steps, processes, problems."""
+    """Format a benchmark result as text: its measurements, its result table, the resource use of each process, and its
+    problems.
+    """
     parts = [
         [f"{result.scenario}"],
-        format_table([[name, format_figure(figure)] for name, figure in result.figures.items()]),
+        format_table([[name, format_measurement(figure)] for name, figure in result.figures.items()]),
     ]
     if result.steps:
         names = list(result.steps[0])

@@ -13,8 +13,8 @@ PID_FOLDERS = ("var/run", "queue/engine")
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
-def find_pids_of_home(home: Path) -> set[int]:
-    """Return the running processes with a pid file in a manager's home, ours or a stock one."""
+def find_running_pids_from_pid_files(home: Path) -> set[int]:
+    """Return the pids of the running processes that have a pid file in a Garrison or Wazuh manager's home directory."""
     pids = set()
     for folder in PID_FOLDERS:
         for path in (home / folder).glob("*.pid"):
@@ -27,19 +27,22 @@ def find_pids_of_home(home: Path) -> set[int]:
     return pids
 
 
-def read_usage(roots: Iterable[int]) -> dict[int, UsageReading]:
-    """Return readings of these processes and their descendants, without those that have just ended."""
+def read_process_tree_usage(root_pids: Iterable[int]) -> dict[int, UsageReading]:
+    """Read the CPU and memory use of these processes and their descendants.
+
+    Processes that have just exited are skipped.
+    """
     readings = {}
-    for pid in find_process_tree(set(roots), _read_parent_pids()):
+    for pid in find_process_tree(set(root_pids), _read_parent_pids()):
         reading = _read_process_usage(pid)
         if reading is not None:
             readings[pid] = reading
     return readings
 
 
-def cpu_until_now(roots: Iterable[int]) -> float:
+def read_total_cpu_s(root_pids: Iterable[int]) -> float:
     """Return the CPU seconds of these processes and their descendants, including ended ones."""
-    stats = (_read_stat_fields(pid) for pid in find_process_tree(set(roots), _read_parent_pids()))
+    stats = (_read_stat_fields(pid) for pid in find_process_tree(set(root_pids), _read_parent_pids()))
     return sum(sum(map(int, fields[11:15])) for fields in stats if fields) / _TICKS
 
 
@@ -52,7 +55,7 @@ def _read_parent_pids() -> dict[int, int]:
 
 
 def _read_stat_fields(pid: int) -> list[str]:
-    """Return the fields of `stat` after the name: state, parent, ..."""
+    """Return the fields of `/proc/PID/stat` after the process name, or an empty list if the file cannot be read."""
     try:
         return (PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
     except (OSError, UnicodeDecodeError):
@@ -64,7 +67,7 @@ def _read_process_usage(pid: int) -> UsageReading | None:
     if not fields:
         return None
     try:
-        words = (folder / "cmdline").read_bytes().decode("utf-8", "replace").rstrip("\0").split("\0")
+        argv = (folder / "cmdline").read_bytes().decode("utf-8", "replace").rstrip("\0").split("\0")
         pss = next(
             (line for line in (folder / "smaps_rollup").read_text().splitlines() if line.startswith("Pss:")),
             "",
@@ -74,7 +77,7 @@ def _read_process_usage(pid: int) -> UsageReading | None:
     cpu_s = (int(fields[11]) + int(fields[12])) / _TICKS
     return UsageReading(
         pid=pid,
-        name=format_process_name(words),
+        name=format_process_name(argv),
         cpu_s=cpu_s,
         pss_bytes=int(pss.split()[1]) * 1024 if pss else 0,
         ended_cpu_s=(int(fields[13]) + int(fields[14])) / _TICKS,

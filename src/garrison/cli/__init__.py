@@ -1,1 +1,1 @@
-"""The command line: thin programs over the public parts below."""
+"""The command-line programs: thin wrappers around the other packages."""

@@ -24,14 +24,14 @@ from garrison.agent.enroll import (
     DEFAULT_PORT,
     EnrollmentRequest,
     OperatorLine,
-    agent_name,
-    ip_field,
+    build_ip_field,
+    choose_agent_name,
     parse_password,
 )
 from garrison.agent.enroll_client import request_key
 from garrison.agent.store import AgentStore, read_text
-from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import find_home
+from garrison.cli.terminal.output import run_cli_with_error_handling
+from garrison.cluster.control.client import find_home_directory
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.version import PROTOCOL
@@ -39,7 +39,7 @@ from garrison.core.version import PROTOCOL
 TOOL = "agent-auth"
 VERSION = f"v{PROTOCOL}"
 PASSWORD_FILE = "etc/authd.pass"
-LETTERS = "Vhdtag:D:m:p:n:A:c:v:x:k:P:G:I:i"
+SHORT_OPTIONS = "Vhdtag:D:m:p:n:A:c:v:x:k:P:G:I:i"
 
 HELP = f"""
 Wazuh {VERSION} - Garrison
@@ -92,26 +92,26 @@ class AuthOptions:
 
 
 _FLAGS = {"-V": "version", "-h": "help", "-d": "debug", "-t": "test", "-a": "auto", "-i": "source_ip"}
-_TEXTS = {
+_VALUE_OPTIONS = {
     "-D": "home", "--home": "home", "-m": "manager", "-A": "name", "-c": "ciphers", "-v": "ca",
     "-x": "certificate", "-k": "key", "-P": "password", "-G": "groups", "-I": "ip",
 }  # fmt: skip
 
 
 def parse_options(arguments: Sequence[str]) -> AuthOptions:
-    """Return the options of a command line. Raises `ValueError` with a text for the operator."""
+    """Parse the command line of `agent-auth`. Raise `ValueError` with a message for the operator if it is invalid."""
     try:
-        given, rest = getopt.getopt(list(arguments), LETTERS, ["home="])
+        parsed, rest = getopt.getopt(list(arguments), SHORT_OPTIONS, ["home="])
     except getopt.GetoptError as error:
         raise ValueError(error.msg) from error
     if rest:
         raise ValueError(f"unexpected argument '{rest[0]}'")
     options = AuthOptions()
-    for flag, value in given:
+    for flag, value in parsed:
         if flag in _FLAGS:
             setattr(options, _FLAGS[flag], True)
-        elif flag in _TEXTS:
-            setattr(options, _TEXTS[flag], value)
+        elif flag in _VALUE_OPTIONS:
+            setattr(options, _VALUE_OPTIONS[flag], value)
         elif flag == "-p":
             options.port = _parse_number(value, 1, 65535, "Invalid port: {}")
         elif flag == "-n":
@@ -121,29 +121,27 @@ def parse_options(arguments: Sequence[str]) -> AuthOptions:
     return options
 
 
-def _parse_number(text: str, minimum: int, maximum: int, complaint: str) -> int:
-    if text.isascii() and text.isdigit() and minimum <= int(text[:12]) <= maximum:
-        return int(text)
-    raise ValueError(complaint.format(text))
+def _parse_number(option_value: str, minimum: int, maximum: int, error_template: str) -> int:
+    if option_value.isascii() and option_value.isdigit() and minimum <= int(option_value[:12]) <= maximum:
+        return int(option_value)
+    raise ValueError(error_template.format(option_value))
 
 
 class ToolOutput:
     """Writes log lines to standard error and to the home's log."""
 
-    def __init__(self, home: Path, *, shows_place: bool) -> None:
+    def __init__(self, home: Path, *, shows_source_location: bool) -> None:
         self._log = home / "logs/ossec.log"
-        self._shows_place = shows_place
+        self._shows_source_location = shows_source_location
 
     def __call__(self, line: OperatorLine) -> None:
-        place = ""
-        if self._shows_place and (frame := inspect.currentframe()) and frame.f_back:
+        source_location = ""
+        if self._shows_source_location and (frame := inspect.currentframe()) and frame.f_back:
             code = frame.f_back.f_code
-            place = (
+            source_location = (
                 f"[{os.getpid()}] {Path(code.co_filename).name}:{frame.f_back.f_lineno} at {code.co_name}()"
             )
-        text = (
-            f"{datetime.now():%Y/%m/%d %H:%M:%S} {TOOL}{place}: {line.level}: {printable(line.text, None)}\n"
-        )
+        text = f"{datetime.now():%Y/%m/%d %H:%M:%S} {TOOL}{source_location}: {line.level}: {printable(line.text, None)}\n"
         sys.stderr.write(text)
         if self._log.parent.is_dir():
             try:
@@ -160,7 +158,7 @@ class ToolOutput:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Return 0 when a key was stored and after -V or -t; 1 otherwise."""
+    """Run `agent-auth`. Return exit status 0 if a key was stored or after `-V` or `-t`, otherwise 1."""
     try:
         options = parse_options(sys.argv[1:] if arguments is None else arguments)
     except ValueError as error:
@@ -173,8 +171,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.help:
         print(HELP)
         return 1
-    home = find_home(options.home or None)
-    output = ToolOutput(home, shows_place=options.debug)
+    home = find_home_directory(options.home or None)
+    output = ToolOutput(home, shows_source_location=options.debug)
     try:
         return _enroll(options, home, output)
     except (PeerError, StoreError) as error:
@@ -218,11 +216,11 @@ def _build_enrollment_request(
     return EnrollmentRequest(
         address=options.manager,
         port=options.port,
-        name=agent_name(options.name or None, socket.gethostname(), allows_localhost=True),
+        name=choose_agent_name(options.name or None, socket.gethostname(), allows_localhost=True),
         version=VERSION,
         groups=tuple(options.groups.split(",")) if options.groups else (),
-        ip=ip_field(options.ip or None, use_source_ip=options.source_ip),
-        key_hash=key.hash() if key else None,
+        ip=build_ip_field(options.ip or None, use_source_ip=options.source_ip),
+        key_hash=key.key_hash() if key else None,
         password=password,
         ciphers=options.ciphers,
         ca_path=options.ca,
@@ -234,4 +232,4 @@ def _build_enrollment_request(
 
 
 if __name__ == "__main__":
-    sys.exit(run_tool(main))
+    sys.exit(run_cli_with_error_handling(main))

@@ -11,9 +11,9 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from garrison.cli.stock_tool import print_worker_name
-from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
+from garrison.cli.stock_tool import print_notice_if_run_on_worker
+from garrison.cli.terminal.output import run_cli_with_error_handling
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home_directory
 from garrison.cluster.rpc.groups import (
     AddGroup,
     AssignGroup,
@@ -51,7 +51,7 @@ class BadOptions(Exception):
 
 
 def make_parser() -> argparse.ArgumentParser:
-    """Return the parser of the tool."""
+    """Return the command-line argument parser of `agent_groups`."""
     parser = argparse.ArgumentParser(prog="agent_groups.py", add_help=False)
     parser.add_argument("-l", "--list", action="store_true")
     parser.add_argument("-c", "--list-files", action="store_true")
@@ -70,11 +70,11 @@ def make_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Return 0 on success, 1 for every error."""
+    """Run `agent_groups`. Return exit status 0 on success, and 1 on any error."""
     options = make_parser().parse_args(arguments)
-    home = find_home(options.home)
+    home = find_home_directory(options.home)
     try:
-        print(_run(options, home))
+        print(_run_selected_action(options, home))
     except BadOptions as reason:
         print(f"Invalid options: {reason}\nTry '--help' for more information.\n")
         return 1
@@ -90,15 +90,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _run(options: argparse.Namespace, home: Path) -> str:
+def _run_selected_action(options: argparse.Namespace, home: Path) -> str:
     group: str | None = options.group_id
     agent: str | None = options.agent_id.zfill(3) if options.agent_id else None
     if options.usage:
         return USAGE.format(name="agent_groups.py")
     if options.add:
-        return _add_group_or_membership(options, home, agent, group)
+        return _create_group_or_assign_agent(options, home, agent, group)
     if options.remove:
-        return _remove_group_or_membership(options, home, agent, group)
+        return _delete_group_or_unassign_agent(options, home, agent, group)
     if options.list_files:
         if group is None:
             raise BadOptions("Missing group.")
@@ -106,7 +106,11 @@ def _run(options: argparse.Namespace, home: Path) -> str:
     if options.show_group or options.show_sync:
         if agent is None:
             raise BadOptions("Missing agent ID.")
-        return _show_group(home, agent) if options.show_group else _show_sync(home, agent)
+        return (
+            _describe_agent_groups(home, agent)
+            if options.show_group
+            else _describe_agent_sync_state(home, agent)
+        )
     if agent is not None:
         raise BadOptions("Bad argument combination.")
     return _list_group_agents(home, group) if group is not None else _list_groups(home)
@@ -140,18 +144,18 @@ def _list_group_files(home: Path, group: str) -> str:
     return "\n".join([f"{len(files)} files for '{group}' group:", *rows, *excluded])
 
 
-def _show_group(home: Path, agent: str) -> str:
-    membership = call_control_socket(home, ShowMembership(agent))
+def _describe_agent_groups(home: Path, agent_id: str) -> str:
+    membership = call_control_socket(home, ShowMembership(agent_id))
     groups = ", ".join(membership.groups) or "Null"
-    return f"The agent '{membership.name}' with ID '{agent}' belongs to groups: {groups}."
+    return f"The agent '{membership.name}' with ID '{agent_id}' belongs to groups: {groups}."
 
 
-def _show_sync(home: Path, agent: str) -> str:
-    synced = call_control_socket(home, ShowGroupSync(agent)).synced
-    return f"Agent '{agent}' is {'' if synced else 'not '}synchronized. "
+def _describe_agent_sync_state(home: Path, agent_id: str) -> str:
+    synced = call_control_socket(home, ShowGroupSync(agent_id)).synced
+    return f"Agent '{agent_id}' is {'' if synced else 'not '}synchronized. "
 
 
-def _add_group_or_membership(
+def _create_group_or_assign_agent(
     options: argparse.Namespace, home: Path, agent: str | None, group: str | None
 ) -> str:
     if group is None:
@@ -159,17 +163,17 @@ def _add_group_or_membership(
     if agent is None:
         if not _prompt_for_confirmation(options, f"Do you want to create the group '{group}'?"):
             return "Cancelled."
-        _send_change(home, AddGroup(group))
+        _send_group_change_request(home, AddGroup(group))
         return f"Group '{group}' created."
     if not _prompt_for_confirmation(
         options, f"Do you want to add the group '{group}' to the agent '{agent}'?"
     ):
         return "Cancelled."
-    _send_change(home, AssignGroup(agent, group, options.force))
+    _send_group_change_request(home, AssignGroup(agent, group, options.force))
     return f"Group '{group}' added to agent '{agent}'."
 
 
-def _remove_group_or_membership(
+def _delete_group_or_unassign_agent(
     options: argparse.Namespace, home: Path, agent: str | None, group: str | None
 ) -> str:
     if agent is None and group is None:
@@ -177,29 +181,29 @@ def _remove_group_or_membership(
     if agent is None:
         if not _prompt_for_confirmation(options, f"Do you want to remove the '{group}' group?"):
             return "Cancelled."
-        _send_change(home, RemoveGroup(group or ""))
+        _send_group_change_request(home, RemoveGroup(group or ""))
         return f"Group {group} removed."
-    question = (
+    prompt = (
         f"Do you want to delete the group '{group}' of agent '{agent}'?"
         if group
         else f"Do you want to delete all groups of agent '{agent}'?"
     )
-    if not _prompt_for_confirmation(options, question):
+    if not _prompt_for_confirmation(options, prompt):
         return "Cancelled."
-    removed = _send_change(home, UnassignGroup(agent, group)).removed
+    removed = _send_group_change_request(home, UnassignGroup(agent, group)).removed
     return "\n".join(f"Agent '{agent}' removed from {name}." for name in removed)
 
 
-def _send_change(home: Path, request: Request[A]) -> A:
-    """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = call_control_socket(home, request)
-    print_worker_name("agent_groups", home)
-    return answer
+def _send_group_change_request(home: Path, request: Request[A]) -> A:
+    """Send a group change to the local node, and return its response. If that node is a worker, print its name."""
+    response = call_control_socket(home, request)
+    print_notice_if_run_on_worker("agent_groups", home)
+    return response
 
 
-def _prompt_for_confirmation(options: argparse.Namespace, request: str) -> bool:
-    return bool(options.quiet) or input(f"{request} [y/N]: ") in ("y", "Y")
+def _prompt_for_confirmation(options: argparse.Namespace, prompt: str) -> bool:
+    return bool(options.quiet) or input(f"{prompt} [y/N]: ") in ("y", "Y")
 
 
 if __name__ == "__main__":
-    sys.exit(run_tool(main))
+    sys.exit(run_cli_with_error_handling(main))

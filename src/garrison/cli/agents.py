@@ -8,8 +8,8 @@ import sys
 from collections.abc import Iterator
 
 from garrison.cli.target.client import CommandTarget, ItemPage, QueryValues
-from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cli.target.options import add_target_options, create_target_node_client
+from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import Refused
@@ -20,8 +20,8 @@ COLUMNS = {
     "system": "os.name", "last keepalive": "lastKeepAlive",
 }  # fmt: skip
 STATES = ("active", "pending", "disconnected", "never_connected")
-MAX_IDS_IN_CALL = 500
-"""Agent ids in one call of the API, so that proxies accept the request line."""
+MAX_IDS_PER_REQUEST = 500
+"""Maximum number of agent ids in one API request, so that proxies accept the request line."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -51,62 +51,73 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0, or 1 when the command failed for some agents."""
-    target = find_target(options)
+    """Run a `garrison agents` subcommand. Return exit status 0, or 1 if it failed for some agents."""
+    target = create_target_node_client(options)
     if options.action == "list":
         return _list_agents(target, options)
     if options.action == "show":
         return _show_agent(target, options)
-    ids = list(dict.fromkeys(agent_id_of(target, word) for word in options.agents))
+    ids = list(dict.fromkeys(resolve_agent_id(target, id_or_name) for id_or_name in options.agents))
     query: QueryValues
     match options.action:
         case "restart":
-            method, path, query, done = "PUT", "/agents/restart", {}, "Told to restart"
+            method, path, query, success_label = "PUT", "/agents/restart", {}, "Told to restart"
         case "assign":
-            method, path, query, done = (
+            method, path, query, success_label = (
                 "PUT",
                 "/agents/group",
                 {"group_id": options.group},
                 "Added to the group",
             )
         case "unassign":
-            method, path, query, done = (
+            method, path, query, success_label = (
                 "DELETE",
                 "/agents/group",
                 {"group_id": options.group},
                 "Removed from the group",
             )
         case _:
-            confirm(options, f"Delete the agents {', '.join(ids)} (cluster of {target})?", is_required=True)
-            method, path, query, done = "DELETE", "/agents", {"status": "all", "older_than": "0s"}, "Deleted"
+            require_operator_confirmation(
+                options,
+                f"Delete the agents {', '.join(ids)} (cluster of {target})?",
+                is_required_without_terminal=True,
+            )
+            method, path, query, success_label = (
+                "DELETE",
+                "/agents",
+                {"status": "all", "older_than": "0s"},
+                "Deleted",
+            )
     changed, status = [], 0
     try:
-        for start in range(0, len(ids), MAX_IDS_IN_CALL):
-            some = ",".join(ids[start : start + MAX_IDS_IN_CALL])
-            page = target.call(method, path, {**query, "agents_list": some}, kind=ItemPage[str])
+        for start in range(0, len(ids), MAX_IDS_PER_REQUEST):
+            id_batch = ",".join(ids[start : start + MAX_IDS_PER_REQUEST])
+            page = target.call_api(
+                method, path, {**query, "agents_list": id_batch}, response_type=ItemPage[str]
+            )
             changed += page.affected_items
-            status |= _print_failures(page)
+            status |= _print_failed_items(page)
     finally:  # the operator learns of the finished part also after an error
         if options.json:
             print_json(changed)
         elif changed:
-            print(f"{done}: {', '.join(changed)}")
+            print(f"{success_label}: {', '.join(changed)}")
     return status
 
 
 def _find_agents(target: CommandTarget, query: QueryValues) -> ItemPage[Document]:
-    page: ItemPage[Document] = target.call("GET", "/agents", query, kind=ItemPage[Document])
+    page: ItemPage[Document] = target.call_api("GET", "/agents", query, response_type=ItemPage[Document])
     return page
 
 
-def agent_id_of(target: CommandTarget, word: str) -> str:
-    """Return the id for an agent's number or name; `Refused` for an unknown name."""
-    if re.fullmatch(r"[0-9]{1,8}", word):
-        return word.zfill(3)
-    for agent in _find_agents(target, {"name": word, "select": "name"}).affected_items:
-        if agent.get("name") == word:
+def resolve_agent_id(target: CommandTarget, id_or_name: str) -> str:
+    """Return the agent id for a number or an agent name. Raise `Refused` if no agent has that name."""
+    if re.fullmatch(r"[0-9]{1,8}", id_or_name):
+        return id_or_name.zfill(3)
+    for agent in _find_agents(target, {"name": id_or_name, "select": "name"}).affected_items:
+        if agent.get("name") == id_or_name:
             return str(agent.get("id"))
-    raise Refused(f"no agent has the name '{word}'; see garrison agents list")
+    raise Refused(f"no agent has the name '{id_or_name}'; see garrison agents list")
 
 
 def _list_agents(target: CommandTarget, options: argparse.Namespace) -> int:
@@ -131,25 +142,25 @@ def _list_agents(target: CommandTarget, options: argparse.Namespace) -> int:
 
 
 def _show_agent(target: CommandTarget, options: argparse.Namespace) -> int:
-    page = _find_agents(target, {"agents_list": agent_id_of(target, options.agent)})
+    page = _find_agents(target, {"agents_list": resolve_agent_id(target, options.agent)})
     for agent in page.affected_items:
         if options.json:
             print_json(agent)
         else:
             print_table(["field", "value"], sorted(_flatten_fields(agent)))
-    return _print_failures(page)
+    return _print_failed_items(page)
 
 
-def _flatten_fields(item: Document, prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Yield pairs such as (`os.name`, `Debian`)."""
-    for name, value in item.items():
+def _flatten_fields(json_object: Document, prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the fields of a nested JSON object as (dotted name, text) pairs, such as (`os.name`, `Debian`)."""
+    for name, value in json_object.items():
         if isinstance(value, dict):
             yield from _flatten_fields(value, f"{prefix}{name}.")
         else:
             yield prefix + name, ",".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
-def _print_failures(page: ItemPage[Document] | ItemPage[str]) -> int:
+def _print_failed_items(page: ItemPage[Document] | ItemPage[str]) -> int:
     for failure in page.failed_items:
         print(f"ERROR: {', '.join(map(str, failure.id))}: {failure.error.message}", file=sys.stderr)
     return 1 if page.failed_items else 0

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.cli.cluster import tables as cluster_tables
-from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
+from garrison.cli.terminal.output import run_cli_with_error_handling
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home_directory
 from garrison.cluster.rpc.agents import ListAgents
 from garrison.cluster.rpc.nodes import ListNodes, ShowHealth, ShowRole
 from garrison.core.errors import GarrisonError, Refused
@@ -23,14 +23,14 @@ AGENT_STATUSES = ("active", "pending", "never_connected", "disconnected")
 
 
 def make_parser() -> argparse.ArgumentParser:
-    """Return the parser of the tool; its four actions exclude each other."""
+    """Return the argument parser of `cluster_control`. Its four actions are mutually exclusive."""
     parser = argparse.ArgumentParser(
         prog="cluster_control.py", description="Asks the cluster about its nodes, agents and health."
     )
-    question = parser.add_mutually_exclusive_group()
-    question.add_argument("-l", "--list-nodes", action="store_true", help="list the nodes of the cluster")
-    question.add_argument("-a", "--list-agents", action="store_true", help="list the agents of the cluster")
-    question.add_argument(
+    actions = parser.add_mutually_exclusive_group()
+    actions.add_argument("-l", "--list-nodes", action="store_true", help="list the nodes of the cluster")
+    actions.add_argument("-a", "--list-agents", action="store_true", help="list the agents of the cluster")
+    actions.add_argument(
         "-i",
         "--health",
         nargs="?",
@@ -38,7 +38,7 @@ def make_parser() -> argparse.ArgumentParser:
         metavar="more",
         help="health of the cluster; `more`: all of it",
     )
-    question.add_argument("-u", "--usage", action="store_true", help="show the usage text")
+    actions.add_argument("-u", "--usage", action="store_true", help="show the usage text")
     parser.add_argument(
         "-fn", "--filter-node", nargs="*", default=[], metavar="NODE", help="only these nodes"
     )
@@ -56,11 +56,11 @@ def make_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Return 0 after an answer, 1 for every error, 2 for unknown options."""
+    """Run `cluster_control`. Return exit status 0 on success, 1 on any error, and 2 for unknown options."""
     parser = make_parser()
     options = parser.parse_args(arguments)
     try:
-        text = _build_output(parser, options, find_home(options.home))
+        text = _run_action_and_format_output(parser, options, find_home_directory(options.home))
     except NotRunning as error:
         if options.debug:
             print(f"DEBUG: {error}", file=sys.stderr)
@@ -75,7 +75,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _build_output(parser: argparse.ArgumentParser, options: argparse.Namespace, home: Path) -> str | None:
+def _run_action_and_format_output(
+    parser: argparse.ArgumentParser, options: argparse.Namespace, home: Path
+) -> str | None:
     if options.usage:
         return cluster_tables.USAGE
     if options.filter_agent_status and not options.list_agents:
@@ -85,15 +87,15 @@ def _build_output(parser: argparse.ArgumentParser, options: argparse.Namespace, 
         return parser.format_help().rstrip("\n")
     if not call_control_socket(home, ShowRole()).cluster_enabled:
         raise NotRunning("the cluster is disabled in this node's configuration")
-    return _ask_and_render(options, home)
+    return _fetch_and_format_cluster_report(options, home)
 
 
-def _ask_and_render(options: argparse.Namespace, home: Path) -> str:
+def _fetch_and_format_cluster_report(options: argparse.Namespace, home: Path) -> str:
     nodes: list[str] = options.filter_node
     if options.list_nodes:
         return cluster_tables.format_node_table(call_control_socket(home, ListNodes(nodes)))
     if options.list_agents:
-        wrong = [word for word in options.filter_agent_status if word not in AGENT_STATUSES]
+        wrong = [status for status in options.filter_agent_status if status not in AGENT_STATUSES]
         if wrong:
             raise Refused(f"'{wrong[0]}' is not a status. Statuses are: {', '.join(AGENT_STATUSES)}", 1729)
         return cluster_tables.format_agent_table(
@@ -112,4 +114,4 @@ def _print_error(text: str) -> int:
 
 if __name__ == "__main__":
     gc.disable()  # the process ends soon; with 100,000 agents, garbage collection takes longer than the table
-    sys.exit(run_tool(main))
+    sys.exit(run_cli_with_error_handling(main))

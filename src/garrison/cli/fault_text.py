@@ -1,4 +1,4 @@
-"""Prints a fault with the line of its file and a mark below the position, as compilers do.
+"""Formats a diagnostic with its source line and a caret under the position, as compilers do.
 
 etc/rules/local_rules.xml:12: error: rule 100001: unknown element <mach>; did you mean <match>?
     <mach>failed</mach> <description>x</description>
@@ -13,28 +13,32 @@ from garrison.analysis.source import Source, SourceFile
 from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
-MAX_SHOWN = 100
-"""Characters of the source line."""
-MAX_BEFORE = 40
-"""Characters before a mark far to the right."""
+MAX_SOURCE_LINE_CHARS = 100
+"""Maximum number of characters shown of a source line."""
+MAX_CHARS_BEFORE_CARET = 40
+"""Number of characters shown before the caret when the position is far to the right in a long line."""
 INDENT = "    "
 
 
-def source_lines(source: Source) -> Mapping[str, list[bytes]]:
-    """Return the lines of every file of a ruleset, by the path that faults contain."""
+def split_ruleset_into_lines(source: Source) -> Mapping[str, list[bytes]]:
+    """Return the lines of every rule and decoder file, keyed by the path that diagnostics use."""
     files: Iterable[SourceFile] = (*source.decoders, *source.rules)
     return {file.path: file.text.split(b"\n") for file in files}
 
 
-def with_source_line(fault: Diagnostic, texts: Mapping[str, list[bytes]]) -> str:
-    """Return the fault, followed by its source line and a mark if these are known."""
-    lines = texts.get(fault.path, [])
-    if not 1 <= fault.line <= len(lines):
-        return str(fault)
-    line = lines[fault.line - 1].rstrip(b"\r").replace(b"\t", b" ")
-    column = fault.column or len(line) - len(line.lstrip()) + 1
-    start = len(line) - len(line.lstrip()) if column <= MAX_SHOWN else column - 1 - MAX_BEFORE
-    before, after = line[start : column - 1], line[column - 1 : start + MAX_SHOWN]
-    shown = printable(before, MAX_SHOWN)
-    rest = printable(after, MAX_SHOWN)
-    return f"{fault}\n{INDENT}{shown}{rest}\n{INDENT}{' ' * len(shown)}^"
+def format_with_source_line(diagnostic: Diagnostic, lines_by_path: Mapping[str, list[bytes]]) -> str:
+    """Format a diagnostic, followed by its source line and a caret under the position if the line is known."""
+    lines = lines_by_path.get(diagnostic.path, [])
+    if not 1 <= diagnostic.line <= len(lines):
+        return str(diagnostic)
+    line = lines[diagnostic.line - 1].rstrip(b"\r").replace(b"\t", b" ")
+    column = diagnostic.column or len(line) - len(line.lstrip()) + 1
+    start = (
+        len(line) - len(line.lstrip())
+        if column <= MAX_SOURCE_LINE_CHARS
+        else column - 1 - MAX_CHARS_BEFORE_CARET
+    )
+    before, after = line[start : column - 1], line[column - 1 : start + MAX_SOURCE_LINE_CHARS]
+    shown = printable(before, MAX_SOURCE_LINE_CHARS)
+    rest = printable(after, MAX_SOURCE_LINE_CHARS)
+    return f"{diagnostic}\n{INDENT}{shown}{rest}\n{INDENT}{' ' * len(shown)}^"

@@ -21,23 +21,28 @@ from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.cli.ruleset.check_rules import load_installed_ruleset
-from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
-from garrison.cli.ruleset.logtest_jsonl import answer_lines
+from garrison.cli.ruleset.logtest_client import (
+    LocalLogTestClient,
+    LogTestClient,
+    NodeLogTestClient,
+    NodeUnavailable,
+)
+from garrison.cli.ruleset.logtest_jsonl import process_jsonl_requests
 from garrison.cli.ruleset.logtest_phases import (
-    expected_fields,
     format_phases,
     format_sigma_matches,
     format_warnings,
+    get_rule_id_level_and_decoder,
 )
-from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import find_home
+from garrison.cli.terminal.output import run_cli_with_error_handling
+from garrison.cluster.control.client import find_home_directory
 from garrison.core import version
 from garrison.core.errors import ConfigError, RuleError
 
 TOOL = "wazuh-logtest"
-NO_NODE = "** Wazuh-logtest error when connecting with wazuh-analysisd"
+CONNECTION_ERROR_TEXT = "** Wazuh-logtest error when connecting with wazuh-analysisd"
 LICENSE = "Licensed under the Apache License, Version 2.0."
 
 
@@ -78,8 +83,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 0 at the end of the input (with -U see `_compute_exit_status`); 1 after printing every error of a faulty
-    ruleset."""
+    """Test the logs from standard input and return the exit status: 0 at the end of the input, 1 if the ruleset has
+    errors.
+
+    With -U, the status is also 1 if the last log does not match the expected rule, level and decoder.
+    """
     if arguments.shows_version:
         print(f"Wazuh v{version.PROTOCOL} - Garrison v{version.GARRISON}\n\n{LICENSE}")
         return 0
@@ -89,75 +97,80 @@ def run(arguments: argparse.Namespace) -> int:
         return 1
     try:
         if arguments.jsonl:
-            return answer_lines(_compile_ruleset(arguments), sys.stdin.buffer, explains=arguments.explain)
-        client = _create_client(arguments)
+            return process_jsonl_requests(
+                _compile_ruleset(arguments), sys.stdin.buffer, with_explanation=arguments.explain
+            )
+        client = _create_logtest_client(arguments)
     except (RuleError, ConfigError) as error:
-        for fault in error.faults:
-            print(fault, file=sys.stderr)
+        for diagnostic in error.faults:
+            print(diagnostic, file=sys.stderr)
         return 1
     return LogTestPrompt(client, arguments, expected).run(sys.stdin.buffer)
 
 
 def _compile_ruleset(arguments: argparse.Namespace) -> Program:
     if arguments.ruleset:
-        return compile_program(load_folder(Path(arguments.ruleset)))
-    return compile_program(load_installed_ruleset(find_home(arguments.home)))
+        return compile_program(load_ruleset_from_folder(Path(arguments.ruleset)))
+    return compile_program(load_installed_ruleset(find_home_directory(arguments.home)))
 
 
-def _create_client(arguments: argparse.Namespace) -> LogTestClient:
-    """Return a client of the running node; without one, a client that loads the same ruleset in this process."""
+def _create_logtest_client(arguments: argparse.Namespace) -> LogTestClient:
+    """Return a logtest client for the running node.
+
+    With `--ruleset`, or if no node runs, the client loads the ruleset in this process.
+    """
     if not arguments.ruleset:
-        client = NodeLogTest(find_home(arguments.home))
+        client = NodeLogTestClient(find_home_directory(arguments.home))
         if client.is_running():
             return client
         if not arguments.quiet:
             print("(no node runs here: this tool loads the ruleset itself)", file=sys.stderr)
-    return LocalLogTest(_compile_ruleset(arguments))
+    return LocalLogTestClient(_compile_ruleset(arguments))
 
 
 class LogTestPrompt:
-    """Reads logs and prints the phases of each, within one session."""
+    """The interactive logtest session: reads log lines and prints the pre-decoding, decoding and rule phases of each."""
 
     def __init__(
-        self, client: LogTestClient, arguments: argparse.Namespace, expected: list[str] | None
+        self, client: LogTestClient, arguments: argparse.Namespace, expected_result: list[str] | None
     ) -> None:
         self._client = client
         self._arguments = arguments
-        self._wanted = expected
+        self._expected = expected_result
         self._token: str | None = None
-        self._last = ["", "", ""]
+        self._last_result = ["", "", ""]
 
     def run(self, lines: Iterable[bytes]) -> int:
-        """Test each log; remove the session and return the exit status."""
-        self._print(f"Starting {TOOL} v{version.PROTOCOL}\nType one log per line\n")
+        """Test each log line, then close the logtest session and return the exit status."""
+        self._print_unless_quiet(f"Starting {TOOL} v{version.PROTOCOL}\nType one log per line\n")
         try:
-            self._prompt()
+            self._print_prompt()
             for line in lines:
                 log = line.rstrip(b"\r\n")
                 if log:
-                    self._test_log(log)
-                    self._prompt()
+                    self._test_log_line_and_print_result(log)
+                    self._print_prompt()
         except KeyboardInterrupt:
             pass
         except NodeUnavailable:
-            self._print(NO_NODE)
-        self._end()
+            self._print_unless_quiet(CONNECTION_ERROR_TEXT)
+        self._remove_session()
         return self._compute_exit_status()
 
-    def _print(self, text: str) -> None:
+    def _print_unless_quiet(self, text: str) -> None:
         if not self._arguments.quiet:
             print(text, file=sys.stderr)
 
-    def _prompt(self) -> None:
+    def _print_prompt(self) -> None:
         if not self._arguments.quiet:
             print(flush=True)
 
-    def _print_debug(self, what: str, value: Any) -> None:
+    def _print_json_if_debug(self, label: str, value: Any) -> None:
         if self._arguments.debug:
             for line in json.dumps(value, indent=4, ensure_ascii=False).splitlines():
-                self._print(f"{datetime.now():%Y-%m-%d %H:%M:%S} {TOOL}[DEBUG] {what}: {line}")
+                self._print_unless_quiet(f"{datetime.now():%Y-%m-%d %H:%M:%S} {TOOL}[DEBUG] {label}: {line}")
 
-    def _test_log(self, log: bytes) -> None:
+    def _test_log_line_and_print_result(self, log: bytes) -> None:
         options = {}
         if self._arguments.verbose:
             options["rules_debug"] = True
@@ -172,9 +185,9 @@ class LogTestPrompt:
             parameters["token"] = self._token
         if options:
             parameters["options"] = options
-        self._print_debug("Request", parameters)
-        reply = self._client.ask("log_processing", parameters)
-        self._print_debug("Reply", reply)
+        self._print_json_if_debug("Request", parameters)
+        reply = self._client.send_request("log_processing", parameters)
+        self._print_json_if_debug("Reply", reply)
         self._print_reply(reply)
 
     def _print_reply(self, reply: dict[str, Any]) -> None:
@@ -182,43 +195,51 @@ class LogTestPrompt:
         code = reply.get("error") or min(data.get("codemsg", 0), 0)
         if code:
             texts = [reply["message"]] if "message" in reply else data.get("messages", [])
-            self._print(f"** Wazuh-logtest error {code}: " + "\n\t".join(texts))
+            self._print_unless_quiet(f"** Wazuh-logtest error {code}: " + "\n\t".join(texts))
             return
         if self._token is not None and data["token"] != self._token:
-            self._print(f'New session was created with token "{data["token"]}"')
+            self._print_unless_quiet(f'New session was created with token "{data["token"]}"')
         self._token = data["token"]
         if warnings := format_warnings(data.get("messages", [])):
-            self._print(warnings)
-        self._print(format_phases(data["output"], alert=data["alert"], debug=data.get("rules_debug")))
+            self._print_unless_quiet(warnings)
+        self._print_unless_quiet(
+            format_phases(data["output"], is_alert=data["alert"], rule_debug_lines=data.get("rules_debug"))
+        )
         if "sigma" in data:
-            self._print(format_sigma_matches(data["sigma"]))
+            self._print_unless_quiet(format_sigma_matches(data["sigma"]))
         if "explain" in data:
-            self._print(
+            self._print_unless_quiet(
                 "\n**Explanation:\n" + "\n".join(f"\t{line}" if line else "" for line in data["explain"])
             )
         elif not data["output"].get("decoder") and sys.stderr.isatty():  # scripts get the stock text
-            self._print("(--explain shows how the header was read, and which text the decoders saw)")
-        self._last = expected_fields(data["output"])
-        if self._wanted is not None:
-            is_right = self._last == self._wanted
-            self._print(
+            self._print_unless_quiet(
+                "(--explain shows how the header was read, and which text the decoders saw)"
+            )
+        self._last_result = get_rule_id_level_and_decoder(data["output"])
+        if self._expected is not None:
+            is_right = self._last_result == self._expected
+            self._print_unless_quiet(
                 "\nUnit test OK"
                 if is_right
-                else f"\nUnit test FAIL. Expected {self._wanted} , Result {self._last}"
+                else f"\nUnit test FAIL. Expected {self._expected} , Result {self._last_result}"
             )
 
-    def _end(self) -> None:
+    def _remove_session(self) -> None:
         if self._token is not None:
             try:
-                self._client.ask("remove_session", {"token": self._token})
+                self._client.send_request("remove_session", {"token": self._token})
             except NodeUnavailable:
-                self._print(NO_NODE)
+                self._print_unless_quiet(CONNECTION_ERROR_TEXT)
 
     def _compute_exit_status(self) -> int:
-        """Return 0 without -U. With -U: the number of empty fields after a match, else 1."""
-        if self._wanted is None:
+        """Return the exit status of `wazuh-logtest`, which is always 0 without the -U option.
+
+        With -U, it is 1 if the last log did not match the expected RULE:LEVEL:DECODER. If the log matched, the status
+        is the number of empty fields in RULE:LEVEL:DECODER, which is normally 0.
+        """
+        if self._expected is None:
             return 0
-        return self._wanted.count("") if self._last == self._wanted else 1
+        return self._expected.count("") if self._last_result == self._expected else 1
 
 
 def main() -> int:
@@ -229,4 +250,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(run_tool(main))
+    sys.exit(run_cli_with_error_handling(main))

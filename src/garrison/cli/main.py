@@ -12,10 +12,10 @@ from garrison.cli.subcommand import (
     Subcommand,
     SubcommandModule,
     add_subcommands,
-    lazy_subcommand,
+    make_lazy_subcommand,
 )
-from garrison.cli.target.options import add_target_options, take_outer_options
-from garrison.cli.terminal.output import run_tool
+from garrison.cli.target.options import add_target_options, apply_global_target_options
+from garrison.cli.terminal.output import run_cli_with_error_handling
 from garrison.core import version
 
 
@@ -194,32 +194,36 @@ HELP = {
     "demo": "show three managers with agents, alerts and failovers",
 }
 SUBCOMMANDS: dict[str, Subcommand] = {
-    name: lazy_subcommand(text, partial(_import_subcommand, name)) for name, text in HELP.items()
+    name: make_lazy_subcommand(text, partial(_import_subcommand, name)) for name, text in HELP.items()
 }
 
 
 class _PrintVersion(argparse.Action):
-    """Imports the analysis only on request, because only the loaded module knows its form."""
+    """The argparse action of `--version`.
+
+    It imports the analysis module lazily, to report whether that module is compiled.
+    """
 
     def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
         import platform
 
-        from garrison.analysis.run import build_form
-        from garrison.coordination.nats.program import find_server
+        from garrison.analysis.run import get_build_variant
+        from garrison.coordination.nats.program import find_nats_server_executable
         from garrison.core.errors import ConfigError
 
         print(
-            f"garrison {version.GARRISON} ({build_form()}, Python {platform.python_version()}, {platform.machine()})"
+            f"garrison {version.GARRISON} ({get_build_variant()}, Python "
+            f"{platform.python_version()}, {platform.machine()})"
         )
         try:
-            print(find_server())
+            print(find_nats_server_executable())
         except ConfigError as error:
             print(f"nats-server: {error.faults[0].found} (only managers need it)")
         parser.exit()
 
 
 def make_parser() -> argparse.ArgumentParser:
-    """Return the parser with all subcommands."""
+    """Return the argument parser of the `garrison` command, with all subcommands."""
     parser = CommandParser(
         prog="garrison",
         description="A cluster of security-monitoring managers that speaks the Wazuh 4.x protocols.",
@@ -240,17 +244,20 @@ def make_parser() -> argparse.ArgumentParser:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one subcommand; return its exit status."""
-    return run_tool(partial(_run_subcommand, arguments))
+    return run_cli_with_error_handling(partial(_run_subcommand, arguments))
 
 
 def _run_subcommand(arguments: Sequence[str] | None) -> int:
     options = make_parser().parse_args(arguments)
-    take_outer_options(options)
+    apply_global_target_options(options)
     return SUBCOMMANDS[options.command].run(options)
 
 
 def run() -> None:
-    """Run `garrison` as the installed program."""
+    """Run the `garrison` command and exit the process with its status.
+
+    This is the entry point of the installed program.
+    """
     sys.exit(main())
 
 

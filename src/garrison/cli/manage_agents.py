@@ -1,7 +1,7 @@
 """`manage_agents`: adds, extracts, lists and removes agents, with flags or from a menu.
 
-Source: docs/protocol/manager-tools.md 2.4. A worker of a single master refuses, with the master's address and a status
-other than 0.
+Source: docs/protocol/manager-tools.md 2.4. On a worker of a single-master cluster, the tool prints the master's address
+and exits with a status other than 0.
 """
 
 from __future__ import annotations
@@ -14,9 +14,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
-from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
+from garrison.cli.stock_tool import (
+    print_log_line,
+    print_notice_if_run_on_worker,
+    print_refusal_if_worker_node,
+)
+from garrison.cli.terminal.output import run_cli_with_error_handling
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home_directory
 from garrison.cluster.rpc.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.core import version
 from garrison.core.errors import Refused, format_error
@@ -52,12 +56,12 @@ HELP = f"""
     -V  -h          version, this text
 """
 
-_JSON_NUMBERS = {9007: 79, 9008: 75, 9012: 75, 9010: 78, 9011: 78}
+_JSON_ERROR_CODES = {9007: 79, 9008: 75, 9012: 75, 9010: 78, 9011: 78}
 
 
 @dataclass(kw_only=True)
 class ManageOptions:
-    """The values of the flags; empty for missing ones."""
+    """The parsed command-line flags of `manage_agents`. A flag that was not given is empty."""
 
     ip: str = ""
     name: str = ""
@@ -71,30 +75,30 @@ class ManageOptions:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Return 0 on success, 1 for every error."""
-    words = list(sys.argv[1:] if arguments is None else arguments)
+    """Run `manage_agents` and return the exit status: 0 on success, 1 for any error."""
+    argv = list(sys.argv[1:] if arguments is None else arguments)
     try:
-        flags, rest = getopt.getopt(words, "VhlLja:n:e:r:i:f:R:D:", ["home="])
+        flags, positional = getopt.getopt(argv, "VhlLja:n:e:r:i:f:R:D:", ["home="])
     except getopt.GetoptError as error:
         print(f"{TOOL}: {error.msg}\n{HELP}", file=sys.stderr)
         return 1
-    given = dict(flags)
-    if rest or "-h" in given:
+    flag_values = dict(flags)
+    if positional or "-h" in flag_values:
         print(HELP)
         return 1
-    if "-V" in given:
+    if "-V" in flag_values:
         print(f"Garrison {version.GARRISON} (protocol {version.PROTOCOL})")
         return 0
-    home = find_home(given.get("--home"))
-    if "-i" in given:
+    home = find_home_directory(flag_values.get("--home"))
+    if "-i" in flag_values:
         print_log_line(TOOL, "Key import only available on an agent.", home=home, level="CRITICAL")
         return 1
-    if "-L" in given:
+    if "-L" in flag_values:
         print_log_line(
             TOOL, "This option no longer applies. The agent limit has been removed.", level="WARNING"
         )
     try:
-        return _run(_read_options(given), home)
+        return _run_action(_parse_flags(flag_values), home)
     except ValueError as error:
         print_log_line(TOOL, f"Invalid number for {error}", home=home, level="CRITICAL")
     except NotRunning:
@@ -104,27 +108,27 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 1
 
 
-def _read_options(given: dict[str, str]) -> ManageOptions:
+def _parse_flags(flag_values: dict[str, str]) -> ManageOptions:
     seconds: dict[str, int | None] = {}
     for flag in ("-R", "-D"):
-        if flag in given and not given[flag].isdigit():
+        if flag in flag_values and not flag_values[flag].isdigit():
             raise ValueError(flag)
-        seconds[flag] = int(given[flag]) if flag in given else None
+        seconds[flag] = int(flag_values[flag]) if flag in flag_values else None
     return ManageOptions(
-        ip=given.get("-a", ""),
-        name=given.get("-n", ""),
-        extract=given.get("-e", ""),
-        remove=given.get("-r", ""),
-        bulk=given.get("-f", ""),
-        list="-l" in given,
-        json="-j" in given,
+        ip=flag_values.get("-a", ""),
+        name=flag_values.get("-n", ""),
+        extract=flag_values.get("-e", ""),
+        remove=flag_values.get("-r", ""),
+        bulk=flag_values.get("-f", ""),
+        list="-l" in flag_values,
+        json="-j" in flag_values,
         registered_s=seconds["-R"],
         disconnected_s=seconds["-D"],
     )
 
 
-def _run(options: ManageOptions, home: Path) -> int:
-    if refuse_on_worker(TOOL, home):
+def _run_action(options: ManageOptions, home: Path) -> int:
+    if print_refusal_if_worker_node(TOOL, home):
         return 1
     if options.bulk:
         return _add_agents_from_file(options, home)
@@ -132,19 +136,22 @@ def _run(options: ManageOptions, home: Path) -> int:
         print(_format_agent_list(home))
         return 0
     if options.extract:
-        return _extract_key(options, home)
+        return _print_agent_key(options, home)
     if options.remove:
         return _remove_agent(options, home)
     if options.ip:
         return _add_agent(options, home)
-    return _run_menu(options, home)
+    return _run_interactive_menu(options, home)
 
 
-def _send_change(home: Path, request: Request[A]) -> A:
-    """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = call_control_socket(home, request)
-    print_worker_name(TOOL, home)
-    return answer
+def _send_agent_change_request(home: Path, request: Request[A]) -> A:
+    """Send a request that adds or removes an agent to the local node, and return the response.
+
+    On a worker node, also print the worker's name.
+    """
+    response = call_control_socket(home, request)
+    print_notice_if_run_on_worker(TOOL, home)
+    return response
 
 
 def _format_agent_list(home: Path) -> str:
@@ -155,7 +162,7 @@ def _format_agent_list(home: Path) -> str:
     return "\nAvailable agents: \n" + "".join(rows)
 
 
-def _extract_key(options: ManageOptions, home: Path) -> int:
+def _print_agent_key(options: ManageOptions, home: Path) -> int:
     try:
         line = call_control_socket(home, ShowKeyLine(options.extract.zfill(3))).line
     except Refused:
@@ -179,12 +186,12 @@ def _add_agent(options: ManageOptions, home: Path) -> int:
     name = options.name or input("   * A name for the new agent: ")
     force = ReplaceAfter(options.disconnected_s, options.registered_s)
     try:
-        added = _send_change(
+        added = _send_agent_change_request(
             home, AddAgent(name, options.ip, force=None if force == ReplaceAfter() else force)
         )
     except Refused as error:
         print(
-            _format_json_error(_JSON_NUMBERS.get(error.code, 76), error.message)
+            _format_json_error(_JSON_ERROR_CODES.get(error.code, 76), error.message)
             if options.json
             else f"** {error.message}"
         )
@@ -205,13 +212,13 @@ def _add_agent(options: ManageOptions, home: Path) -> int:
 
 
 def _remove_agent(options: ManageOptions, home: Path) -> int:
-    identity = options.remove.zfill(3)
+    agent_id = options.remove.zfill(3)
     if not options.json:
         print(BANNER, end="")
         print(_format_agent_list(home))
         print(f"Provide the ID of the agent to be removed (or '\\q' to quit): {options.remove}")
     try:
-        _send_change(home, RemoveAgent(identity))
+        _send_agent_change_request(home, RemoveAgent(agent_id))
     except Refused:
         text = f"Invalid ID '{options.remove}' given. ID is not present"
         print(_format_json_error(78, text) if options.json else f"** {text}.")
@@ -219,7 +226,7 @@ def _remove_agent(options: ManageOptions, home: Path) -> int:
     if options.json:
         print('{"error":0,"data":"Agent removed"}', end="")
     else:
-        print(f"Confirm deleting it?(y/n): y\nAgent '{identity}' removed.\n\nmanage_agents: Exiting.")
+        print(f"Confirm deleting it?(y/n): y\nAgent '{agent_id}' removed.\n\nmanage_agents: Exiting.")
     return 0
 
 
@@ -241,7 +248,7 @@ def _add_agents_from_file(options: ManageOptions, home: Path) -> int:
             print(f"** Syntax error at file {options.bulk}, line {number}: expected IP,NAME")
             return 1
         try:
-            added = _send_change(home, AddAgent(name.strip(), ip.strip()))
+            added = _send_agent_change_request(home, AddAgent(name.strip(), ip.strip()))
             print(f"Agent added with ID {added.id}.")
         except Refused as error:
             print(f"** Line {number}: {error.message}")
@@ -249,7 +256,7 @@ def _add_agents_from_file(options: ManageOptions, home: Path) -> int:
     return status
 
 
-def _run_menu(options: ManageOptions, home: Path) -> int:
+def _run_interactive_menu(options: ManageOptions, home: Path) -> int:
     while True:
         choice = input(BANNER).strip().upper()
         if choice == "Q":
@@ -258,12 +265,9 @@ def _run_menu(options: ManageOptions, home: Path) -> int:
         if choice == "L":
             print(_format_agent_list(home))
         elif choice == "E":
-            _extract_key(
-                ManageOptions(
-                    extract=input("Provide the ID of the agent to extract the key (or '\\q' to quit): ")
-                ),
-                home,
-            )
+            chosen = input("Provide the ID of the agent to extract the key (or '\\q' to quit): ")
+            if chosen != "\\q":
+                _print_agent_key(ManageOptions(extract=chosen), home)
         elif choice == "R":
             chosen = input("Provide the ID of the agent to be removed (or '\\q' to quit): ")
             if chosen != "\\q" and input("Confirm deleting it?(y/n): ").lower() == "y":
@@ -281,15 +285,15 @@ def _add_agent_interactively(home: Path) -> None:
         print("Not Adding.")
         return
     try:
-        added = _send_change(home, AddAgent(name, ip))
+        added = _send_agent_change_request(home, AddAgent(name, ip))
         print(f"Agent added with ID {added.id}.")
     except Refused as error:
         print(f"** {error.message}")
 
 
-def _format_json_error(number: int, text: str) -> str:
-    return json.dumps({"error": number, "message": text}, separators=(",", ":"))
+def _format_json_error(code: int, message: str) -> str:
+    return json.dumps({"error": code, "message": message}, separators=(",", ":"))
 
 
 if __name__ == "__main__":
-    sys.exit(run_tool(main))
+    sys.exit(run_cli_with_error_handling(main))

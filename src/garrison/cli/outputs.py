@@ -1,12 +1,12 @@
-"""`garrison outputs`: lists the outputs of all nodes, and sends a test alert or dead letters."""
+"""`garrison outputs`: lists the alert outputs of all nodes, sends a test alert, or resends dead letters."""
 
 from __future__ import annotations
 
 import argparse
 import sys
 
-from garrison.cli.cluster.status_text import format_outputs_table
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.cluster.status_text import format_alert_outputs_table
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.status import ShowClusterStatus
@@ -20,35 +20,37 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     listing = actions.add_parser("list", help="show state, lag and counts of each output")
     add_json_option(listing)
     add_target_options(listing)
-    for name, about in (
+    for name, help_text in (
         ("test", "send a test alert through one output"),
         ("resend", "send the dead letters of one output again"),
     ):
-        action = actions.add_parser(name, help=about)
+        action = actions.add_parser(name, help=help_text)
         action.add_argument("name", metavar="NAME", help="the output, as the list names it")
         action.add_argument("--node", default="", help="the node that sends (default: this one)")
         add_target_options(action)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 after success, else 1."""
+    """List the alert outputs, test one, or resend its dead letters. Return 0 on success, else 1."""
     try:
         if options.action == "test":
-            find_target(options).ask(SendTestAlert(options.name, options.node))
+            create_target_node_client(options).send_request(SendTestAlert(options.name, options.node))
             print(f"Output '{options.name}' delivered the test alert.")
             return 0
         if options.action == "resend":
-            queued = find_target(options).ask(ResendDeadLetters(options.name, options.node))
+            queued = create_target_node_client(options).send_request(
+                ResendDeadLetters(options.name, options.node)
+            )
             print(f"Dead letters that output '{options.name}' sends again: {queued.letters}")
             return 0
-        nodes = find_target(options).ask(ShowClusterStatus()).view.nodes
+        nodes = create_target_node_client(options).send_request(ShowClusterStatus()).view.nodes
     except (Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     if options.json:
         print_json({node.name: node.report and node.report.outputs for node in nodes})
         return 0
-    print(format_outputs_table(nodes) or "No node reports an output.")
+    print(format_alert_outputs_table(nodes) or "No node reports an output.")
     for node in nodes:
         if node.report is None:
             print(f"{node.name}: no answer")

@@ -1,7 +1,7 @@
-"""Log lines and worker checks that the stock tools (`agent_control`, `manage_agents` ...) share.
+"""Logging and worker-node checks shared by the Wazuh-compatible tools, such as `agent_control` and `manage_agents`.
 
-With a single master, a worker refuses, as operators know it. With several candidates the master can change, so every
-node carries out the command; a worker then prints its name.
+With a single master, a worker refuses the command, as in Wazuh. With several candidates the master can change, so every
+node executes the command; a worker then prints its name.
 
     2026/11/25 01:51:24 agent_control: ERROR: text          on standard error, and in logs/ossec.log
 
@@ -31,8 +31,11 @@ def print_log_line(tool: str, text: str, *, home: Path | None = None, level: str
             pass  # the terminal shows the line already; the disk may be full
 
 
-def refuse_on_worker(tool: str, home: Path) -> bool:
-    """Return True on a worker of a single master, after printing the refusal with the master's address."""
+def print_refusal_if_worker_node(tool: str, home: Path) -> bool:
+    """Return True if the tool must not run here, because this node is a worker in a single-master cluster.
+
+    In that case, also print an error with the master's address.
+    """
     role = call_control_socket(home, ShowRole())
     if role.type != "worker" or role.candidates > 1:
         return False
@@ -45,8 +48,11 @@ def refuse_on_worker(tool: str, home: Path) -> bool:
     return True
 
 
-def print_worker_name(tool: str, home: Path) -> None:
-    """After a change, print this node's name to standard error if it is a worker."""
+def print_notice_if_run_on_worker(tool: str, home: Path) -> None:
+    """If this node is a worker, print a notice on standard error that it executed the command.
+
+    The notice includes the master's address.
+    """
     role = call_control_socket(home, ShowRole())
     if role.type == "worker":
         text = f"Node '{role.node}' carried this out; the master is at {role.master_address}."

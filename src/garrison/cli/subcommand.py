@@ -1,4 +1,4 @@
-"""Subcommands: help text, options and function of each, imported only when it is chosen."""
+"""Argparse helpers for subcommands whose modules are imported only when the user chooses them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 @dataclass(frozen=True, slots=True)
 class Subcommand:
-    """One subcommand. `run` returns the exit status."""
+    """A CLI subcommand: its help text, a function that adds its options, and `run`, which returns the exit status."""
 
     help: str
     add_arguments: Callable[[argparse.ArgumentParser], None]
@@ -26,22 +26,27 @@ class SubcommandModule(Protocol):
     def run(self, options: argparse.Namespace, /) -> int: ...
 
 
-def lazy_subcommand(help_text: str, load: Callable[[], SubcommandModule]) -> Subcommand:
-    """Return a subcommand whose module is imported on use, because a short request needs few of a node's modules."""
+def make_lazy_subcommand(help_text: str, load: Callable[[], SubcommandModule]) -> Subcommand:
+    """Return a subcommand that imports its module only when it is used, so that short commands start quickly."""
 
-    def module() -> SubcommandModule:
+    def load_module() -> SubcommandModule:
         try:
             return load()
         except ModuleNotFoundError as error:
-            return AbsentCommand(error.name or "")
+            return UninstalledCommand(error.name or "")
 
     return Subcommand(
-        help_text, lambda parser: module().add_arguments(parser), lambda options: module().run(options)
+        help_text,
+        lambda parser: load_module().add_arguments(parser),
+        lambda options: load_module().run(options),
     )
 
 
-class AbsentCommand:
-    """Stands for a command that this installation lacks. It takes any arguments and names the missing package."""
+class UninstalledCommand:
+    """A placeholder for a subcommand that is not installed.
+
+    It accepts any arguments and prints which package is missing.
+    """
 
     def __init__(self, module: str) -> None:
         if module in ("garrison.bench", "garrison.demo"):
@@ -62,7 +67,9 @@ class AbsentCommand:
 
 
 class CommandParser(argparse.ArgumentParser):
-    """Adds its options only when its subcommand is chosen, takes `help` as a word, and suggests similar words."""
+    """An argument parser that adds a subcommand's options lazily, accepts `help COMMAND`, and suggests corrections for
+    typos.
+    """
 
     add_options: Callable[[argparse.ArgumentParser], None] | None = None
 
@@ -71,8 +78,8 @@ class CommandParser(argparse.ArgumentParser):
             settings["color"] = False  # terminal codes would get into the man pages
         super().__init__(**settings)
 
-    def load(self) -> None:
-        """Add the options, once."""
+    def load_options(self) -> None:
+        """Add this subcommand's options to the parser, unless they were added already."""
         add, self.add_options = self.add_options, None
         if add is not None:
             add(self)
@@ -80,7 +87,7 @@ class CommandParser(argparse.ArgumentParser):
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[Any, list[str]]:
-        self.load()
+        self.load_options()
         words = list(sys.argv[1:] if args is None else args)
         if list_subcommands(self):
             first = 0
@@ -92,7 +99,7 @@ class CommandParser(argparse.ArgumentParser):
                 self.exit(2, self.format_help())
         options, unknown = super().parse_known_args(words, namespace)
         if unknown:
-            hint = _format_suggestion(
+            hint = _format_did_you_mean_hint(
                 unknown[0].partition("=")[0], {name: name for name in self._option_string_actions}
             )
             self.error(f"unrecognized arguments: {' '.join(unknown)}{hint}")
@@ -100,25 +107,33 @@ class CommandParser(argparse.ArgumentParser):
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if isinstance(action.choices, dict) and value not in action.choices:
-            known = {name: name for name in action.choices}
+            suggestions = {name: name for name in action.choices}
             if isinstance(cluster := action.choices.get("cluster"), CommandParser):
-                cluster.load()
+                cluster.load_options()
                 names = (child.prog.rpartition(" ")[2] for child in list_subcommands(cluster))
-                known = {name: f"cluster {name}" for name in names} | known
-            hint = _format_suggestion(value, known) or f"; choose from {', '.join(action.choices)}"
+                suggestions = {name: f"cluster {name}" for name in names} | suggestions
+            hint = (
+                _format_did_you_mean_hint(value, suggestions) or f"; choose from {', '.join(action.choices)}"
+            )
             self.exit(2, f"{self.prog}: error: invalid choice: {value!r}{hint}\n")
         super()._check_value(action, value)
 
 
-def _format_suggestion(word: str, known: Mapping[str, str]) -> str:
-    """Return a question with the value of the most similar key; empty when none is similar."""
+def _format_did_you_mean_hint(mistyped_word: str, suggestions: Mapping[str, str]) -> str:
+    """Return a "did you mean" hint for a mistyped command or option, or an empty string if nothing is similar."""
     from difflib import get_close_matches
 
-    return "".join(f"; did you mean '{known[match]}'?" for match in get_close_matches(word, known, 1, 0.7))
+    return "".join(
+        f"; did you mean '{suggestions[match]}'?"
+        for match in get_close_matches(mistyped_word, suggestions, 1, 0.7)
+    )
 
 
 def list_subcommands(parser: argparse.ArgumentParser) -> dict[argparse.ArgumentParser, str]:
-    """Return the parser of each direct subcommand with its line of help. argparse has no public way to list them."""
+    """Return a mapping from the parser of each direct subcommand to its one-line help.
+
+    This reads private attributes, because argparse has no public API for it.
+    """
     return {
         action.choices[choice.dest]: choice.help or ""
         for action in parser._actions
@@ -128,9 +143,12 @@ def list_subcommands(parser: argparse.ArgumentParser) -> dict[argparse.ArgumentP
 
 
 def walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
-    """Yield the parser and all below it, parents first, each with its options. This imports every command."""
+    """Yield the parser and all nested subcommand parsers, parents first, with their options loaded.
+
+    This imports every command.
+    """
     if isinstance(parser, CommandParser):
-        parser.load()
+        parser.load_options()
     yield parser
     for child in list_subcommands(parser):
         yield from walk_parsers(child)
@@ -139,7 +157,10 @@ def walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentP
 def add_subcommands(
     parser: argparse.ArgumentParser, subcommands: Mapping[str, Subcommand], dest: str
 ) -> None:
-    """Make one of `subcommands` required; the parser stores its name under `dest`."""
+    """Register the subcommands on the parser and require the user to choose one.
+
+    The chosen name is stored under `dest`.
+    """
     commands = parser.add_subparsers(dest=dest, required=True, metavar="COMMAND", parser_class=CommandParser)
     for name, subcommand in subcommands.items():
         commands.add_parser(

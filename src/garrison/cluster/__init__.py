@@ -1,1 +1,1 @@
-"""The master's duties and what everybody can say about the cluster."""
+"""Cluster management: the master's duties, and the status and commands that every node offers."""

@@ -10,7 +10,7 @@ from msgspec.structs import asdict, astuple
 
 from garrison.cluster import answers
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.node_commands import live_nodes
+from garrison.cluster.node_commands import list_live_nodes
 from garrison.cluster.rpc.agents import (
     AddAgent,
     AddedAgent,
@@ -30,15 +30,15 @@ from garrison.core import version
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import Acknowledged
 from garrison.registry.enrollment_store import NewAgent
-from garrison.wire.address import parse_registered
-from garrison.wire.names import is_valid_name
+from garrison.wire.address import parse_registered_address
+from garrison.wire.names import is_valid_agent_name
 
-MAX_ROWS_AT_ONCE = 2000
-"""Rows of the agent list that are built without a pause."""
+MAX_ROWS_PER_YIELD = 2000
+"""Number of agent list rows to build before yielding to the event loop."""
 
 
 class AgentCommands:
-    """Reads and changes the registry for tools on this host."""
+    """Handles the CLI requests that list, show, add and remove agents in the agent registry."""
 
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
@@ -48,52 +48,52 @@ class AgentCommands:
         deps = self._deps
         nodes, states = request.nodes, request.statuses
         if nodes:
-            live_nodes(deps, nodes)
-        rows = [self._build_manager_row()]
+            list_live_nodes(deps, nodes)
+        rows = [self._build_manager_row_for_agent_list()]
         for number, agent in enumerate(deps.registry.agents(), 1):
-            rows.append(answers.agent_row(agent, deps.status_table.get(agent.id)))
-            if number % MAX_ROWS_AT_ONCE == 0:
+            rows.append(answers.build_agent_row(agent, deps.status_table.get(agent.id)))
+            if number % MAX_ROWS_PER_YIELD == 0:
                 await asyncio.sleep(0)
         return answers.filter_agents(rows, nodes, states)
 
-    def _build_manager_row(self) -> ListedAgent:
+    def _build_manager_row_for_agent_list(self) -> ListedAgent:
         deps = self._deps
-        return answers.manager_row(deps.host_name, version.PROTOCOL, deps.link.node_name)
+        return answers.build_agent_000_row(deps.host_name, version.PROTOCOL, deps.link.node_name)
 
     @handler
     async def _show_agent(self, request: ShowAgent) -> AgentDetails:
-        identity = normalize_agent_id(request.id)
-        if identity == answers.MANAGER_ID:
-            return AgentDetails(*astuple(self._build_manager_row()))
-        agent, status = self._deps.agent(identity), self._deps.status_table.get(identity)
-        return answers.agent_details(agent, status, is_synced=self._deps.has_present_files(agent))
+        agent_id = normalize_agent_id(request.id)
+        if agent_id == answers.MANAGER_ID:
+            return AgentDetails(*astuple(self._build_manager_row_for_agent_list()))
+        agent, status = self._deps.require_agent(agent_id), self._deps.status_table.get(agent_id)
+        return answers.build_agent_details(agent, status, is_synced=self._deps.has_current_group_files(agent))
 
     @handler
-    async def _show_key_line(self, request: ShowKeyLine) -> KeyLine:
-        return KeyLine(self._deps.agent(normalize_agent_id(request.id)).entry.line())
+    async def _show_client_keys_line(self, request: ShowKeyLine) -> KeyLine:
+        return KeyLine(self._deps.require_agent(normalize_agent_id(request.id)).entry.format_line())
 
     @handler
     async def _add_agent(self, request: AddAgent) -> AddedAgent:
         name = request.name
-        if not is_valid_name(name):
+        if not is_valid_agent_name(name):
             expected = "2 to 128 letters, digits, '.', '_', '-', not beginning with a dot"
             raise Refused(f"Invalid name '{name[:60]}' given. Name must contain {expected}.", 9005)
         try:
-            ip = parse_registered(request.ip)
+            ip = parse_registered_address(request.ip)
         except PeerError as error:
             raise Refused(f"Invalid IP '{request.ip}'. Please enter a valid IP Address.", 9006) from error
-        identity = request.id or None
-        if identity is not None and not identity.isdigit():
-            raise Refused(f"Invalid ID '{identity}' given. ID must be numeric (max 8 digits).", 9010)
-        order = NewAgent(
+        agent_id = request.id or None
+        if agent_id is not None and not agent_id.isdigit():
+            raise Refused(f"Invalid ID '{agent_id}' given. ID must be numeric (max 8 digits).", 9010)
+        new_agent = NewAgent(
             name=name,
             ip=ip,
-            id=identity.zfill(3) if identity else None,
+            id=agent_id.zfill(3) if agent_id else None,
             key=request.key or None,
-            force=_resolve_force_config(request.force, self._deps.config.auth.force),
+            force=_resolve_agent_replacement_config(request.force, self._deps.config.auth.force),
             reserved_name=self._deps.host_name,
         )
-        agent = await self._deps.registry.enroll(order)
+        agent = await self._deps.registry.enroll(new_agent)
         return AddedAgent(agent.id, agent.key)
 
     @handler
@@ -104,9 +104,12 @@ class AgentCommands:
         return Acknowledged()
 
 
-def _resolve_force_config(given: ReplaceAfter | None, configured: ForceConfig) -> ForceConfig:
-    """Return when a new agent may replace an old one: never without `given`."""
-    if given is None:
+def _resolve_agent_replacement_config(requested: ReplaceAfter | None, configured: ForceConfig) -> ForceConfig:
+    """Return the conditions under which a new agent may replace an existing one.
+
+    Replacement is disabled if `requested` is None.
+    """
+    if requested is None:
         return replace(configured, enabled=False)
-    times = {name: seconds for name, seconds in asdict(given).items() if seconds is not None}
+    times = {name: seconds for name, seconds in asdict(requested).items() if seconds is not None}
     return replace(configured, enabled=True, **times)

@@ -1,6 +1,6 @@
-"""The dependencies of all commands.
+"""The node components that all command handlers depend on.
 
-A command answers a question of `garrison.cluster.rpc`. `Refused` carries the number and text that operators know.
+A command handles a request of `garrison.cluster.rpc`. `Refused` carries Wazuh's error code and message.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from garrison.registry.store import Registry
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandDependencies:
-    """The parts of a node that commands use."""
+    """The node components that command handlers use."""
 
     home: Home
     config: ManagerConfig
@@ -42,23 +42,23 @@ class CommandDependencies:
     drains: DrainMarks
     known_nodes: KnownNodes
     members: Callable[[], tuple[str, ...]]
-    """Returns the current addresses of the engine's members."""
+    """Returns the current addresses of the cluster engine's members."""
     agents: ConnectedAgents | None
     reload: Callable[[], Awaitable[ReloadOutcome]]
     status: Callable[[], OwnStatus]
 
-    def has_present_files(self, agent: Agent) -> bool:
-        """Return True when the agent's last keepalive named the files that its groups have now."""
+    def has_current_group_files(self, agent: Agent) -> bool:
+        """Return True if the agent's last keepalive reported the checksum of its groups' current shared files."""
         status, sums = self.status_table.get(agent.id), self.shared.group_store.sums
         return (
             status is not None
             and status.group_synced
-            and not sums.is_outdated(agent.groups, status.merged_sum)
+            and not sums.is_agent_outdated(agent.groups, status.merged_sum)
         )
 
-    def agent(self, identity: str) -> Agent:
-        """Return the registered agent; `Refused` when there is none."""
-        agent = self.registry.agent(identity)
+    def require_agent(self, agent_id: str) -> Agent:
+        """Return the registered agent with this id. Raises `Refused` if it does not exist."""
+        agent = self.registry.agent(agent_id)
         if agent is None:
             raise Refused("Agent does not exist", 1701)
         return agent

@@ -1,4 +1,4 @@
-"""Commands about groups: their agents and files, and the groups of one agent."""
+"""Commands for agent groups: list their agents and files, create or remove groups, and assign agents."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ from garrison.wire.names import MAX_GROUPS
 
 
 class GroupCommands:
-    """Reads and changes groups. The master alone creates and removes them."""
+    """Handles the requests that read and change agent groups. Only the master creates and removes groups."""
 
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
         for kind in (AddGroup, RemoveGroup):
-            deps.dispatcher.add_replication_wait(kind, self._wait_for_local_sync)
+            deps.dispatcher.add_replication_wait(kind, self._wait_until_node_sees_group_change)
 
-    async def _wait_for_local_sync(self, request: AddGroup | RemoveGroup) -> None:
+    async def _wait_until_node_sees_group_change(self, request: AddGroup | RemoveGroup) -> None:
         path, is_added = f"etc/shared/{request.group}/agent.conf", isinstance(request, AddGroup)
         await self._deps.shared.wait_for_file(path, lambda digest: bool(digest) == is_added)
 
@@ -52,42 +52,44 @@ class GroupCommands:
         members = [_get_effective_groups(agent) for agent in self._deps.registry.agents()]
         return [
             ListedGroup(name, sum(name in groups for groups in members))
-            for name in self._deps.shared.groups()
+            for name in self._deps.shared.list_groups()
         ]
 
     @handler
-    async def _list_memberships(self, request: ListMemberships) -> Sequence[GroupMember]:
+    async def _list_all_agents_with_groups(self, request: ListMemberships) -> Sequence[GroupMember]:
         return [_to_group_member(agent) for agent in self._deps.registry.agents()]
 
-    def _require_group(self, group: str) -> str:
+    def _require_existing_group(self, group: str) -> str:
         if not self._deps.shared.group_exists(group):
             raise Refused("The group does not exist", 1710)
         return group
 
     @handler
     async def _list_group_agents(self, request: ListGroupAgents) -> Sequence[GroupMember]:
-        group = self._require_group(request.group)
+        group = self._require_existing_group(request.group)
         agents = self._deps.registry.agents()
         return [_to_group_member(agent) for agent in agents if group in _get_effective_groups(agent)]
 
     @handler
     async def _list_group_files(self, request: ListGroupFiles) -> Sequence[SentFile]:
-        files = self._deps.shared.group_store.files_of(self._require_group(request.group))
+        files = self._deps.shared.group_store.list_file_checksums(self._require_existing_group(request.group))
         return [SentFile(name, md5) for name, md5 in files]
 
     @handler
-    async def _group_left_out(self, request: ListLeftOutFiles) -> Sequence[LeftOutFile]:
-        left_out = self._deps.shared.group_store.left_out_of(self._require_group(request.group))
-        return [LeftOutFile(name, why) for name, why in left_out]
+    async def _list_files_not_sent_to_agents(self, request: ListLeftOutFiles) -> Sequence[LeftOutFile]:
+        left_out = self._deps.shared.group_store.list_excluded_group_files(
+            self._require_existing_group(request.group)
+        )
+        return [LeftOutFile(name, reason) for name, reason in left_out]
 
     @handler
-    async def _show_group_sync(self, request: ShowGroupSync) -> GroupSync:
-        identity = normalize_agent_id(request.id)
-        return GroupSync(self._deps.has_present_files(self._deps.agent(identity)))
+    async def _get_agent_group_sync_status(self, request: ShowGroupSync) -> GroupSync:
+        agent_id = normalize_agent_id(request.id)
+        return GroupSync(self._deps.has_current_group_files(self._deps.require_agent(agent_id)))
 
     @handler
-    async def _show_membership(self, request: ShowMembership) -> GroupMember:
-        return _to_group_member(self._deps.agent(normalize_agent_id(request.id)))
+    async def _get_agent_group_membership(self, request: ShowMembership) -> GroupMember:
+        return _to_group_member(self._deps.require_agent(normalize_agent_id(request.id)))
 
     @handler
     async def _add_group(self, request: AddGroup) -> Acknowledged:
@@ -107,32 +109,32 @@ class GroupCommands:
 
     @handler
     async def _assign_group(self, request: AssignGroup) -> AssignedGroups:
-        identity = normalize_agent_id(request.id)
-        if identity == answers.MANAGER_ID:
+        agent_id = normalize_agent_id(request.id)
+        if agent_id == answers.MANAGER_ID:
             raise Refused("Action not available for Manager (agent 000)", 1703)
-        self._deps.agent(identity)
-        group, is_alone = self._require_group(request.group), request.replace
+        self._deps.require_agent(agent_id)
+        group, replaces_all = self._require_existing_group(request.group), request.replace
 
-        def change(groups: tuple[str, ...]) -> tuple[str, ...]:
+        def add_group(groups: tuple[str, ...]) -> tuple[str, ...]:
             before = groups or (DEFAULT_GROUP,)
-            if not is_alone and group in before:
+            if not replaces_all and group in before:
                 raise Refused("Could not assign agent to group", 1751)
-            after = (group,) if is_alone else (*before, group)
+            after = (group,) if replaces_all else (*before, group)
             if len(after) > MAX_GROUPS:
                 raise Refused(f"Maximum multigroup reached: Limit is {MAX_GROUPS}", 1737)
             return after
 
-        agent = await self._deps.registry.change_groups(identity, change)
+        agent = await self._deps.registry.change_groups(agent_id, add_group)
         return AssignedGroups(agent.groups)
 
     @handler
     async def _unassign_group(self, request: UnassignGroup) -> UnassignedGroups:
-        identity = normalize_agent_id(request.id)
-        self._deps.agent(identity)
+        agent_id = normalize_agent_id(request.id)
+        self._deps.require_agent(agent_id)
         group = request.group or None
         removed: tuple[str, ...] = ()
 
-        def change(groups: tuple[str, ...]) -> tuple[str, ...]:
+        def remove_from_groups(groups: tuple[str, ...]) -> tuple[str, ...]:
             nonlocal removed
             before = groups or (DEFAULT_GROUP,)
             if group is not None and group not in before:
@@ -140,7 +142,7 @@ class GroupCommands:
             removed = before if group is None else (group,)
             return _remove_groups(before, removed)
 
-        await self._deps.registry.change_groups(identity, change)
+        await self._deps.registry.change_groups(agent_id, remove_from_groups)
         return UnassignedGroups(removed)
 
 
@@ -154,5 +156,5 @@ def _get_effective_groups(agent: Agent) -> tuple[str, ...]:
 
 
 def _remove_groups(groups: tuple[str, ...], removed: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the remaining groups; `default` when none remains."""
+    """Return an agent's groups without `removed`, or the `default` group if none remains."""
     return tuple(name for name in groups if name not in removed) or (DEFAULT_GROUP,)

@@ -12,35 +12,40 @@ from collections.abc import Collection, Sequence
 from garrison.coordination.identity.node_info import NodeInfo
 
 
-def effective_type(name: str, holder: str | None) -> str:
-    """Return `master` for the holder of the lease, and `worker` for every other node."""
-    return "master" if name == holder else "worker"
+def get_current_role(node_name: str, lease_holder: str | None) -> str:
+    """Return the node's current role: `master` if it holds the master lease, otherwise `worker`."""
+    return "master" if node_name == lease_holder else "worker"
 
 
-def in_listing_order(node_infos: Sequence[NodeInfo], holder: str | None) -> list[NodeInfo]:
-    """Return the master first, then the workers in the order in which they joined."""
+def sort_master_first(node_infos: Sequence[NodeInfo], lease_holder: str | None) -> list[NodeInfo]:
+    """Sort nodes for display: the master first, then the workers in the order in which they joined."""
     return sorted(
-        node_infos, key=lambda node_info: (node_info.name != holder, node_info.joined_at, node_info.name)
+        node_infos,
+        key=lambda node_info: (node_info.name != lease_holder, node_info.joined_at, node_info.name),
     )
 
 
-def master_address(node_infos: Sequence[NodeInfo], holder: str | None, configured: Sequence[str]) -> str:
+def find_master_address(
+    node_infos: Sequence[NodeInfo], lease_holder: str | None, configured_addresses: Sequence[str]
+) -> str:
     """Return the master's address; the first configured node when the master is unknown."""
     for node_info in node_infos:
-        if node_info.name == holder:
+        if node_info.name == lease_holder:
             return node_info.address
-    return configured[0] if configured else "undefined"
+    return configured_addresses[0] if configured_addresses else "undefined"
 
 
 def choose_successor(candidates: Sequence[str], drained: Collection[str]) -> str | None:
-    """Return the candidate that shall become master after a step-down; None when any candidate may.
+    """Choose a candidate that is not drained to become the next master after a step-down.
+
+    If no candidate is drained, or all are, there is no preference and the result is None.
 
     A drained node is about to be stopped, so as master it would have to hand over again.
     """
-    free = [name for name in candidates if name not in drained]
-    return free[0] if free and len(free) < len(candidates) else None
+    undrained = [name for name in candidates if name not in drained]
+    return undrained[0] if undrained and len(undrained) < len(candidates) else None
 
 
-def quorum(members: int) -> int:
-    """Return how many of `members` engine members must be up for writes."""
-    return members // 2 + 1
+def quorum_size(member_count: int) -> int:
+    """Return how many cluster engine members must be up to accept writes: a majority of `member_count`."""
+    return member_count // 2 + 1

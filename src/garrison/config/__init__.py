@@ -1,1 +1,1 @@
-"""`etc/ossec.conf` and its companions as frozen values; every fault at once."""
+"""Parses `etc/ossec.conf` and related configuration files into immutable values, and reports all errors at once."""

@@ -1,9 +1,9 @@
-"""`agent.conf`: options that a manager sets for the agents of a group. Pure.
+"""Validates and applies `agent.conf`, the options that a manager sets for the agents of a group. Pure.
 
     <agent_config name="..." os="..." profile="..."> sections as in ossec.conf </agent_config>
 
-A block counts for an agent when all of its attributes match. A pattern is plain text that may stand anywhere, without
-regard to case. `|` separates alternatives, `^` and `$` anchor them, and `!` at the start negates the pattern. An empty
+A block applies to an agent when all of its attributes match. A pattern is plain text that matches as a case-insensitive
+substring. `|` separates alternatives, `^` and `$` anchor them, and `!` at the start negates the pattern. An empty
 alternative matches everything.
 Source: docs/protocol/agent-channel.md 6.6.
 """
@@ -21,30 +21,35 @@ from garrison.config.model import AgentConfig, InternalOptions, LabelConfig
 from garrison.config.options import (
     read_sections,
 )
-from garrison.config.protected import check_commands_allowed
+from garrison.config.protected import find_forbidden_commands
 from garrison.config.sections import agent as agent_sections
-from garrison.config.sections.log_pattern import BadPattern, LogPattern, find_slow_line
+from garrison.config.sections.log_pattern import BadPattern, LogPattern, find_backtracking_input
 from garrison.config.sections.manager import read_labels
 from garrison.config.sections.reading import Diagnostics, Section
-from garrison.config.sections.scans import is_scan_section, with_scan_section
+from garrison.config.sections.scans import apply_scan_section, is_scan_section
 from garrison.config.unused import AGENT_SECTIONS
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.log import printable
 
 MAX_PATTERN_BYTES = 20480
-"""Limit of stock agents."""
+"""The longest attribute pattern that stock Wazuh agents accept."""
 
 NO_COMMANDS = {"localfile": {"allow": False}}
-"""Rules of an agent without `logcollector.remote_commands=1`."""
+"""The command policy of an agent without `logcollector.remote_commands=1`: `<localfile>` commands are forbidden."""
 
-MAX_WRONG_PATTERNS = 5
-"""Reported patterns, because finding one may take a tenth of a second."""
+MAX_REPORTED_PATTERNS = 5
+"""The maximum number of invalid PCRE2 patterns that are reported for one `agent.conf`.
+
+Validation stops there, because detecting each one can take a tenth of a second.
+"""
 
 SECTIONS = ("syscheck", "rootcheck", "localfile", "client", "client_buffer", "wodle", "labels")
-"""Section names in an agent's report of an error, in the order in which stock agents read them.
+"""The `agent.conf` sections under which an agent can report a configuration error.
 
-Errors outside of a section, such as invalid XML, are reported for the first one.
+They are listed in the order in which stock Wazuh agents read them.
+
+Errors outside of a section, such as invalid XML, are reported under the first section.
 """
 
 _LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
@@ -54,7 +59,10 @@ _ATTRIBUTES = tuple(declared.name.removeprefix("@") for declared in AGENT_CONFIG
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentIdentity:
-    """The properties of an agent that the attributes of a block match. `profile` is None when none is configured."""
+    """The agent properties that the attributes of an `<agent_config>` block are matched against.
+
+    `profile` is None when none is configured.
+    """
 
     name: str
     os: str
@@ -62,98 +70,113 @@ class AgentIdentity:
 
 
 class InvalidAgentConf(ConfigError):
-    """The file has errors; `section` is the name that the agent reports to the manager."""
+    """An `agent.conf` has errors. `section` is the section name that the agent reports to the manager."""
 
-    def __init__(self, section: str, faults: list[Diagnostic]) -> None:
-        super().__init__(faults)
+    def __init__(self, section: str, diagnostics: list[Diagnostic]) -> None:
+        super().__init__(diagnostics)
         self.section = section
 
 
 class ForbiddenCommands(InvalidAgentConf):
-    """The file is valid, but it has commands that the API's configuration does not allow."""
+    """An `agent.conf` is valid, but contains commands that the API configuration does not allow."""
 
 
 def matches_pattern(pattern: str, text: str) -> bool:
-    """True when `pattern` matches `text`; a pattern that is too long matches nothing."""
+    """Return True if an `<agent_config>` attribute pattern matches `text`.
+
+    A pattern longer than `MAX_PATTERN_BYTES` matches nothing.
+    """
     if len(pattern.encode()) > MAX_PATTERN_BYTES:
         return False
     negated = pattern.startswith("!")
     lowered = _lowercase_ascii(text)
     is_match = any(
-        _matches_alternative(part, lowered)
+        _matches_pattern_alternative(part, lowered)
         for part in _lowercase_ascii(pattern[1:] if negated else pattern).split("|")
     )
     return is_match != negated
 
 
 def _lowercase_ascii(text: str) -> str:
-    """ASCII letters in lower case; other letters stay, as in stock agents."""
+    """Convert only the ASCII letters to lower case, as stock agents do."""
     return text.translate(_LOWER)
 
 
-def _matches_alternative(part: str, text: str) -> bool:
-    at_start = part.startswith("^")
-    part = part[1:] if at_start else part
-    at_end = part.endswith("$")
-    part = part[:-1] if at_end else part
+def _matches_pattern_alternative(alternative: str, text: str) -> bool:
+    at_start = alternative.startswith("^")
+    alternative = alternative[1:] if at_start else alternative
+    at_end = alternative.endswith("$")
+    alternative = alternative[:-1] if at_end else alternative
     if at_start and at_end:
-        return text == part
+        return text == alternative
     if at_start:
-        return text.startswith(part)
+        return text.startswith(alternative)
     if at_end:
-        return text.endswith(part)
-    return part in text
+        return text.endswith(alternative)
+    return alternative in text
 
 
 def apply_agent_conf(
     config: AgentConfig, text: str, identity: AgentIdentity, path: str
 ) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
-    """`config` with the options in `text` for this agent, and warnings. Raises `InvalidAgentConf` for errors."""
-    return _apply_blocks(config, text, identity, path)
+    """Apply the blocks of the `agent.conf` text that match this agent, and return the new configuration and the
+    warnings.
 
-
-def check(text: str, path: str, commands: Mapping[str, Any] | None = None) -> tuple[Diagnostic, ...]:
-    """The warnings of all blocks of the file. Raises `InvalidAgentConf` for errors.
-
-    `commands` are the rules for commands of the API's configuration; see `protected.check_commands_allowed`.
+    Raises `InvalidAgentConf` for errors.
     """
-    warnings = _apply_blocks(
+    return _apply_matching_agent_config_blocks(config, text, identity, path)
+
+
+def validate_agent_conf(
+    text: str, path: str, command_policy: Mapping[str, Any] | None = None
+) -> tuple[Diagnostic, ...]:
+    """Validate all blocks of an `agent.conf` and return the warnings. Raises `InvalidAgentConf` for errors.
+
+    `command_policy` is the command policy from the API configuration; see `protected.find_forbidden_commands`.
+    """
+    warnings = _apply_matching_agent_config_blocks(
         AgentConfig(internal=InternalOptions(logcollector_remote_commands=1)), text, None, path
     )[1]
     sections = [section for block in decode_xml(text, path).children for section in block.children]
-    if wrong := _find_invalid_patterns(sections, path):
-        raise InvalidAgentConf("localfile", wrong)
-    if refused := check_commands_allowed(sections, path, commands or {}):
-        raise ForbiddenCommands("localfile", refused)
+    if pattern_errors := _find_invalid_patterns(sections, path):
+        raise InvalidAgentConf("localfile", pattern_errors)
+    if command_errors := find_forbidden_commands(sections, path, command_policy or {}):
+        raise ForbiddenCommands("localfile", command_errors)
     return warnings
 
 
 def _find_invalid_patterns(sections: Iterable[XmlElement], path: str) -> list[Diagnostic]:
-    """Errors for the patterns of log sources that are invalid or can block stock agents."""
+    """Return an error for each bad PCRE2 pattern in the `<localfile>` sections.
+
+    A pattern is bad if it does not compile, or if it backtracks so much that it can block a stock agent.
+    """
     elements = (
         element
         for section in sections
         for element in (section.children if section.name == "localfile" else ())
-        if _is_pcre2(element)
+        if _holds_pcre2_pattern(element)
     )
-    faults = (_check_pattern(element, path) for element in elements)
-    return list(islice((fault for fault in faults if fault is not None), MAX_WRONG_PATTERNS))
+    errors = (_find_pattern_error(element, path) for element in elements)
+    return list(islice((error for error in errors if error is not None), MAX_REPORTED_PATTERNS))
 
 
-def _is_pcre2(element: XmlElement) -> bool:
-    """True for a PCRE2 pattern. Stock agents read the type in any letter case, and take an unknown one for PCRE2."""
+def _holds_pcre2_pattern(element: XmlElement) -> bool:
+    """Return True if the element holds a PCRE2 pattern.
+
+    Stock agents ignore the case of the `type` attribute and treat an unknown type as PCRE2.
+    """
     if element.name in ("ignore", "restrict"):
         return element.attributes.get("type", "").lower() not in ("osregex", "osmatch")
     return element.name in ("multiline_regex", "filter")
 
 
-def _check_pattern(element: XmlElement, path: str) -> Diagnostic | None:
+def _find_pattern_error(element: XmlElement, path: str) -> Diagnostic | None:
     try:
         LogPattern(element.text)
     except BadPattern as error:
         message = f"<{element.name}> has an invalid pattern: {error}"
         return Diagnostic(path=path, line=element.line, found=message, expected="expected a PCRE2 expression")
-    line = find_slow_line(element.text)
+    line = find_backtracking_input(element.text)
     if not line:
         return None
     message = f"the pattern of <{element.name}> can block an agent with lines such as '{line}...'"
@@ -161,96 +184,108 @@ def _check_pattern(element: XmlElement, path: str) -> Diagnostic | None:
     return Diagnostic(path=path, line=element.line, found=message, expected=expected)
 
 
-def _apply_blocks(
+def _apply_matching_agent_config_blocks(
     config: AgentConfig, text: str, identity: AgentIdentity | None, path: str
 ) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
-    faults = Diagnostics(path)
+    diagnostics = Diagnostics(path)
     try:
         document = decode_xml(text, path)
     except ConfigError as error:
         raise InvalidAgentConf(SECTIONS[0], list(error.faults)) from error
-    wrong: set[str] = set()
+    invalid_sections: set[str] = set()
     if document.text:
         message = "the file has text outside of <agent_config>"
-        faults.warn(1, message, "remove the text, or put it into a comment")
+        diagnostics.warn(1, message, "remove the text, or put it into a comment")
     for root in document.children:
         if root.name != "agent_config":
             message = f"invalid element in the configuration: '{printable(root.name, 60)}'"
-            faults.add(root.line, message, "expected <agent_config>")
-            wrong.add(SECTIONS[0])
-        elif _block_matches_agent(root, identity, faults):
-            config = _with_block(config, root, faults, wrong)
-    if wrong:
-        raise InvalidAgentConf(min(wrong, key=SECTIONS.index), faults.all)
-    return config, faults.warnings
+            diagnostics.add(root.line, message, "expected <agent_config>")
+            invalid_sections.add(SECTIONS[0])
+        elif _block_matches_agent(root, identity, diagnostics):
+            config = _apply_agent_config_block(config, root, diagnostics, invalid_sections)
+    if invalid_sections:
+        raise InvalidAgentConf(min(invalid_sections, key=SECTIONS.index), diagnostics.all)
+    return config, diagnostics.warnings
 
 
-def _block_matches_agent(block: XmlElement, identity: AgentIdentity | None, faults: Diagnostics) -> bool:
-    """True when all attributes match the agent. Every block matches the `identity` None."""
+def _block_matches_agent(block: XmlElement, identity: AgentIdentity | None, diagnostics: Diagnostics) -> bool:
+    """Return True if all attributes of the `<agent_config>` block match the agent.
+
+    If `identity` is None, every block matches.
+    """
     subjects: dict[str, str] = {}
     if identity is not None:
         subjects = {"name": identity.name, "os": identity.os, "profile": identity.profile or "-"}
-    is_for = True
+    is_match = True
     for name, pattern in block.attributes.items():
         if name not in _ATTRIBUTES:
             shown = printable(name, 60)
             message = f"unknown attribute '{shown}' of <agent_config>"
-            faults.warn(block.line, message, f"use only {', '.join(_ATTRIBUTES)}")
+            diagnostics.warn(block.line, message, f"use only {', '.join(_ATTRIBUTES)}")
         elif len(pattern.encode()) > MAX_PATTERN_BYTES:
             message = f"the pattern of attribute '{name}' is too long, so it matches no agent"
-            faults.warn(block.line, message, f"use at most {MAX_PATTERN_BYTES} bytes")
+            diagnostics.warn(block.line, message, f"use at most {MAX_PATTERN_BYTES} bytes")
         if name in subjects and not matches_pattern(pattern, subjects[name]):
-            is_for = False
-    return is_for
+            is_match = False
+    return is_match
 
 
-def _with_block(config: AgentConfig, block: XmlElement, faults: Diagnostics, wrong: set[str]) -> AgentConfig:
-    """`config` with the block's sections; the names of those with errors go into `wrong`."""
+def _apply_agent_config_block(
+    config: AgentConfig, block: XmlElement, diagnostics: Diagnostics, invalid_sections: set[str]
+) -> AgentConfig:
+    """Return `config` with the sections of one `<agent_config>` block applied.
+
+    Add the names of sections with errors to `invalid_sections`.
+    """
     if block.text:
         message = "<agent_config> has text outside of its sections"
-        faults.warn(block.line, message, "remove the text, or put it into a comment")
+        diagnostics.warn(block.line, message, "remove the text, or put it into a comment")
     for element in block.children:
-        before = faults.error_count
-        config = _with_section(config, Section(element, faults))
-        if faults.error_count > before:
-            wrong.add(element.name if element.name in SECTIONS else SECTIONS[0])
+        errors_before = diagnostics.error_count
+        config = _apply_section(config, Section(element, diagnostics))
+        if diagnostics.error_count > errors_before:
+            invalid_sections.add(element.name if element.name in SECTIONS else SECTIONS[0])
     return config
 
 
-def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
+def _apply_section(config: AgentConfig, section: Section) -> AgentConfig:
     name, line = section.element.name, section.element.line
     if name == "localfile":
-        return _with_localfile(config, section)
+        return _apply_localfile(config, section)
     if name == "labels":
         return replace(config, labels=_merge_labels(config.labels, read_labels([section])))
     if name == "client_buffer":
         return replace(config, client_buffer=read_sections([section], config.client_buffer))
     if name == "client":
-        interval = section.interval("force_reconnect_interval", config.client.force_reconnect_interval_s)
-        section.finish()
+        interval = section.read_duration("force_reconnect_interval", config.client.force_reconnect_interval_s)
+        section.report_unknown_options()
         return replace(config, client=replace(config.client, force_reconnect_interval_s=interval))
     if is_scan_section(section.element):
-        return replace(config, scans=with_scan_section(config.scans, section, is_pushed=True))
+        return replace(config, scans=apply_scan_section(config.scans, section, is_pushed=True))
     if name in AGENT_SECTIONS:
-        section.faults.warn(line, f"section <{name}> has no effect", "this agent does not have the module")
+        section.diagnostics.warn(
+            line, f"section <{name}> has no effect", "this agent does not have the module"
+        )
     else:
         message = f"invalid element in the configuration: '{printable(name, 60)}'"
-        section.faults.add(line, message, f"<agent_config> allows only {', '.join(SECTIONS)}")
+        section.diagnostics.add(line, message, f"<agent_config> allows only {', '.join(SECTIONS)}")
     return config
 
 
-def _with_localfile(config: AgentConfig, section: Section) -> AgentConfig:
+def _apply_localfile(config: AgentConfig, section: Section) -> AgentConfig:
     localfile = agent_sections.read_localfile(section)
     if localfile is None:
         return config
-    has_command = bool(check_commands_allowed([section.element], section.faults.path, NO_COMMANDS))
+    has_command = bool(find_forbidden_commands([section.element], section.diagnostics.path, NO_COMMANDS))
     if has_command and not config.internal.logcollector_remote_commands:
         message = "the command is not run, because this agent accepts none from agent.conf"
         expected = "to allow them, set logcollector.remote_commands=1 in its etc/local_internal_options.conf"
-        section.faults.warn(section.element.line, message, expected)
+        section.diagnostics.warn(section.element.line, message, expected)
         return config
     return replace(config, localfiles=(*config.localfiles, localfile))
 
 
-def _merge_labels(before: tuple[LabelConfig, ...], after: tuple[LabelConfig, ...]) -> tuple[LabelConfig, ...]:
-    return tuple({label.key: label for label in (*before, *after)}.values())
+def _merge_labels(
+    base: tuple[LabelConfig, ...], overrides: tuple[LabelConfig, ...]
+) -> tuple[LabelConfig, ...]:
+    return tuple({label.key: label for label in (*base, *overrides)}.values())

@@ -1,6 +1,6 @@
 """All sections of `ossec.conf`, each with the classes that declare its options. Pure.
 
-The comments of a new `ossec.conf` and docs/configuration.md are made from this list.
+This list generates docs/configuration.md and the comments in a newly created `ossec.conf`.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    choice,
-    options_of,
-    show_duration,
+    choice_type,
+    format_duration,
+    list_options,
+    without_automatic_parsing,
 )
 from garrison.config.outputs import kinds, mail, stock
 from garrison.config.outputs.model import OutputConfig, OutputFilter, TlsConfig
@@ -27,7 +27,7 @@ from garrison.config.sections.agent import LOG_FORMATS
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """An element with options. `path` names it below the root, such as `auth/force`."""
+    """An XML element of `ossec.conf` and its options. `path` is its path below the root, such as `auth/force`."""
 
     path: str
     about: str
@@ -36,124 +36,180 @@ class Block:
     """True if the block also takes the options of EVERY_OUTPUT."""
 
 
-def _block(path: str, about: str, *sources: type[Options] | Option, is_output: bool = False) -> Block:
-    """A later option replaces an earlier one of the same name."""
+def _build_config_section_entry(
+    path: str, description: str, *sources: type[Options] | Option, is_output: bool = False
+) -> Block:
+    """Build the documentation entry for one `ossec.conf` element and its options.
+
+    Each further positional argument is an `Options` class or a single option.
+
+    A later option replaces an earlier one of the same name.
+    """
     options = {
         declared.name: declared
         for source in sources
-        for declared in ([source] if isinstance(source, Option) else options_of(source))
+        for declared in ([source] if isinstance(source, Option) else list_options(source))
     }
-    return Block(path, about, tuple(options.values()), is_output)
+    return Block(path, description, tuple(options.values()), is_output)
 
 
-def _retention(name: str, about: str, default_age: str) -> Block:
-    max_age, _ = options_of(model.RetentionConfig)
-    return _block(f"history/{name}", about, model.RetentionConfig, replace(max_age, default=default_age))
+def _build_retention_section_entry(name: str, description: str, default_age: str) -> Block:
+    max_age, _ = list_options(model.RetentionConfig)
+    return _build_config_section_entry(
+        f"history/{name}", description, model.RetentionConfig, replace(max_age, default=default_age)
+    )
 
 
-def _output(kind: str, about: str, destination: type[Options], *foreign: str) -> Block:
-    """`foreign` names the options that only another kind with the same class has."""
-    kind_option = Option("type", by_section(choice(kind)), "The kind of the destination.", "required")
-    block = _block(
-        "output", f"{about} Only Garrison has this section.", kind_option, destination, is_output=True
+def _build_output_section_entry(
+    output_type: str, description: str, destination: type[Options], *excluded_options: str
+) -> Block:
+    """Build the catalog entry for one `<output>` type.
+
+    Several output types can share one `destination` class. `excluded_options` names the options of that class that this
+    type does not have.
+    """
+    kind_option = Option(
+        "type",
+        without_automatic_parsing(choice_type(output_type)),
+        "The kind of the destination.",
+        "required",
+    )
+    block = _build_config_section_entry(
+        "output", f"{description} Only Garrison has this section.", kind_option, destination, is_output=True
     )
     return replace(
-        block, options=tuple(declared for declared in block.options if declared.name not in foreign)
+        block, options=tuple(declared for declared in block.options if declared.name not in excluded_options)
     )
 
 
 _HISTORY = model.HistoryConfig()
-_LABELS = _block("labels", "Values that describe this host in its alerts.", model.LabelConfig)
+_LABELS = _build_config_section_entry(
+    "labels", "Values that describe this host in its alerts.", model.LabelConfig
+)
 _FORMATS = ", ".join(f"`{name}`" for name in (*LOG_FORMATS, "multi-line:N"))
 
 MANAGER = (
-    _block(
+    _build_config_section_entry(
         "global", "The alert files, the archives, and the mail server.", model.GlobalConfig, mail.SmtpConfig
     ),
-    _block("global/limits/eps", "A limit for the events of the whole node.", model.EpsLimit),
-    _block("alerts", "The levels from which rules make alerts.", model.AlertsConfig),
-    _block("remote", "A port for agents or for syslog. At most one block serves agents.", model.RemoteConfig),
-    _block("auth", "The enrollment of agents. Without this section it is off.", model.AuthConfig),
-    _block(
+    _build_config_section_entry(
+        "global/limits/eps", "A limit for the events of the whole node.", model.EpsLimit
+    ),
+    _build_config_section_entry("alerts", "The levels from which rules make alerts.", model.AlertsConfig),
+    _build_config_section_entry(
+        "remote", "A port for agents or for syslog. At most one block serves agents.", model.RemoteConfig
+    ),
+    _build_config_section_entry(
+        "auth", "The enrollment of agents. Without this section it is off.", model.AuthConfig
+    ),
+    _build_config_section_entry(
         "auth/force",
         "Conditions for a new agent to replace a registered one of the same name or address.",
         model.ForceConfig,
     ),
-    _block(
+    _build_config_section_entry(
         "cluster",
         "This node's place in the cluster. Without this section the node is alone.",
         model.ClusterConfig,
     ),
-    _block(
+    _build_config_section_entry(
         "cluster/balance",
         "Automatic moves of agents between nodes. Only Garrison has this section.",
         model.BalanceConfig,
     ),
-    _block("ruleset", "The files with decoders, rules and lists.", model.RulesetConfig),
-    _block("rule_test", "The sessions of the log test.", model.RuleTestConfig),
+    _build_config_section_entry("ruleset", "The files with decoders, rules and lists.", model.RulesetConfig),
+    _build_config_section_entry("rule_test", "The sessions of the log test.", model.RuleTestConfig),
     _LABELS,
-    _block("command", "A program for active responses.", response.CommandConfig),
-    _block(
+    _build_config_section_entry("command", "A program for active responses.", response.CommandConfig),
+    _build_config_section_entry(
         "active-response", "A command with its place and the rules that start it.", response.ResponseOptions
     ),
-    _block(
+    _build_config_section_entry(
         "history",
         "The stored alerts, events and states of hosts. Only Garrison has this section.",
         model.HistoryConfig,
     ),
-    _retention("alerts", "The limits of the stored alerts.", f"`{show_duration(_HISTORY.alerts.max_age_s)}`"),
-    _retention("events", "The limits of the stored events.", f"`{show_duration(_HISTORY.events.max_age_s)}`"),
-    _retention(
+    _build_retention_section_entry(
+        "alerts", "The limits of the stored alerts.", f"`{format_duration(_HISTORY.alerts.max_age_s)}`"
+    ),
+    _build_retention_section_entry(
+        "events", "The limits of the stored events.", f"`{format_duration(_HISTORY.events.max_age_s)}`"
+    ),
+    _build_retention_section_entry(
         "alert_files",
         "The limits of the daily files in `logs/alerts` and `logs/firewall`.",
         "that of `<alerts>`",
     ),
-    _retention("archive_files", "The limits of the daily files in `logs/archives`.", "that of `<alerts>`"),
-    _block(
+    _build_retention_section_entry(
+        "archive_files", "The limits of the daily files in `logs/archives`.", "that of `<alerts>`"
+    ),
+    _build_config_section_entry(
         "history/s3",
         "A bucket for copies. The usual `AWS_` variables of the environment stand in for absent options.",
         model.HistoryBucketConfig,
     ),
-    _block(
+    _build_config_section_entry(
         "feeds", "The download of the vulnerability feed. Only Garrison has this section.", model.FeedsConfig
     ),
-    _block("integration", "An output that runs a script.", stock.ScriptConfig, is_output=True),
-    _block("syslog_output", "An output to a syslog server.", stock.SyslogOutputConfig, is_output=True),
-    _block("indexer", "An output to OpenSearch or Elasticsearch.", stock.IndexerConfig, is_output=True),
-    _block("email_alerts", "Further recipients of some alerts.", mail.MailConfig, is_output=True),
-    _block("reports", "A daily report by mail.", mail.DailyReportConfig, is_output=True),
-    _output("webhook", "An output to an HTTP receiver.", kinds.WebhookConfig),
-    _output("message", "An output to a chat or paging service.", kinds.MessageOutputConfig),
-    _output("kafka", "An output to Kafka.", kinds.BrokerConfig, "subject"),
-    _output("nats", "An output to NATS.", kinds.BrokerConfig, "topic", "mechanism"),
+    _build_config_section_entry(
+        "integration", "An output that runs a script.", stock.ScriptConfig, is_output=True
+    ),
+    _build_config_section_entry(
+        "syslog_output", "An output to a syslog server.", stock.SyslogOutputConfig, is_output=True
+    ),
+    _build_config_section_entry(
+        "indexer", "An output to OpenSearch or Elasticsearch.", stock.IndexerConfig, is_output=True
+    ),
+    _build_config_section_entry(
+        "email_alerts", "Further recipients of some alerts.", mail.MailConfig, is_output=True
+    ),
+    _build_config_section_entry("reports", "A daily report by mail.", mail.DailyReportConfig, is_output=True),
+    _build_output_section_entry("webhook", "An output to an HTTP receiver.", kinds.WebhookConfig),
+    _build_output_section_entry(
+        "message", "An output to a chat or paging service.", kinds.MessageOutputConfig
+    ),
+    _build_output_section_entry("kafka", "An output to Kafka.", kinds.BrokerConfig, "subject"),
+    _build_output_section_entry("nats", "An output to NATS.", kinds.BrokerConfig, "topic", "mechanism"),
 )
 
-EVERY_OUTPUT = _block("", "An alert must meet all conditions that are set.", OutputFilter, OutputConfig)
-TLS = _block(
+EVERY_OUTPUT = _build_config_section_entry(
+    "", "An alert must meet all conditions that are set.", OutputFilter, OutputConfig
+)
+TLS = _build_config_section_entry(
     "ssl", "TLS of an output. It always verifies the certificate and the name of the server.", TlsConfig
 )
 
 AGENT = (
-    _block("client", "The connection to the managers.", model.ClientConfig),
-    _block("client/server", "A manager. The agent tries the managers in their order.", model.ServerConfig),
-    _block("client/enrollment", "How the agent requests its key.", model.EnrollmentConfig),
-    _block("client_buffer", "The size and the rate limit of the buffer of events.", model.ClientBufferConfig),
+    _build_config_section_entry("client", "The connection to the managers.", model.ClientConfig),
+    _build_config_section_entry(
+        "client/server", "A manager. The agent tries the managers in their order.", model.ServerConfig
+    ),
+    _build_config_section_entry(
+        "client/enrollment", "How the agent requests its key.", model.EnrollmentConfig
+    ),
+    _build_config_section_entry(
+        "client_buffer", "The size and the rate limit of the buffer of events.", model.ClientBufferConfig
+    ),
     _LABELS,
-    _block(
+    _build_config_section_entry(
         "localfile",
         "A source of log lines.",
         model.LocalfileConfig,
-        replace(options_of(model.LocalfileConfig)[0], type=ValueType(_FORMATS)),
+        replace(list_options(model.LocalfileConfig)[0], type=ValueType(_FORMATS)),
         model.JournaldFilterConfig,
     ),
-    _block("active-response", "The responses that managers order on this host.", model.AgentRespondingConfig),
-    _block(
+    _build_config_section_entry(
+        "active-response", "The responses that managers order on this host.", model.AgentRespondingConfig
+    ),
+    _build_config_section_entry(
         "wodle",
         'The inventory of the host, with the attribute `name="syscollector"`.',
         scans.SyscollectorConfig,
     ),
-    _block("syscheck", "The integrity of files.", scans.DirectoryConfig, scans.SyscheckConfig),
-    _block(
+    _build_config_section_entry(
+        "syscheck", "The integrity of files.", scans.DirectoryConfig, scans.SyscheckConfig
+    ),
+    _build_config_section_entry(
         "sca",
         "The assessment of the host's configuration, by the included policies and those in `ruleset/sca`.",
         scans.ScaConfig,
@@ -161,7 +217,7 @@ AGENT = (
     ),
 )
 
-AGENT_CONFIG = _block(
+AGENT_CONFIG = _build_config_section_entry(
     "agent_config",
     "A block counts for an agent when all of its attributes match.",
     Option("@name", OWN_TEXT, "A pattern for the name of the agent."),
@@ -172,7 +228,7 @@ AGENT_CONFIG = _block(
 """The root element of a group's `agent.conf`."""
 
 
-def descriptions(blocks: Iterable[Block]) -> dict[str, str]:
+def map_descriptions_by_path(blocks: Iterable[Block]) -> dict[str, str]:
     """Return the description of each block and option by its path, such as `auth/force/enabled`."""
     by_path = {}
     for block in blocks:

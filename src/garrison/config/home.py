@@ -10,7 +10,7 @@ from pathlib import Path
 
 
 class _HomePath:
-    """An attribute of `Home`: a path below its root."""
+    """A descriptor for an attribute of `Home` that resolves a relative path against the home folder."""
 
     def __init__(self, relative: str) -> None:
         self._relative = relative
@@ -21,7 +21,7 @@ class _HomePath:
 
 @dataclass(frozen=True, slots=True)
 class Home:
-    """One installation, of a node or of an agent."""
+    """The file and folder paths of one node or agent installation."""
 
     root: Path
 
@@ -32,7 +32,7 @@ class Home:
     pushed_conf = _HomePath("etc/pushed/ossec.conf")
     """The configuration that was pushed to all nodes; it overrides `conf`."""
     pushed_own_conf = _HomePath("etc/pushed/node.conf")
-    """The configuration that was pushed to this node alone; it overrides both others."""
+    """The configuration that was pushed to this node alone; it overrides `conf` and `pushed_conf`."""
     pushed_state = _HomePath("queue/pushed.json")
     """The version of the pushed configuration."""
     api_yaml = _HomePath("api/configuration/api.yaml")
@@ -87,15 +87,15 @@ class Home:
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")
     origin = _HomePath("queue/origin.json")
-    """The cluster that this node's copies came from."""
+    """The file that records which cluster this node's local copies of the cluster state came from."""
     former = _HomePath("queue/former")
     """The data of clusters that this node has left, one folder for each."""
     agents_timestamp = _HomePath("queue/agents-timestamp")
     registry_view = _HomePath("queue/registry.json")
     takeover = _HomePath("queue/takeover")
-    """Agents of another manager that this node will take over."""
+    """Agent registrations from another manager that this node will import."""
     restored_users = _HomePath("queue/restored-users.json")
-    """The API's users of a backup that this node will take over."""
+    """API users from a backup that this node will import."""
     positions = _HomePath("queue/logcollector/positions.json")
 
 

@@ -1,7 +1,8 @@
-"""`etc/internal_options.conf`: lines of `name=value` with decimal values. Pure.
+"""Parses `etc/internal_options.conf`: lines of `name=value` with decimal values. Pure.
 
-The stock file has hundreds of options without effect here, and they are accepted. In the operator's own file
-(`local_internal_options.conf`) each of them is a warning. A value out of range is an error.
+Wazuh's stock file has hundreds of options that have no effect in Garrison; these are accepted silently. In the
+operator's own file (`local_internal_options.conf`), each such option causes a warning. A value out of range is an
+error.
 Source: docs/protocol/agent-channel.md 8.5.
 """
 
@@ -13,7 +14,7 @@ from typing import Any
 
 from garrison.config.model import InternalOptions
 from garrison.config.options import (
-    declared_fields,
+    iter_option_fields,
 )
 from garrison.config.sections.reading import Diagnostics, parse_whole_number
 from garrison.core.log import printable
@@ -22,21 +23,24 @@ LOCAL_FILE = "local_internal_options.conf"
 
 _NAME = re.compile(r"[a-z0-9_-]{1,40}\.[a-z0-9_-]{1,80}")
 
-TABLE: dict[str, tuple[str, int, int]] = {
+OPTION_FIELDS: dict[str, tuple[str, int, int]] = {
     declared.name: (member, *declared.type.bounds)
-    for member, declared in declared_fields(InternalOptions)
+    for member, declared in iter_option_fields(InternalOptions)
     if declared.type.bounds
 }
-"""Option -> field of InternalOptions, minimum, maximum."""
+"""Maps each option name to its `InternalOptions` field name, minimum and maximum."""
 
 ALIASES = {
     declared.former_name: declared.name
-    for _, declared in declared_fields(InternalOptions)
+    for _, declared in iter_option_fields(InternalOptions)
     if declared.former_name
 }
-"""Former name -> present name. Both work without a warning, so that one file fits all nodes during an upgrade."""
+"""Maps former option names to current ones.
 
-UNUSED = {
+Old and new names both work without a warning, so that one file fits all nodes during an upgrade.
+"""
+
+UNUSED_OPTION_RANGES = {
     "monitord.monitor_agents": (0, 1),
     "remoted.buffer_relax": (0, 2),
     "remoted.comp_average_printout": (10, 999999),
@@ -55,43 +59,49 @@ UNUSED = {
     "remoted.state_interval": (0, 86400),
     "remoted.worker_pool": (1, 16),
 }
-"""Options without effect, whose range is checked. They tune parts of stock managers that Garrison does not have."""
+"""The valid ranges of options that have no effect.
+
+These options tune parts of stock managers that Garrison does not have.
+"""
 
 
 def override_options(
-    options: InternalOptions, text: str, faults: Diagnostics, *, warns_unused: bool = False
+    options: InternalOptions, text: str, diagnostics: Diagnostics, *, warns_unused: bool = False
 ) -> InternalOptions:
-    """`options` with the values in `text`. `warns_unused` adds warnings about options without effect."""
+    """Return `options` overridden by the `name=value` lines in `text`.
+
+    With `warns_unused`, warn about options that have no effect.
+    """
     changes: dict[str, Any] = {}
-    for number, line in enumerate(text.split("\n"), 1):
+    for line_number, line in enumerate(text.split("\n"), 1):
         line = line.strip()
         if not line or line.startswith("#"):
             continue
         name, equals, value = (part.strip() for part in line.partition("="))
         if not equals or not _NAME.fullmatch(name):
-            faults.add(number, "the line is not an option", "write component.option=number")
-        elif name in TABLE or name in ALIASES:
-            field, minimum, maximum = TABLE[ALIASES.get(name, name)]
-            changes[field] = _parse_bounded_number(name, value, (minimum, maximum), number, faults)
+            diagnostics.add(line_number, "the line is not an option", "write component.option=number")
+        elif name in OPTION_FIELDS or name in ALIASES:
+            field, minimum, maximum = OPTION_FIELDS[ALIASES.get(name, name)]
+            changes[field] = _parse_bounded_number(name, value, (minimum, maximum), line_number, diagnostics)
         else:
-            if name in UNUSED:
-                _parse_bounded_number(name, value, UNUSED[name], number, faults)
+            if name in UNUSED_OPTION_RANGES:
+                _parse_bounded_number(name, value, UNUSED_OPTION_RANGES[name], line_number, diagnostics)
             if warns_unused:
-                faults.warn(number, f"{name} has no effect", "Garrison does not use it")
+                diagnostics.warn(line_number, f"{name} has no effect", "Garrison does not use it")
     changes = {field: value for field, value in changes.items() if value is not None}
     changed = replace(options, **changes)
     if changed.agent_normal_level >= changed.agent_warn_level:
         levels = f"agent.normal_level is {changed.agent_normal_level}, and agent.warn_level is {changed.agent_warn_level}"
-        faults.add(0, levels, "the normal level must be lower than the warn level")
+        diagnostics.add(0, levels, "the normal level must be lower than the warn level")
     return changed
 
 
 def _parse_bounded_number(
-    name: str, text: str, bounds: tuple[int, int], line: int, faults: Diagnostics
+    option_name: str, text: str, bounds: tuple[int, int], line_number: int, diagnostics: Diagnostics
 ) -> int | None:
     number = parse_whole_number(text)
     if number is None or not bounds[0] <= number <= bounds[1]:
         expected = f"expected a whole number from {bounds[0]} to {bounds[1]}"
-        faults.add(line, f"invalid value for {name}: '{printable(text, 60)}'", expected)
+        diagnostics.add(line_number, f"invalid value for {option_name}: '{printable(text, 60)}'", expected)
         return None
     return number

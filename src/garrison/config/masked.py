@@ -1,4 +1,4 @@
-"""A node's configuration for users who may read it but not change it. Pure."""
+"""Masks the secrets in a node's configuration, for users who may read it but not change it. Pure."""
 
 from __future__ import annotations
 
@@ -8,10 +8,13 @@ from garrison.config.xml import decode_xml
 from garrison.core.errors import Refused
 
 
-def masked_configuration(text: str) -> str:
-    """The text with its secrets masked. Raises `Refused` when a secret is written in a way that cannot be masked."""
+def mask_configuration(text: str) -> str:
+    """Return the configuration text with its secrets masked.
+
+    Raises `Refused` when a secret is written in a way that cannot be masked.
+    """
     masked_text = xml_json.mask_secrets(text)
-    for leaf in decode_xml(masked_text, "").leaves():
+    for leaf in decode_xml(masked_text, "").iter_leaves():
         if redact_value(leaf.name, leaf.text) != leaf.text:
             raise Refused(
                 "only users who may change this file can read it, because its secrets cannot be masked", 4000

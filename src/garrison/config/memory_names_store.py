@@ -1,7 +1,7 @@
-"""The names of a node's files in shared memory, where every user of the host can list and create names.
+"""Chooses unguessable names for a node's files in `/dev/shm`. Every user of the host can list and create files there.
 
-A name is a digest of the home's path and of a random salt in the home. So no other user can take it first, and a new
-home at the same path does not get the events of the former one.
+Each name is a hash of the node's home folder path and a random salt stored in that folder. Another user therefore
+cannot create the file first. A new installation at the same path also does not inherit the old installation's events.
 """
 
 from __future__ import annotations
@@ -23,25 +23,31 @@ log = logging.getLogger(__name__)
 
 
 class MemoryPaths(NamedTuple):
-    """The file of the event counts, and the folder of the event journal."""
+    """The shared-memory paths of a node: the event counter file and the event journal folder."""
 
     counts: Path
     journal: Path
 
 
-def memory_paths(home: Home, folder: Path = SHARED_MEMORY) -> MemoryPaths:
-    """The paths that all processes of the node use. One name does not reveal the other."""
+def derive_shared_memory_paths(home: Home, folder: Path = SHARED_MEMORY) -> MemoryPaths:
+    """Return the paths in `/dev/shm` of the node's event counter file and event journal folder.
+
+    All processes of the node compute the same paths, and knowing one path does not reveal the other.
+    """
     try:
         salt = home.memory_salt.read_bytes()
-    except OSError:  # `renew_memory_names` reports it
+    except OSError:  # `randomize_shared_memory_file_names` reports it
         salt = b""
     digest = hashlib.blake2b(os.fsencode(home.root.resolve()) + salt, digest_size=24).hexdigest()
     return MemoryPaths(folder / f"garrison-{digest[:24]}", folder / f"garrison-{digest[24:]}-journal")
 
 
-def renew_memory_names(home: Home, entropy: Entropy, folder: Path = SHARED_MEMORY) -> None:
-    """Choose new names at the start of a node, unless its last run left files."""
-    if any(map(_is_owned_by_current_user, memory_paths(home, folder))):
+def randomize_shared_memory_file_names(home: Home, entropy: Entropy, folder: Path = SHARED_MEMORY) -> None:
+    """Give the node's shared-memory files new random names at startup, by writing a new salt.
+
+    Do nothing if files from the last run still exist.
+    """
+    if any(map(_is_owned_by_current_user, derive_shared_memory_paths(home, folder))):
         return
     try:
         home.queue.mkdir(exist_ok=True)

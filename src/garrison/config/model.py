@@ -1,4 +1,7 @@
-"""The configuration as frozen values. A change replaces the whole value. Fields declare options: see `config.options`.
+"""The configuration as frozen dataclasses.
+
+A configuration change replaces the whole object. Each field declares its `ossec.conf` option with the helpers in
+`config.options`.
 
 Defaults and ranges: docs/protocol/manager-tools.md 1.1; docs/protocol/agent-channel.md 2.6, 2.8, 8;
 docs/protocol/rules.md 1.1, 1.2; docs/protocol/alerts.md 3, 5.
@@ -29,17 +32,17 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    checked,
-    choice,
-    duration,
-    falling_back,
-    limited,
-    matching,
-    number,
+    choice_type,
+    declare_unused_options,
+    duration_type,
+    integer_type,
     option,
-    without_effect,
-    zero_keeps,
+    regex_text_type,
+    validated_text_type,
+    with_constraint,
+    with_fallback_if_invalid,
+    with_zero_as_unset,
+    without_automatic_parsing,
 )
 from garrison.config.outputs.model import OutputConfig
 from garrison.config.sections import checks
@@ -50,24 +53,28 @@ T = TypeVar("T")
 Protocol = Literal["tcp", "udp"]
 
 OWN_NODE = "localhost"
-"""Stands in `<nodes>` for this node when `<bind_addr>` does not name its address, because only the host knows it."""
+"""The placeholder for this node in `<nodes>`, used when `<bind_addr>` names no specific address."""
 
 RESERVED_NODES = (OWN_NODE, "NODE_IP", "0.0.0.0", "127.0.1.1")
-EVERYWHERE = ("0.0.0.0", "::")
+WILDCARD_ADDRESSES = ("0.0.0.0", "::")
 
 MIN_AGE_S = 3600
-"""A shorter `<max_age>` is most likely a number of days without its `d`, which would delete everything."""
+"""The lowest valid `<max_age>`.
+
+A lower value is probably a number of days with the `d` suffix forgotten. Read as seconds, it would delete almost all
+records.
+"""
 
 _NAME = r"[!\"#$%&'\-.0-9:<=>?A-Z\[\\\]^_a-z{|}~]{1,128}"
 _CIPHERS = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
 _CLUSTER_PORT = ValueType("1025 to 65534")
 _NETWORKS = ValueType("an address or a network, repeatable")
 _FOLDERS = ValueType("folder, repeatable")
-_URL = matching(r"https?://[^\s@]+", "a URL that begins with https:// or http://, without a password")
+_URL = regex_text_type(r"https?://[^\s@]+", "a URL that begins with https:// or http://, without a password")
 
 
 class WalMode(IntEnum):
-    """The values of `garrison.event_journal`."""
+    """The storage mode of the events' write-ahead log, as set by `garrison.event_journal`."""
 
     OFF = 0
     MEMORY = 1
@@ -77,44 +84,47 @@ class WalMode(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BalanceConfig(Options):
-    """`<cluster><balance>`."""
+    """The options of `<cluster><balance>`: automatic rebalancing of agents between nodes."""
 
     enabled: bool = option(
         False, FLAG, "Lets the master move agents from nodes with more load to nodes with less."
     )
     interval_s: int = option(
         60,
-        limited(duration(10), lambda seconds: seconds <= 86400, "a time from 10s to 1d"),
+        with_constraint(duration_type(10), lambda seconds: seconds <= 86400, "a time from 10s to 1d"),
         "The time between two checks.",
     )
     tolerance_percent: int = option(
         10,
-        number(1, 100),
+        integer_type(1, 100),
         "The allowed distance of a node's load from the mean, in percent.",
         name="tolerance",
     )
-    batch_size: int = option(20, number(1, 500), "The number of agents that move at a time.")
+    batch_size: int = option(20, integer_type(1, 500), "The number of agents that move at a time.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterConfig(Options):
-    """`<cluster>`. Without the block (`present` is False) the node is alone, and its engine listens on loopback."""
+    """The options of `<cluster>`.
+
+    Without the block (`present` is False), the node is standalone and its cluster engine listens on loopback.
+    """
 
     present: bool = False
     disabled: bool = option(True, OWN_FLAG, "Keeps this node out of the cluster.", shown="`no`")
     name: str = option(
         "wazuh",
-        matching(_NAME, "1 to 128 printable characters without blanks"),
+        regex_text_type(_NAME, "1 to 128 printable characters without blanks"),
         "The name of the cluster, the same on every node.",
     )
     node_name: str = option(
         "node01",
-        matching(_NAME, "1 to 128 letters, digits, '.', '_' or '-'"),
+        regex_text_type(_NAME, "1 to 128 letters, digits, '.', '_' or '-'"),
         "The name of this node, a different one on every node. Other punctuation becomes `_`.",
     )
     node_type: Literal["master", "worker"] = option(
         "master",
-        by_section(choice("master", "worker")),
+        without_automatic_parsing(choice_type("master", "worker")),
         "A node of the type `master` can become the master, and a `worker` cannot.",
     )
     key: str = option(
@@ -125,7 +135,9 @@ class ClusterConfig(Options):
     )
     identity: str | None = option(
         None,
-        checked(checks.is_inside_home, "a file inside of the home folder, such as etc/node.identity"),
+        validated_text_type(
+            checks.is_inside_home, "a file inside of the home folder, such as etc/node.identity"
+        ),
         "The identity that was issued to this node; it replaces the cluster key.",
         is_ours=True,
     )
@@ -135,13 +147,15 @@ class ClusterConfig(Options):
     )
     bind_addr: str = option(
         "0.0.0.0",
-        checked(checks.is_host, "an address of this host, or 0.0.0.0 for all of them"),
+        validated_text_type(checks.is_ip_or_host_name, "an address of this host, or 0.0.0.0 for all of them"),
         "The address on which the two ports of the cluster listen.",
     )
     advertised_addr: str | None = option(
         None,
-        checked(
-            lambda text: checks.is_host(text) and text not in (*RESERVED_NODES, *EVERYWHERE),
+        validated_text_type(
+            lambda text: (
+                checks.is_ip_or_host_name(text) and text not in (*RESERVED_NODES, *WILDCARD_ADDRESSES)
+            ),
             "the address or the name at which other hosts reach this node",
         ),
         "The address at which the others reach this node, for example behind NAT.",
@@ -157,17 +171,20 @@ class ClusterConfig(Options):
     hidden: bool = option(False, FLAG, "Leaves the name of the cluster out of alerts.")
     engine_path: str | None = option(
         None,
-        matching("(?s)/.*", "the absolute path of a nats-server binary"),
+        regex_text_type("(?s)/.*", "the absolute path of a nats-server binary"),
         "The `nats-server` that this node runs.",
         shown="found by the node",
         is_ours=True,
     )
     balance: BalanceConfig = BalanceConfig()
     lines: tuple[tuple[str, int], ...] = field(default=(), compare=False, repr=False)
-    """The line of each option in `ossec.conf`, for faults that only the host reveals."""
+    """The line number of each `<cluster>` option in `ossec.conf`.
+
+    Checks that run after parsing, such as address checks, use it in their error messages.
+    """
 
     OTHER_OPTIONS = (
-        *without_effect(NO_EFFECT, "socket_timeout connection_timeout"),
+        *declare_unused_options(NO_EFFECT, "socket_timeout connection_timeout"),
         Option("interval", OWN_TEXT, "Has no effect, and gives a warning."),
         Option(
             "haproxy_helper",
@@ -176,15 +193,18 @@ class ClusterConfig(Options):
         ),
     )
 
-    def line_of(self, option: str) -> int:
-        """The line of an option of the block, or that of the block itself; 0 without a block."""
+    def get_line_number(self, option: str) -> int:
+        """Return the line number of `option` in `ossec.conf`.
+
+        Fall back to the line of `<cluster>`, or to 0 without that block.
+        """
         lines = dict(self.lines)
         return lines.get(option, lines.get("cluster", 0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForceConfig(Options):
-    """`<auth><force>`."""
+    """The options of `<auth><force>`: when an enrolling agent may replace a registered agent."""
 
     enabled: bool = option(
         True, FLAG, "Lets a new agent replace a registered one that meets the other conditions."
@@ -205,7 +225,7 @@ class ForceConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthConfig(Options):
-    """`<auth>`: enrollment."""
+    """The options of `<auth>`: agent enrollment."""
 
     disabled: bool = option(False, FLAG, "Switches enrollment off on this node.")
     remote_enrollment: bool = option(True, FLAG, "Opens the port for enrollment.")
@@ -232,13 +252,13 @@ class AuthConfig(Options):
     force: ForceConfig = ForceConfig()
     allow_higher_versions: bool = option(
         True,
-        falling_back(FLAG),
+        with_fallback_if_invalid(FLAG),
         "Lets newer 4.x agents enroll. The default of 4.14 is `no`.",
         name="agents/allow_higher_versions",
     )
 
     OTHER_OPTIONS = (
-        *without_effect(NO_EFFECT, "limit_maxagents"),
+        *declare_unused_options(NO_EFFECT, "limit_maxagents"),
         Option("force_insert", OWN_FLAG, "Deprecated: write `enabled` in `<force>`."),
         Option("force_time", ValueType("seconds"), "Deprecated: write `disconnected_time` in `<force>`."),
         Option(
@@ -249,19 +269,19 @@ class AuthConfig(Options):
     )
 
     @property
-    def is_open(self) -> bool:
-        """True when enrollment needs neither a password nor a certificate."""
+    def is_enrollment_open(self) -> bool:
+        """True if enrollment is enabled and needs neither a password nor a certificate."""
         is_on = self.remote_enrollment and not self.disabled
         return is_on and not self.use_password and self.ssl_agent_ca is None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteConfig(Options):
-    """One `<remote>` block."""
+    """The options of one `<remote>` block: a listener for agents or for syslog."""
 
     connection: Literal["secure", "syslog"] = option(
         "secure",
-        choice("secure", "syslog"),
+        choice_type("secure", "syslog"),
         "`secure` serves agents, and `syslog` serves senders without an agent.",
     )
     port: int = option(
@@ -269,26 +289,29 @@ class RemoteConfig(Options):
     )
     protocols: frozenset[Protocol] = option(
         frozenset({"tcp"}),
-        by_section(choice("tcp", "udp", "tcp,udp")),
+        without_automatic_parsing(choice_type("tcp", "udp", "tcp,udp")),
         "The transport: `tcp`, `udp`, or both as `tcp,udp`.",
         name="protocol",
         shown="`tcp`; both for syslog",
     )
     has_default_protocols: bool = False
-    """True for syslog without `<protocol>`. It is enough then that one of its two ports can be opened."""
+    """True for a syslog listener without `<protocol>`.
+
+    Such a listener tries both TCP and UDP, and it is enough if one of them can be opened.
+    """
     local_ip: str | None = option(None, ADDRESS, "The address to listen on.", shown="all addresses")
-    ipv6: bool = option(False, falling_back(FLAG), "Listens on the addresses of IPv6 too.")
+    ipv6: bool = option(False, with_fallback_if_invalid(FLAG), "Listens on the addresses of IPv6 too.")
     queue_size: int = option(
-        131072, number(1, 2**31 - 1), "Is only shown, and limits nothing. A busy node lets agents wait."
+        131072, integer_type(1, 2**31 - 1), "Is only shown, and limits nothing. A busy node lets agents wait."
     )
     connection_overtake_time_s: int = option(
         60,
-        falling_back(number(0, 3600)),
+        with_fallback_if_invalid(integer_type(0, 3600)),
         "Seconds of silence after which a second connection of an agent replaces the first; 0: never.",
     )
     allow_higher_versions: bool = option(
         True,
-        falling_back(FLAG),
+        with_fallback_if_invalid(FLAG),
         "Lets newer 4.x agents connect. The default of 4.14 is `no`.",
         name="agents/allow_higher_versions",
     )
@@ -311,20 +334,22 @@ class RemoteConfig(Options):
         (), _NETWORKS, "The senders of syslog that are refused.", name="denied-ips"
     )
 
-    OTHER_OPTIONS = without_effect(NO_EFFECT, "rids_closing_time")
+    OTHER_OPTIONS = declare_unused_options(NO_EFFECT, "rids_closing_time")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EpsLimit(Options):
-    """`<global><limits><eps>`."""
+    """The options of `<global><limits><eps>`: the node's limit of events per second."""
 
-    maximum: int = option(0, number(0, 100_000), "The events that a node takes in a second; 0: no limit.")
-    timeframe_s: int = option(10, number(1, 3600), "The seconds over which that rate is averaged.")
+    maximum: int = option(
+        0, integer_type(0, 100_000), "The events that a node takes in a second; 0: no limit."
+    )
+    timeframe_s: int = option(10, integer_type(1, 3600), "The seconds over which that rate is averaged.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GlobalConfig(Options):
-    """`<global>` of a node."""
+    """The options of a node's `<global>` section, such as the alert and archive files."""
 
     jsonout_output: bool = option(
         True,
@@ -334,20 +359,20 @@ class GlobalConfig(Options):
     alerts_log: bool = option(True, FLAG, "Writes alerts as text to `logs/alerts/alerts.log`.")
     custom_alert_output: str | None = option(
         None,
-        matching("(?s).{1,4096}", "a line of at most 4096 characters"),
+        regex_text_type("(?s).{1,4096}", "a line of at most 4096 characters"),
         "The layout of `alerts.log`, with tokens such as `$RULEID`.",
     )
     logall: bool = option(False, FLAG, "Writes every event as text to `logs/archives/archives.log`.")
     logall_json: bool = option(False, FLAG, "Writes every event as JSON to `logs/archives/archives.json`.")
     agents_disconnection_time_s: int = option(
-        900, duration(1), "An agent counts as disconnected after this time without a message."
+        900, duration_type(1), "An agent counts as disconnected after this time without a message."
     )
     agents_disconnection_alert_time_s: int = option(
         0, TIME, "The time from the disconnection to the alert about it."
     )
     rotate_interval_s: int = option(
         0,
-        limited(
+        with_constraint(
             TIME,
             lambda seconds: not seconds or 600 <= seconds <= 86400,
             "0 for no rotation, or a time from 600s to 1d",
@@ -356,7 +381,7 @@ class GlobalConfig(Options):
     )
     max_output_size: int = option(
         0,
-        limited(
+        with_constraint(
             SIZE,
             lambda size: not size or 1_000_000 <= size <= 1 << 40,
             "0 for no limit, or a size from 1000000 to 1024G",
@@ -371,7 +396,7 @@ class GlobalConfig(Options):
             ValueType("an address, a network or a pattern, repeatable"),
             "Active responses never block these senders.",
         ),
-        *without_effect(
+        *declare_unused_options(
             NO_EFFECT,
             "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
             "integrity_checking picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
@@ -383,23 +408,23 @@ class GlobalConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertsConfig(Options):
-    """`<alerts>`."""
+    """The options of `<alerts>`: the lowest rule levels for alerts and for e-mail."""
 
     log_alert_level: int = option(
-        3, number(0, MAX_RULE_LEVEL), "The lowest level of a rule that makes an alert."
+        3, integer_type(0, MAX_RULE_LEVEL), "The lowest level of a rule that makes an alert."
     )
     email_alert_level: int = option(
         12,
-        number(0, 255),
+        integer_type(0, 255),
         "The lowest level of alerts that are marked for e-mail. A level above 16 marks none.",
     )
 
-    OTHER_OPTIONS = without_effect(NO_EFFECT, "use_geoip")
+    OTHER_OPTIONS = declare_unused_options(NO_EFFECT, "use_geoip")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FolderConfig:
-    """A `decoder_dir` or `rule_dir`: `pattern` is an OS_Regex on the path."""
+    """A `<decoder_dir>` or `<rule_dir>` folder. Only files whose path matches the OS_Regex `pattern` are read."""
 
     path: str
     pattern: str = ".xml$"
@@ -433,13 +458,13 @@ class ServerConfig(Options):
 
     address: str = option("", HOST, "The address of a manager or a balancer.", shown="required")
     port: int = option(1514, PORT, "Its port for agents.")
-    protocol: Protocol = option("tcp", choice("tcp", "udp"), "The transport: `tcp` or `udp`.")
-    max_retries: int = option(5, number(1, 1_000_000), "Rejected tries before the agent enrolls again.")
+    protocol: Protocol = option("tcp", choice_type("tcp", "udp"), "The transport: `tcp` or `udp`.")
+    max_retries: int = option(5, integer_type(1, 1_000_000), "Rejected tries before the agent enrolls again.")
     retry_interval_s: int = option(
-        10, number(1, 1_000_000), "The longest pause between two rounds over all managers, in seconds."
+        10, integer_type(1, 1_000_000), "The longest pause between two rounds over all managers, in seconds."
     )
     interface_index: int | None = option(
-        None, number(0, 1_000_000), "The network interface for a link-local address of IPv6."
+        None, integer_type(0, 1_000_000), "The network interface for a link-local address of IPv6."
     )
 
 
@@ -454,7 +479,9 @@ class EnrollmentConfig(Options):
     port: int = option(1515, PORT, "The managers' port for enrollment.")
     agent_name: str | None = option(
         None,
-        checked(checks.is_agent_name, "2 to 128 letters, digits, '.', '_' or '-', without '.' at the start"),
+        validated_text_type(
+            checks.is_agent_name, "2 to 128 letters, digits, '.', '_' or '-', without '.' at the start"
+        ),
         "The agent's name.",
         shown="the host's name",
     )
@@ -481,13 +508,13 @@ class EnrollmentConfig(Options):
         False, FLAG, "Asks the manager to register the address that the request comes from."
     )
     interface_index: int | None = option(
-        None, number(0, 1_000_000), "The network interface for a link-local address of IPv6."
+        None, integer_type(0, 1_000_000), "The network interface for a link-local address of IPv6."
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientConfig(Options):
-    """`<client>` of an agent."""
+    """The options of an agent's `<client>` section: its connection to the managers."""
 
     servers: tuple[ServerConfig, ...] = ()
     config_profile: str | None = option(
@@ -496,10 +523,12 @@ class ClientConfig(Options):
         "Names of this host for the attribute `profile` in the `agent.conf` of groups.",
         name="config-profile",
     )
-    notify_time_s: int = option(20, zero_keeps(number(0, 86400)), "Seconds between two keepalives.")
+    notify_time_s: int = option(
+        20, with_zero_as_unset(integer_type(0, 86400)), "Seconds between two keepalives."
+    )
     time_reconnect_s: int = option(
         60,
-        zero_keeps(number(0, 7 * 86400)),
+        with_zero_as_unset(integer_type(0, 7 * 86400)),
         "Seconds without an answer after which the agent connects again. It must exceed `notify_time`.",
         name="time-reconnect",
     )
@@ -507,7 +536,7 @@ class ClientConfig(Options):
     ip_update_interval_s: int = option(0, TIME, "Has no effect but to appear in the running configuration.")
     auto_restart: bool = option(True, FLAG, "Uses changes in the configuration of groups at once.")
     crypto_method: Literal["aes", "blowfish"] = option(
-        "aes", choice("aes", "blowfish"), "The encryption of messages."
+        "aes", choice_type("aes", "blowfish"), "The encryption of messages."
     )
     disable_active_response: bool = option(
         False, FLAG, "Refuses all active responses.", name="disable-active-response"
@@ -527,14 +556,14 @@ class ClientBufferConfig(Options):
 
     disabled: bool = option(False, FLAG, "Sends events without a rate limit.", former_name="disable")
     queue_size: int = option(
-        5000, number(1, 100_000), "The events that can wait for the connection.", former_name="length"
+        5000, integer_type(1, 100_000), "The events that can wait for the connection.", former_name="length"
     )
-    events_per_second: int = option(500, number(1, 1000), "The most events that are sent in a second.")
+    events_per_second: int = option(500, integer_type(1, 1000), "The most events that are sent in a second.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LabelConfig(Options):
-    """One label of an agent."""
+    """One `<label>`: a key and a value that are added to the alerts of a host."""
 
     key: str = option(
         "",
@@ -543,13 +572,15 @@ class LabelConfig(Options):
         name="label@key",
         shown="required",
     )
-    value: str = option("", by_section(TEXTS), "A value that the alerts of this host carry.", name="label")
+    value: str = option(
+        "", without_automatic_parsing(TEXTS), "A value that the alerts of this host carry.", name="label"
+    )
     hidden: bool = option(False, OWN_FLAG, "Leaves the label out of alerts.", name="label@hidden")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JournaldFilterConfig(Options):
-    """One `<filter>` of the journal: an expression that a field must match."""
+    """One `<filter>` of a journald log source: a regular expression that a journal field must match."""
 
     field: str = option(
         "",
@@ -571,7 +602,10 @@ class JournaldFilterConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalfileConfig(Options):
-    """One `<localfile>`: a log source. `line` is its line in the file."""
+    """One `<localfile>` section: a log source that the agent reads.
+
+    `line` is the section's line number in the configuration file.
+    """
 
     log_format: str = option("", TEXT, "How the source is split into events.", shown="required")
     location: str | None = option(
@@ -590,7 +624,7 @@ class LocalfileConfig(Options):
     )
     max_size: int = option(
         10 << 20,
-        by_section(SIZE),
+        without_automatic_parsing(SIZE),
         "The agent sends at most this much of those lines, and skips the older ones.",
         name="only-future-events@max-size",
     )
@@ -599,7 +633,7 @@ class LocalfileConfig(Options):
     targets: tuple[str, ...] = option(("agent",), WORDS, "Only the target `agent` is served.", name="target")
     out_format: str | None = option(None, TEXT, "The layout of each event, with tokens such as `$(log)`.")
     labels: tuple[LabelConfig, ...] = option(
-        (), by_section(TEXTS), "A value that is added to each JSON event.", name="label"
+        (), without_automatic_parsing(TEXTS), "A value that is added to each JSON event.", name="label"
     )
     ignore: tuple[str, ...] = option((), TEXTS, "Lines that match this expression are not sent.")
     restrict: tuple[str, ...] = option((), TEXTS, "Only lines that match this expression are sent.")
@@ -612,19 +646,19 @@ class LocalfileConfig(Options):
     )
     multiline_match: str = option(
         "start",
-        by_section(choice("start", "all", "end")),
+        without_automatic_parsing(choice_type("start", "all", "end")),
         "The part of an event that the expression matches.",
         name="multiline_regex@match",
     )
     multiline_replace: str = option(
         "no-replace",
-        by_section(choice("no-replace", "none", "wspace", "tab")),
+        without_automatic_parsing(choice_type("no-replace", "none", "wspace", "tab")),
         "The replacement for line ends inside of an event.",
         name="multiline_regex@replace",
     )
     multiline_timeout_s: int = option(
         5,
-        by_section(number(1, 120)),
+        without_automatic_parsing(integer_type(1, 120)),
         "Seconds after which an unfinished event is sent.",
         name="multiline_regex@timeout",
     )
@@ -633,16 +667,18 @@ class LocalfileConfig(Options):
 
     OTHER_OPTIONS = (
         Option("label@key", OWN_TEXT, "The name of the label.", "required"),
-        *without_effect(NO_EFFECT, "reconnect_time"),
+        *declare_unused_options(NO_EFFECT, "reconnect_time"),
     )
 
 
-def _internal(name: str, default: T, minimum: int, maximum: int, about: str, former_name: str = "") -> T:
+def _declare_internal_option(
+    name: str, default: T, minimum: int, maximum: int, description: str, former_name: str = ""
+) -> T:
     shown, is_ours = "the node decides" if default is None else "", name.startswith("garrison.")
     return option(
         default,
-        number(minimum, maximum),
-        about,
+        integer_type(minimum, maximum),
+        description,
         name=name,
         shown=shown,
         former_name=former_name,
@@ -652,129 +688,131 @@ def _internal(name: str, default: T, minimum: int, maximum: int, about: str, for
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InternalOptions(Options):
-    """`etc/internal_options.conf`, overridden by `etc/local_internal_options.conf`."""
+    """The options of `etc/internal_options.conf`, overridden by `etc/local_internal_options.conf`."""
 
-    agent_tolerance_s: int = _internal(
+    agent_tolerance_s: int = _declare_internal_option(
         "agent.tolerance",
         15,
         0,
         600,
         "Seconds for which the agent's buffer is full before the agent reports a flood.",
     )
-    agent_warn_level: int = _internal(
+    agent_warn_level: int = _declare_internal_option(
         "agent.warn_level", 90, 1, 100, "The fill of the buffer, in percent, at which the agent warns."
     )
-    agent_normal_level: int = _internal(
+    agent_normal_level: int = _declare_internal_option(
         "agent.normal_level",
         70,
         0,
         99,
         "The fill of the buffer, in percent, that counts as normal again. It must be below the warn level.",
     )
-    agent_min_eps: int = _internal(
+    agent_min_eps: int = _declare_internal_option(
         "agent.min_eps", 50, 1, 1000, "The lowest rate that `events_per_second` can set."
     )
-    agent_state_interval_s: int = _internal(
+    agent_state_interval_s: int = _declare_internal_option(
         "agent.state_interval",
         5,
         0,
         86400,
         "Seconds between two updates of the agent's state file; 0: no file.",
     )
-    agent_recv_timeout_s: int = _internal(
+    agent_recv_timeout_s: int = _declare_internal_option(
         "agent.recv_timeout", 60, 1, 600, "Seconds that the agent waits for an answer of a manager."
     )
-    agent_remote_conf: int = _internal(
+    agent_remote_conf: int = _declare_internal_option(
         "agent.remote_conf", 1, 0, 1, "1: the agent uses the `agent.conf` of its groups."
     )
-    remoted_verify_msg_id: int = _internal(
+    remoted_verify_msg_id: int = _declare_internal_option(
         "remoted.verify_msg_id",
         2,
         0,
         2,
         "The check of message counters. 0: none; 1: each message; 2 (only Garrison): the first message of a connection.",
     )
-    remoted_request_pool: int = _internal(
+    remoted_request_pool: int = _declare_internal_option(
         "remoted.request_pool", 1024, 1, 4096, "The requests to agents that may be open at a time."
     )
-    remoted_max_attempts: int = _internal(
+    remoted_max_attempts: int = _declare_internal_option(
         "remoted.max_attempts", 4, 1, 16, "How often a request or its answer is sent over UDP."
     )
-    remoted_request_rto_sec: int = _internal(
+    remoted_request_rto_sec: int = _declare_internal_option(
         "remoted.request_rto_sec", 1, 0, 60, "Seconds between those tries."
     )
-    remoted_request_rto_msec: int = _internal(
+    remoted_request_rto_msec: int = _declare_internal_option(
         "remoted.request_rto_msec", 0, 0, 999, "Milliseconds that are added to those seconds."
     )
-    remoted_request_timeout_s: int = _internal(
+    remoted_request_timeout_s: int = _declare_internal_option(
         "remoted.request_timeout", 10, 1, 600, "Seconds that a request waits for a place in the pool."
     )
-    remoted_response_timeout_s: int = _internal(
+    remoted_response_timeout_s: int = _declare_internal_option(
         "remoted.response_timeout", 60, 1, 3600, "Seconds that a request waits for the agent's answer."
     )
-    remoted_shared_reload_s: int = _internal(
+    remoted_shared_reload_s: int = _declare_internal_option(
         "remoted.shared_reload", 10, 1, 18000, "Seconds between two checks of the shared files."
     )
-    remoted_send_buffer_size: int = _internal(
+    remoted_send_buffer_size: int = _declare_internal_option(
         "remoted.send_buffer_size", 131072, 65536, 1048576, "Bytes that may wait to be sent to one agent."
     )
-    remoted_tcp_keepidle_s: int = _internal(
+    remoted_tcp_keepidle_s: int = _declare_internal_option(
         "remoted.tcp_keepidle", 30, 1, 7200, "Seconds of silence before TCP probes a connection."
     )
-    remoted_tcp_keepintvl_s: int = _internal(
+    remoted_tcp_keepintvl_s: int = _declare_internal_option(
         "remoted.tcp_keepintvl", 10, 1, 100, "Seconds between two probes."
     )
-    remoted_tcp_keepcnt: int = _internal(
+    remoted_tcp_keepcnt: int = _declare_internal_option(
         "remoted.tcp_keepcnt", 3, 1, 50, "Unanswered probes that end the connection."
     )
-    remoted_guess_agent_group: int = _internal(
+    remoted_guess_agent_group: int = _declare_internal_option(
         "remoted.guess_agent_group",
         0,
         0,
         1,
         "1: an agent without a group gets the group whose files it already has.",
     )
-    logcollector_remote_commands: int = _internal(
+    logcollector_remote_commands: int = _declare_internal_option(
         "logcollector.remote_commands",
         0,
         0,
         1,
         "1: the agent runs the commands in a `<localfile>` of `agent.conf`.",
     )
-    sca_remote_commands: int = _internal(
+    sca_remote_commands: int = _declare_internal_option(
         "sca.remote_commands", 0, 0, 1, "1: the agent runs the commands of policies that a manager sent."
     )
-    sca_commands_timeout_s: int = _internal(
+    sca_commands_timeout_s: int = _declare_internal_option(
         "sca.commands_timeout", 30, 1, 300, "Seconds that a command of a policy may take."
     )
-    maild_grouping: int = _internal("maild.grouping", 1, 0, 1, "1: several alerts share a mail.")
-    maild_full_subject: int = _internal(
+    maild_grouping: int = _declare_internal_option(
+        "maild.grouping", 1, 0, 1, "1: several alerts share a mail."
+    )
+    maild_full_subject: int = _declare_internal_option(
         "maild.full_subject", 0, 0, 1, "1: the subject of a mail has the rule's description."
     )
-    monitord_delete_old_agents_min: int = _internal(
+    monitord_delete_old_agents_min: int = _declare_internal_option(
         "monitord.delete_old_agents",
         0,
         0,
         9600,
         "Minutes after which a disconnected agent is removed; 0: never.",
     )
-    analysisd_show_hidden_labels: int = _internal(
+    analysisd_show_hidden_labels: int = _declare_internal_option(
         "analysisd.show_hidden_labels", 0, 0, 1, "1: alerts also carry hidden labels."
     )
-    analysisd_log_fw: int = _internal(
+    analysisd_log_fw: int = _declare_internal_option(
         "analysisd.log_fw", 1, 0, 1, "1: the node writes firewall events to `logs/firewall`."
     )
-    analysisd_default_timeframe_s: int = _internal(
+    analysisd_default_timeframe_s: int = _declare_internal_option(
         "analysisd.default_timeframe", 360, 60, 3600, "The `timeframe` in seconds of a rule that sets none."
     )
-    garrison_low_disk_mb: int = _internal(
+    garrison_low_disk_mb: int = _declare_internal_option(
         "garrison.low_disk_mb",
         64,
         0,
         1048576,
         "A node with fewer free MiB under `logs/` takes no agents; 0: no check.",
     )
-    garrison_detection_memory_mb: int = _internal(
+    garrison_detection_memory_mb: int = _declare_internal_option(
         "garrison.detection_memory_mb",
         256,
         1,
@@ -782,7 +820,7 @@ class InternalOptions(Options):
         "MiB for all counts, throttles, first-seen lines and stored logs. "
         "When they are full, the largest senders lose their oldest entries, and the status names them.",
     )
-    garrison_admit_per_s: int = _internal(
+    garrison_admit_per_s: int = _declare_internal_option(
         "garrison.admission_rate",
         250,
         0,
@@ -790,7 +828,7 @@ class InternalOptions(Options):
         "New agents that a node admits in a second; 0: no limit. The others wait.",
         former_name="garrison.admit_per_s",
     )
-    garrison_max_agents: int = _internal(
+    garrison_max_agents: int = _declare_internal_option(
         "garrison.max_agents",
         0,
         0,
@@ -798,27 +836,27 @@ class InternalOptions(Options):
         "The most agents of a node; 0: as many as its limit of open files allows.",
         former_name="garrison.most_agents",
     )
-    garrison_agent_eps: int = _internal(
+    garrison_agent_eps: int = _declare_internal_option(
         "garrison.agent_eps",
         5000,
         0,
         10000000,
         "Events that one agent may send in a second; 0: no limit. A faster agent is slowed down, and an alert names it.",
     )
-    garrison_agent_kb_per_s: int = _internal(
+    garrison_agent_kb_per_s: int = _declare_internal_option(
         "garrison.agent_kb_per_s", 1024, 0, 10000000, "The same limit in KiB of unpacked events."
     )
-    garrison_syslog_eps: int = _internal(
+    garrison_syslog_eps: int = _declare_internal_option(
         "garrison.syslog_eps",
         20000,
         0,
         10000000,
         "Events that one sender of syslog may send in a second; 0: no limit.",
     )
-    garrison_syslog_kb_per_s: int = _internal(
+    garrison_syslog_kb_per_s: int = _declare_internal_option(
         "garrison.syslog_kb_per_s", 8192, 0, 10000000, "The same limit in KiB."
     )
-    garrison_event_journal: int = _internal(
+    garrison_event_journal: int = _declare_internal_option(
         "garrison.event_journal",
         1,
         0,
@@ -826,28 +864,28 @@ class InternalOptions(Options):
         "The place of the write-ahead log of events. "
         "0: none; 1: shared memory; 2: `queue/`; 3: `queue/`, synced to the disk.",
     )
-    garrison_receipts: int = _internal(
+    garrison_receipts: int = _declare_internal_option(
         "garrison.receipts",
         1,
         0,
         1,
         "1: the agent asks its manager for receipts; 0: it sends exactly the messages of a stock agent.",
     )
-    garrison_acceptors: int | None = _internal(
+    garrison_acceptors: int | None = _declare_internal_option(
         "garrison.acceptors",
         None,
         0,
         64,
         "The number of processes for connections of agents; 0: the node's own process.",
     )
-    garrison_analyzers: int | None = _internal(
+    garrison_analyzers: int | None = _declare_internal_option(
         "garrison.analyzers",
         None,
         0,
         1,
         "The number of processes that analyze events; 0: the node's own process.",
     )
-    garrison_quorum_loss_timeout_s: int = _internal(
+    garrison_quorum_loss_timeout_s: int = _declare_internal_option(
         "garrison.quorum_loss_timeout",
         0,
         0,
@@ -859,9 +897,9 @@ class InternalOptions(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetentionConfig(Options):
-    """The limits of one kind of records in `<history>`."""
+    """The retention limits (age and size) for one kind of records in `<history>`."""
 
-    max_age_s: int = option(365 * 86400, duration(MIN_AGE_S), "Older records are deleted.")
+    max_age_s: int = option(365 * 86400, duration_type(MIN_AGE_S), "Older records are deleted.")
     max_bytes: int = option(
         0,
         SIZE,
@@ -872,17 +910,20 @@ class RetentionConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryBucketConfig(Options):
-    """`<history><s3>`. The usual `AWS_` variables of the environment stand in for empty values."""
+    """The options of `<history><s3>`: the S3 bucket for copies of the history.
+
+    An option that is left empty takes its value from the standard `AWS_` environment variable.
+    """
 
     url: str = option(
         "",
-        matching(r"s3://[a-z0-9][a-z0-9.\-]+(/[\w.\-/]*)?", "a URL such as s3://bucket/prefix"),
+        regex_text_type(r"s3://[a-z0-9][a-z0-9.\-]+(/[\w.\-/]*)?", "a URL such as s3://bucket/prefix"),
         "The bucket and the prefix for the copies.",
         shown="required",
     )
     endpoint: str = option(
         "",
-        matching(r"https?://[^\s@]+", "a URL such as https://s3.example.org:9000"),
+        regex_text_type(r"https?://[^\s@]+", "a URL such as https://s3.example.org:9000"),
         "The server, if it is not that of AWS.",
     )
     region: str = option("", TEXT, "The region of the bucket.")
@@ -897,28 +938,30 @@ class FeedsConfig(Options):
     url: str = option("", _URL, "The address of the feed. It needs `signer`.", is_secret=True)
     signer: str = option(
         "",
-        matching("[0-9a-f]{64}", "64 hexadecimal digits"),
+        regex_text_type("[0-9a-f]{64}", "64 hexadecimal digits"),
         "The public key that `garrison feeds build` prints.",
     )
     proxy: str = option("", _URL, "The proxy for the download.")
     proxy_credentials: str = option("", TEXT, "The login of that proxy, as `USER:PASSWORD`.", is_secret=True)
-    interval_s: int = option(86400, duration(600), "The time between two downloads.")
+    interval_s: int = option(86400, duration_type(600), "The time between two downloads.")
     max_age_s: int = option(14 * 86400, TIME, "The status reports older data as a problem; 0: no limit.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryConfig(Options):
-    """`<history>`: limits and copies of the sealed alerts and events."""
+    """The options of `<history>`: retention and replication of the alerts and events stored in Parquet."""
 
     alerts: RetentionConfig = RetentionConfig()
     events: RetentionConfig = RetentionConfig(max_age_s=30 * 86400)
     alert_files: RetentionConfig | None = None
     archive_files: RetentionConfig | None = None
-    """Limits of the daily files in `logs/alerts` and `logs/firewall`, and of those in `logs/archives`. None: they are
-    kept as long as the history keeps alerts."""
+    """Retention limits of the daily files in `logs/archives`; `alert_files` covers `logs/alerts` and `logs/firewall`.
+
+    With None, the files are retained as long as the history retains alerts.
+    """
     hosts_max_age_s: int = option(
         90 * 86400,
-        duration(MIN_AGE_S),
+        duration_type(MIN_AGE_S),
         "The time for which former states of hosts are kept.",
         name="hosts/max_age",
     )
@@ -930,11 +973,11 @@ class HistoryConfig(Options):
     )
     max_disk_percent: int = option(
         20,
-        number(1, 100),
+        integer_type(1, 100),
         "The share of the disk with `logs/` that the history may use. The oldest files are deleted above it.",
     )
     seal_after_s: int = option(
-        3600, duration(1), "The time after which open records are sealed. Until then they have no copy."
+        3600, duration_type(1), "The time after which open records are sealed. Until then they have no copy."
     )
     copy_from: tuple[str, ...] = option(
         (), TEXTS, "The name of a node of whose history this node keeps a copy."
@@ -944,16 +987,19 @@ class HistoryConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuleTestConfig(Options):
-    """`<rule_test>`: sessions of the log test. Source: docs/protocol/alerts.md 8.4."""
+    """The options of `<rule_test>`: limits for logtest sessions, in which users test log lines against the ruleset.
+
+    Source: docs/protocol/alerts.md 8.4.
+    """
 
     enabled: bool = option(True, FLAG, "Offers the log test.")
     max_sessions: int = option(
         64,
-        number(1, 65_534),
+        integer_type(1, 65_534),
         "A further session ends the one that was idle longest. A number above 500 counts as 500.",
     )
     session_timeout_s: int = option(
-        900, duration(1), "An idle session ends after this time, at most after a year."
+        900, duration_type(1), "An idle session ends after this time, at most after a year."
     )
 
     OTHER_OPTIONS = (
@@ -965,9 +1011,11 @@ class RuleTestConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseConfig:
-    """One `<active-response>` with its `<command>`: the program, its places, and the rules that start it.
+    """One `<active-response>` section combined with its `<command>`: the program to run, the hosts that run it, and the
+    rules that trigger it.
 
-    `name` is the name for agents: the command's with the timeout behind it. `level` 0 means no condition.
+    `name` is the name sent to agents: the command's name followed by the timeout. A `level` of 0 means that alerts of
+    any level can trigger the response.
     """
 
     name: str
@@ -976,13 +1024,13 @@ class ResponseConfig:
     timeout_s: int = 0
     on_manager: bool = False
     on_sender: bool = False
-    """Runs on the agent that sent the event."""
+    """True if the response runs on the agent that sent the event."""
     on_all: bool = False
     agent_id: str | None = None
-    """Runs on this agent for all events."""
+    """The ID of a fixed agent that runs the response, whichever agent sent the event."""
     level: int = 0
     rules_group: str | None = None
-    """An OS_Regex on the rule's groups."""
+    """An OS_Regex pattern. The response runs only for alerts whose rule groups match it."""
     rules_id: tuple[int, ...] = ()
 
 
@@ -1015,9 +1063,9 @@ class ManagerConfig:
     responding: RespondingConfig = RespondingConfig()
     internal: InternalOptions = InternalOptions()
     unread_sources: tuple[str, ...] = ()
-    """The sources of events that the file enables and that a node does not read, such as `<office365>`."""
+    """The event sources that `ossec.conf` enables but Garrison does not support, such as `<office365>`."""
     not_honored: tuple[str, ...] = ()
-    """The options that are not used as written, such as `<remote><ipv6>`."""
+    """The configured options that Garrison does not apply as written, such as `<remote><ipv6>`."""
 
     @property
     def secure_remote(self) -> RemoteConfig | None:
@@ -1026,13 +1074,16 @@ class ManagerConfig:
 
     @property
     def agent_port(self) -> int:
-        """The port for agents; the default one on a node that serves no agents."""
+        """The port on which this node accepts agents.
+
+        It is the default port if the node has no `<remote>` block for agents.
+        """
         return (self.secure_remote or RemoteConfig()).port
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentRespondingConfig(Options):
-    """`<active-response>` of an agent."""
+    """The options of an agent's `<active-response>` section."""
 
     disabled: bool = option(False, FLAG, "Refuses all active responses.")
     repeated_offenders_min: tuple[int, ...] = option(
@@ -1042,7 +1093,7 @@ class AgentRespondingConfig(Options):
         name="repeated_offenders",
     )
 
-    OTHER_OPTIONS = without_effect(
+    OTHER_OPTIONS = declare_unused_options(
         IGNORED, "ca_store ca_verification command location agent_id level rules_id rules_group timeout"
     )
 

@@ -12,16 +12,18 @@ _NODES = re.compile(r"([ \t]*)<nodes>(.*?)</nodes>", re.DOTALL)
 _COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
 
 
-def with_nodes(text: str, nodes: Sequence[str]) -> str:
-    """The text with these `<node>` entries. Raises `Refused` unless it has exactly one list of them.
+def replace_cluster_nodes(conf_text: str, nodes: Sequence[str]) -> str:
+    """Return the `ossec.conf` text with its `<node>` entries replaced by `nodes`.
 
-    `nodes` are valid addresses, which the caller checked.
+    Raises `Refused` unless the last `<cluster>` has exactly one `<nodes>`.
+
+    The caller must have validated the addresses in `nodes`.
     """
-    shown = _COMMENT.sub(lambda comment: " " * len(comment[0]), text)
-    clusters = list(_CLUSTER.finditer(shown))
-    lists = list(_NODES.finditer(shown, clusters[-1].start(), clusters[-1].end())) if clusters else []
+    uncommented = _COMMENT.sub(lambda comment: " " * len(comment[0]), conf_text)
+    clusters = list(_CLUSTER.finditer(uncommented))
+    lists = list(_NODES.finditer(uncommented, clusters[-1].start(), clusters[-1].end())) if clusters else []
     if len(lists) != 1:
         raise Refused(f"the last <cluster> must have one <nodes>, but it has {len(lists)}", 1000)
     match, indent = lists[0], lists[0][1]
     entries = "".join(f"{indent}  <node>{node}</node>\n" for node in nodes)
-    return f"{text[: match.start()]}{indent}<nodes>\n{entries}{indent}</nodes>{text[match.end() :]}"
+    return f"{conf_text[: match.start()]}{indent}<nodes>\n{entries}{indent}</nodes>{conf_text[match.end() :]}"

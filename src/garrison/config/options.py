@@ -1,9 +1,10 @@
-"""Declares an option once: its name, type, range, default and description. Pure.
+"""Declares each configuration option in one place, as a dataclass field with its name, type, range, default and
+description. Pure.
 
     port: int = option(1515, PORT, "The port for enrollment.")
 
-The field is the declaration. `read_options` reads it, and `config.catalog` gives it to the comments of a new
-`ossec.conf` and to docs/configuration.md. A name such as `agents/allow` is an element inside of another one, and
+`read_options` parses the declared options. `config.catalog` uses the same declarations to generate
+docs/configuration.md and the comments of a new `ossec.conf`. A name such as `agents/allow` is a nested element, and
 `label@key` is an attribute. Checks across options are functions in `config.sections`.
 """
 
@@ -21,51 +22,54 @@ T = TypeVar("T")
 Model = TypeVar("Model", bound="Options")
 
 
-def _plain(value: Any) -> str:
+def _format_option_value(value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     return ",".join(sorted(value)) if isinstance(value, tuple | frozenset) else str(value)
 
 
-def _with_unit(value: int, units: dict[str, int]) -> str:
+def _format_with_unit(value: int, units: dict[str, int]) -> str:
     unit = next((unit for unit, size in units.items() if value and value % size == 0), "")
     return f"{value // units.get(unit, 1)}{unit}"
 
 
-def show_duration(seconds: int) -> str:
-    """Return seconds as a file has them, such as `15m`."""
-    return _with_unit(seconds, {"d": 86400, "h": 3600, "m": 60, "s": 1})
+def format_duration(seconds: int) -> str:
+    """Format seconds in the notation of `ossec.conf`, such as `15m`."""
+    return _format_with_unit(seconds, {"d": 86400, "h": 3600, "m": 60, "s": 1})
 
 
-def show_size(size_bytes: int) -> str:
-    """Return bytes as a file has them, such as `10M`."""
-    return _with_unit(size_bytes, {"G": 1 << 30, "M": 1 << 20, "K": 1 << 10})
+def format_size(size_bytes: int) -> str:
+    """Format a number of bytes in the notation of `ossec.conf`, such as `10M`."""
+    return _format_with_unit(size_bytes, {"G": 1 << 30, "M": 1 << 20, "K": 1 << 10})
 
 
 @dataclass(frozen=True, slots=True)
 class ValueType:
-    """The valid values of an option.
+    """The type of an option: a description of its valid values, and the functions that read and format them.
 
-    `read` takes the section, the option's name and its value so far. Without `read`, the section's own function reads
-    the option, because it depends on others.
+    `read` takes the section, the option's name and its current value, and returns the new value. `read` is None for an
+    option that depends on other options; the section's parser then reads that option itself.
     """
 
     values: str
     read: Callable[[Section, str, Any], Any] | None = None
-    show: Callable[[Any], str] = _plain
+    show: Callable[[Any], str] = _format_option_value
     bounds: tuple[int, int] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One option. `default` is a text for people; an empty one means that the option is not set."""
+    """The declaration of one configuration option.
+
+    `default` describes the default value in the documentation. It is empty if the option is unset by default.
+    """
 
     name: str
     type: ValueType
     about: str
     default: str = ""
     is_ours: bool = False
-    """True for an option that 4.14 does not have."""
+    """True for an option that only Garrison has, and Wazuh 4.14 does not."""
     former_name: str = ""
     """An older name that still works."""
 
@@ -83,7 +87,7 @@ class Options:
 def option(
     default: T,
     value_type: ValueType,
-    about: str,
+    description: str,
     *,
     name: str = "",
     shown: str = "",
@@ -91,164 +95,187 @@ def option(
     is_ours: bool = False,
     is_secret: bool = False,
 ) -> T:
-    """Return a field that declares an option.
+    """Return a dataclass field that declares a configuration option.
 
-    `name` defaults to the field's name without `_s` at its end. `shown` describes a default that is no plain value.
+    `name` is the option's name in the file; it defaults to the field's name without a trailing `_s`. `shown` replaces
+    the default value in the documentation, for example with "required". `is_ours` marks an option that Wazuh lacks, and
+    `is_secret` hides the value from `repr`.
     """
     shown = shown or ("" if default in (None, "", ()) else f"`{value_type.show(default)}`")
-    declared = Option(name, value_type, about, shown, is_ours, former_name)
+    declared = Option(name, value_type, description, shown, is_ours, former_name)
     return field(default=default, repr=not is_secret, metadata={"option": declared})
 
 
-def declared_fields(model: type[Options]) -> Iterator[tuple[str, Option]]:
-    """Yield the name and the option of each field that declares one."""
+def iter_option_fields(model: type[Options]) -> Iterator[tuple[str, Option]]:
+    """Yield the field name and the `Option` of each dataclass field of `model` that declares an option."""
     for member in fields(model):
         if declared := member.metadata.get("option"):
             yield member.name, replace(declared, name=declared.name or member.name.removesuffix("_s"))
 
 
-def options_of(model: type[Options]) -> list[Option]:
+def list_options(model: type[Options]) -> list[Option]:
     """Return all options that `model` declares."""
-    return [*(declared for _, declared in declared_fields(model)), *model.OTHER_OPTIONS]
+    return [*(declared for _, declared in iter_option_fields(model)), *model.OTHER_OPTIONS]
 
 
-def read_options(section: Section, before: Model, inside: str = "") -> Model:
-    """Return `before` with the values that `section` sets; errors go to the section's diagnostics.
+def read_options(section: Section, base: Model, parent_name: str = "") -> Model:
+    """Parse the declared options from an XML section, and return a copy of the dataclass `base` with these values.
 
-    `inside` names the inner element that `section` is, such as `agents` for the option `agents/allow`.
+    Errors are added to the section's diagnostics.
+
+    If `section` is a nested element, `parent_name` is its name. For example, `agents` reads options such as
+    `agents/allow`.
     """
     changes = {}
-    for member, declared in declared_fields(type(before)):
+    for member, declared in iter_option_fields(type(base)):
         parent, _, name = declared.name.rpartition("/")
-        if parent == inside and (read := declared.type.read):
-            value = getattr(before, member)
+        if parent == parent_name and (read := declared.type.read):
+            value = getattr(base, member)
             if declared.former_name:
                 section.warn_deprecated(declared.former_name, f"<{name}>")
                 value = read(section, declared.former_name, value)
             changes[member] = read(section, name, value)
-    if not inside:
-        section.warn_unused(*(other.name for other in before.OTHER_OPTIONS if other.type is NO_EFFECT))
-        section.ignore(*(other.name for other in before.OTHER_OPTIONS if other.type is IGNORED))
-    return replace(before, **changes)
+    if not parent_name:
+        section.warn_options_have_no_effect(
+            *(other.name for other in base.OTHER_OPTIONS if other.type is NO_EFFECT)
+        )
+        section.ignore_options(*(other.name for other in base.OTHER_OPTIONS if other.type is IGNORED))
+    return replace(base, **changes)
 
 
-def read_sections(sections: list[Section], before: Model) -> Model:
-    """Return `before` with the values of all sections, later ones over earlier ones, and report unknown options."""
+def read_sections(sections: list[Section], base: Model) -> Model:
+    """Parse the options of several XML sections in order, and return a copy of the dataclass `base` with these values.
+
+    Later sections override earlier ones, and unknown options are reported.
+    """
     for section in sections:
-        before = read_options(section, before)
-        section.finish()
-    return before
+        base = read_options(section, base)
+        section.report_unknown_options()
+    return base
 
 
-def number(minimum: int, maximum: int) -> ValueType:
-    """Return the type of whole numbers in a range."""
+def integer_type(minimum: int, maximum: int) -> ValueType:
+    """Return the option type for whole numbers from `minimum` to `maximum`."""
     return ValueType(
         f"{minimum} to {maximum}",
-        lambda section, name, before: section.number(name, before, minimum, maximum),
+        lambda section, name, before: section.read_int(name, before, minimum, maximum),
         bounds=(minimum, maximum),
     )
 
 
-def duration(min_s: int = 0) -> ValueType:
-    """Return the type of times such as `10m`, which are read as seconds."""
+def duration_type(min_s: int = 0) -> ValueType:
+    """Return the option type for durations such as `10m`, which are read as seconds."""
     return ValueType(
-        f"time, at least {show_duration(min_s)}" if min_s else "time",
-        lambda section, name, before: section.interval(name, before, min_s),
-        show_duration,
+        f"time, at least {format_duration(min_s)}" if min_s else "time",
+        lambda section, name, before: section.read_duration(name, before, min_s),
+        format_duration,
     )
 
 
-def choice(*words: str) -> ValueType:
-    """Return the type of one word out of `words`."""
+def choice_type(*keywords: str) -> ValueType:
+    """Return the option type that accepts exactly one of `keywords`."""
     return ValueType(
-        ", ".join(f"`{word}`" for word in words),
-        lambda section, name, before: section.choice(name, before, words),
+        ", ".join(f"`{keyword}`" for keyword in keywords),
+        lambda section, name, before: section.read_choice(name, before, keywords),
     )
 
 
-def checked(is_valid: Callable[[str], object], values: str) -> ValueType:
-    """Return the type of texts that pass `is_valid`; `values` describes them in errors too."""
+def validated_text_type(is_valid: Callable[[str], object], expected: str) -> ValueType:
+    """Return the option type for texts that pass `is_valid`.
+
+    `expected` describes the valid values in the documentation and in errors.
+    """
     return ValueType(
-        values,
-        lambda section, name, before: section.text(
-            name, before, lambda text: None if is_valid(text) else values
+        expected,
+        lambda section, name, before: section.read_text(
+            name, before, lambda text: None if is_valid(text) else expected
         ),
     )
 
 
-def matching(pattern: str, values: str) -> ValueType:
-    """Return the type of texts that match a regular expression as a whole."""
-    return checked(lambda text: re.fullmatch(pattern, text), values)
+def regex_text_type(pattern: str, expected: str) -> ValueType:
+    """Return the option type for texts that fully match a regular expression."""
+    return validated_text_type(lambda text: re.fullmatch(pattern, text), expected)
 
 
-def limited(inner: ValueType, is_valid: Callable[[int], bool], values: str) -> ValueType:
-    """Return `inner` with a further condition; `values` describes the valid values in errors too."""
+def with_constraint(base_type: ValueType, is_valid: Callable[[int], bool], expected: str) -> ValueType:
+    """Return `base_type` restricted to values that pass `is_valid`.
 
-    def read(section: Section, name: str, before: int) -> int:
-        value = read_value(inner, section, name, before)
-        if (element := section.last(name)) is None or is_valid(value):
+    `expected` describes the valid values in the documentation and in errors.
+    """
+
+    def read(section: Section, name: str, current: int) -> int:
+        value = read_option_value(base_type, section, name, current)
+        if (element := section.find_last_option(name)) is None or is_valid(value):
             return value
-        section.wrong(element, values)
-        return before
+        section.report_invalid_value(element, expected)
+        return current
 
-    return replace(inner, values=values, read=read)
+    return replace(base_type, values=expected, read=read)
 
 
-def zero_keeps(inner: ValueType) -> ValueType:
-    """Return `inner` for an option whose 0 means that it is not set."""
+def with_zero_as_unset(base_type: ValueType) -> ValueType:
+    """Return a variant of `base_type` in which the value 0 means that the option is not set."""
     return replace(
-        inner,
-        values=f"{inner.values}; 0 counts as not set",
-        read=lambda section, name, before: read_value(inner, section, name, 0) or before,
+        base_type,
+        values=f"{base_type.values}; 0 counts as not set",
+        read=lambda section, name, current: read_option_value(base_type, section, name, 0) or current,
     )
 
 
-def falling_back(inner: ValueType) -> ValueType:
-    """Return `inner` for an option whose invalid value is only a warning, as in stock managers."""
+def with_fallback_if_invalid(base_type: ValueType) -> ValueType:
+    """Return a variant of `base_type` in which an invalid value only causes a warning and is ignored, as in stock
+    managers.
+    """
 
-    def read(section: Section, name: str, before: Any) -> Any:
-        with section.falling_back(name):
-            return read_value(inner, section, name, before)
+    def read(section: Section, name: str, current: Any) -> Any:
+        with section.downgrade_errors_to_warning(name):
+            return read_option_value(base_type, section, name, current)
 
-    return replace(inner, read=read)
-
-
-def by_section(inner: ValueType) -> ValueType:
-    """Return `inner` for an option that the section's own function reads."""
-    return replace(inner, read=None)
+    return replace(base_type, read=read)
 
 
-def read_value(value_type: ValueType, section: Section, name: str, before: T) -> T:
-    """Return the value of the element `name`; `before` if it is absent or invalid."""
+def without_automatic_parsing(base_type: ValueType) -> ValueType:
+    """Return a variant of `base_type` that `read_options` skips, because the section's parser reads the option itself."""
+    return replace(base_type, read=None)
+
+
+def read_option_value(value_type: ValueType, section: Section, name: str, default: T) -> T:
+    """Return the value of the element `name`, or `default` if the element is absent or invalid."""
     assert value_type.read is not None
-    value: T = value_type.read(section, name, before)
+    value: T = value_type.read(section, name, default)
     return value
 
 
-def without_effect(value_type: ValueType, names: str) -> tuple[Option, ...]:
-    """Return options of 4.x that are accepted and not used. `value_type` is NO_EFFECT or IGNORED."""
+def declare_unused_options(value_type: ValueType, names: str) -> tuple[Option, ...]:
+    """Declare Wazuh 4.x options that Garrison accepts but does not use.
+
+    `names` is space-separated, and `value_type` is NO_EFFECT or IGNORED.
+    """
     return tuple(Option(name, value_type, value_type.values) for name in names.split())
 
 
 NO_EFFECT = ValueType("Accepted with a warning, and without effect")
 IGNORED = ValueType("Accepted without effect")
 
-FLAG = ValueType("`yes`, `no`", lambda section, name, before: section.flag(name, before))
-TEXT = ValueType("text", lambda section, name, before: section.text(name, before))
+FLAG = ValueType("`yes`, `no`", lambda section, name, before: section.read_bool(name, before))
+TEXT = ValueType("text", lambda section, name, before: section.read_text(name, before))
 PATH = replace(TEXT, values="path")
-TEXTS = ValueType("text, repeatable", lambda section, name, before: (*before, *section.texts(name)))
-SIZE = ValueType("size", lambda section, name, before: section.size(name, before), show_size)
+TEXTS = ValueType("text, repeatable", lambda section, name, before: (*before, *section.read_texts(name)))
+SIZE = ValueType("size", lambda section, name, before: section.read_size(name, before), format_size)
 WORDS = ValueType(
     "words with commas",
     lambda section, name, before: (
-        tuple(word.strip() for word in text.split(",")) if (text := section.text(name, "")) else before
+        tuple(word.strip() for word in text.split(",")) if (text := section.read_text(name, "")) else before
     ),
 )
-TIME = duration()
-PORT = number(1, 65535)
-ADDRESS = checked(checks.is_address, "an IPv4 or IPv6 address")
-HOST = checked(checks.is_host, "an address or a host name")
-NETWORK = checked(checks.is_network, "an address, or a network such as 10.0.0.0/8")
-FILE_NAME = checked(checks.is_file_name, "up to 100 letters, digits, '.', '_' or '-', without a folder")
-OWN_FLAG = by_section(FLAG)
-OWN_TEXT = by_section(TEXT)
+TIME = duration_type()
+PORT = integer_type(1, 65535)
+ADDRESS = validated_text_type(checks.is_ip_address, "an IPv4 or IPv6 address")
+HOST = validated_text_type(checks.is_ip_or_host_name, "an address or a host name")
+NETWORK = validated_text_type(checks.is_ip_or_network, "an address, or a network such as 10.0.0.0/8")
+FILE_NAME = validated_text_type(
+    checks.is_safe_file_name, "up to 100 letters, digits, '.', '_' or '-', without a folder"
+)
+OWN_FLAG = without_automatic_parsing(FLAG)
+OWN_TEXT = without_automatic_parsing(TEXT)

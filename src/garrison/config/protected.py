@@ -1,8 +1,8 @@
 """Options that neither the HTTP API nor a pushed configuration may set. Pure.
 
-Both change `ossec.conf` on hosts where a node may run as root. They must not name a program, a library or a file
-outside of the home folder, and must not move the node into another cluster. The API's own configuration decides about
-commands of log sources (`upload_configuration.remote_commands`):
+Both change the configuration remotely, on hosts where a node may run as root. Such a change must not name a program, a
+library or a file outside of the home folder, and must not move the node into another cluster. The API's own
+configuration decides whether log sources may run commands (`upload_configuration.remote_commands`):
 
     <cluster><engine_path>/tmp/x</engine_path></cluster>                                          never
     <cluster><nodes><node>203.0.113.9</node></nodes></cluster>                                    never
@@ -23,7 +23,7 @@ from garrison.config.xml import XmlElement
 from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
-PROGRAMS = frozenset({"cluster/engine_path", "global/smtp_server", "integration/name"})
+PROGRAM_OPTIONS = frozenset({"cluster/engine_path", "global/smtp_server", "integration/name"})
 """Options that name a program or a library of the host."""
 
 TLS_FILES = frozenset(
@@ -32,7 +32,7 @@ TLS_FILES = frozenset(
     for name in ("certificate_authorities/ca", "certificate", "key")
 )
 
-PATHS = TLS_FILES | frozenset(
+PATH_OPTIONS = TLS_FILES | frozenset(
     {
         "auth/ssl_agent_ca",
         "auth/ssl_manager_cert",
@@ -48,69 +48,80 @@ PATHS = TLS_FILES | frozenset(
 )
 """Options that name a file or folder. Paths inside of the home folder are allowed."""
 
-MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes", "cluster/advertised_addr"})
-"""Options that decide about the cluster of a node."""
+MEMBERSHIP_OPTIONS = frozenset({"cluster/key", "cluster/nodes", "cluster/advertised_addr"})
+"""Options that determine which cluster a node joins."""
 
 BUCKET = "history/s3"
-"""The option that sends all events away, signed with the host's own cloud role."""
+"""The option that uploads all events to an S3 bucket, with requests signed by the host's own cloud role."""
 
 MESSAGE_URL = "output/hook_url"
-"""The URL of a message output. Apprise reads some of its parameters as files, and sends their content away. Files of the
-home folder are refused too, because they hold keys."""
+"""The URL option of a message output.
+
+It is protected because Apprise treats some URL parameters as file paths and sends the files' content. Even files in the
+home folder are refused, because they hold keys.
+"""
 
 _FILE_PARAMETER = re.compile(r"[?&;][^?&;=]*(template|file|pgp)[^?&;=]*=")
 _LOCAL_SERVICE = re.compile(r"(vapid|macosx)://")
-"""Services that name files without a parameter, or start a program."""
+"""Matches the Apprise services that read files without a parameter, or start a program."""
 
-_PROTECTED = PROGRAMS | PATHS | MEMBERSHIP | {BUCKET}
+_PROTECTED = PROGRAM_OPTIONS | PATH_OPTIONS | MEMBERSHIP_OPTIONS | {BUCKET}
 _SHOWN_CHARS = 80
 _EXCEPTIONS = "upload_configuration.remote_commands.%s.exceptions"
 
 
-def protected_values(sections: Iterable[XmlElement]) -> frozenset[tuple[str, str]]:
-    """(option, value) of all protected options in `sections`."""
+def collect_protected_values(sections: Iterable[XmlElement]) -> frozenset[tuple[str, str]]:
+    """Return an (option, value) pair for each option in `sections` that the API and pushed configurations may not
+    change.
+    """
     return frozenset(
-        (option, _option_value(element)) for option, element in _find_protected_options(sections)
+        (option, _get_option_value_as_text(element)) for option, element in _find_protected_options(sections)
     )
 
 
-def check_protected_settings(
-    sections: Iterable[XmlElement], path: str, home: str = "", known: Collection[tuple[str, str]] = ()
+def find_protected_option_violations(
+    sections: Iterable[XmlElement],
+    path: str,
+    home: str = "",
+    current_values: Collection[tuple[str, str]] = (),
 ) -> list[Diagnostic]:
-    """Errors for options that name a program, a path outside of the folder `home`, or another cluster.
+    """Return an error for each option that a remote configuration change may not set.
 
-    `known` values may stay, because the node's own file has them already. Without `home` a path must be relative.
+    These options name a program, a path outside of the `home` folder, or another cluster.
+
+    The (option, value) pairs in `current_values` are allowed, because the node's own file already has them. If `home`
+    is empty, only relative paths are allowed.
     """
     diagnostics = []
     for option, element in _find_protected_options(sections):
-        value = _option_value(element)
-        is_allowed = option in PATHS and _is_inside_home(value, home)
-        if value and not is_allowed and (option, value) not in known:
+        value = _get_option_value_as_text(element)
+        is_allowed = option in PATH_OPTIONS and _is_inside_home(value, home)
+        if value and not is_allowed and (option, value) not in current_values:
             section, *_, name = option.split("/")
-            has_secret = option in {*MEMBERSHIP, BUCKET, MESSAGE_URL}
+            has_secret = option in {*MEMBERSHIP_OPTIONS, BUCKET, MESSAGE_URL}
             shown = "" if has_secret else f": {printable(value, _SHOWN_CHARS)}"
             diagnostics.append(
                 Diagnostic(
                     path=path,
                     line=element.line,
-                    found=f"<{name}> of <{section}> names {_describe_option_target(option)}{shown}",
+                    found=f"<{name}> of <{section}> names {_describe_protected_option_target(option)}{shown}",
                     expected="only etc/ossec.conf on the node's own disk can set it",
                 )
             )
     return diagnostics
 
 
-def _describe_option_target(option: str) -> str:
+def _describe_protected_option_target(option: str) -> str:
     if option == MESSAGE_URL:
         return "a file of the host, such as a template or a key"
     if option == BUCKET:
         return "another bucket"
-    if option in MEMBERSHIP:
+    if option in MEMBERSHIP_OPTIONS:
         return "another cluster"
-    return "a program" if option in PROGRAMS else "a path outside of the home folder"
+    return "a program" if option in PROGRAM_OPTIONS else "a path outside of the home folder"
 
 
-def _option_value(element: XmlElement) -> str:
+def _get_option_value_as_text(element: XmlElement) -> str:
     return element.text or ",".join(child.text for child in element.children)
 
 
@@ -121,8 +132,12 @@ def _find_protected_options(
         option = parent + element.name
         if option == "global/smtp_server" and "/" not in element.text:
             continue  # a host, and no sendmail program
-        if option == "output" and any(kind.text == "message" for kind in element.named("type")):
-            yield from ((MESSAGE_URL, url) for url in element.named("hook_url") if _names_a_file(url.text))
+        if option == "output" and any(kind.text == "message" for kind in element.find_children("type")):
+            yield from (
+                (MESSAGE_URL, url)
+                for url in element.find_children("hook_url")
+                if _url_references_local_file(url.text)
+            )
         if option in _PROTECTED:
             yield option, element
         elif element.children and any(
@@ -131,8 +146,11 @@ def _find_protected_options(
             yield from _find_protected_options(element.children, f"{option}/")
 
 
-def _names_a_file(url: str) -> bool:
-    """Looks at every spelling that Apprise may read: letters in any case, and percent codes."""
+def _url_references_local_file(url: str) -> bool:
+    """Return True if the Apprise URL reads a local file or starts a program.
+
+    The check ignores letter case and decodes percent-encoding, because Apprise may do the same.
+    """
     spellings = (url.lower(), unquote(url).lower(), unquote(unquote(url)).lower())
     return any(_FILE_PARAMETER.search(text) or _LOCAL_SERVICE.search(text) for text in spellings)
 
@@ -144,20 +162,20 @@ def _is_inside_home(path: str, home: str) -> bool:
     return not parts.is_absolute() or (bool(home) and parts.is_relative_to(home))
 
 
-def check_commands_allowed(
-    sections: Iterable[XmlElement], path: str, rules: Mapping[str, Any]
+def find_forbidden_commands(
+    sections: Iterable[XmlElement], path: str, policy: Mapping[str, Any]
 ) -> list[Diagnostic]:
-    """Errors for the commands that `rules` do not allow.
+    """Return an error for each `<localfile>` or `<wodle>` command that `policy` forbids.
 
-    The rules are those of api.yaml: `{"localfile": {"allow": false, "exceptions": ["df -P"]}, "wodle_command": ...}`.
-    Upper and lower case count alike, because some agents may read them so.
+    The policy comes from api.yaml: `{"localfile": {"allow": false, "exceptions": ["df -P"]}, "wodle_command": ...}`.
+    Element names are compared case-insensitively, because some agents may do the same.
     """
     diagnostics = []
     for section in sections:
         name = section.name.lower()
         is_wodle = name == "wodle" and section.attributes.get("name", "").strip().lower() == "command"
         kind = "localfile" if name == "localfile" else "wodle_command" if is_wodle else ""
-        rule = rules.get(kind, {})
+        rule = policy.get(kind, {})
         if not kind or rule.get("allow", True):
             continue
         for element in section.children:

@@ -1,4 +1,4 @@
-"""Configuration that is pushed to nodes and overrides their own. Pure.
+"""Validates configuration that is pushed to nodes and overrides their local `ossec.conf`. Pure.
 
     own etc/ossec.conf   <   pushed to all nodes   <   pushed to this node alone      the last one counts
 
@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from garrison.config.protected import check_protected_settings
+from garrison.config.protected import find_protected_option_violations
 from garrison.config.sections.reading import Diagnostics
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
@@ -25,7 +25,7 @@ AUTH_OPTIONS = (
 """Options of `<auth>` that can be pushed. Ports, addresses and files stay with each node."""
 
 MAX_BYTES = 64 * 1024
-"""One pushed text. The cluster stores each version."""
+"""The maximum size of one pushed configuration text. The cluster stores each version."""
 
 _ROOT = "ossec_config"
 _TAG = re.compile(r"<\s*([A-Za-z0-9_.-]{1,80})\s*>\s*[^<\s]")
@@ -35,19 +35,22 @@ _NO_SECRET = "secrets cannot be pushed, not even in comments; set them in each n
 
 @dataclass(frozen=True, slots=True)
 class PushedLayer:
-    """A pushed text. Messages about it name `origin` in place of a file, such as `pushed v3`."""
+    """One pushed configuration text. Diagnostics show its `origin`, such as `pushed v3`, in place of a file name."""
 
     text: str
     origin: str
 
 
-def format_origin(number: int, node: str = "") -> str:
-    """The origin of a version for messages; 0 stands for a text without a version."""
-    return f"pushed {f'v{number}' if number else '(new)'}{f' for {node}' if node else ''}"
+def format_pushed_config_label(version: int, node: str = "") -> str:
+    """Return the label of a pushed configuration for diagnostics, such as `pushed v3`.
+
+    Pass version 0 for a text that is not stored yet; its label is `pushed (new)`.
+    """
+    return f"pushed {f'v{version}' if version else '(new)'}{f' for {node}' if node else ''}"
 
 
-def sections_of(document: XmlElement) -> list[XmlElement]:
-    """The sections of a pushed text, with or without `<ossec_config>` around them."""
+def list_pushed_sections(document: XmlElement) -> list[XmlElement]:
+    """Return the sections of a pushed configuration, whether or not `<ossec_config>` encloses them."""
     return [
         section
         for element in document.children
@@ -55,37 +58,40 @@ def sections_of(document: XmlElement) -> list[XmlElement]:
     ]
 
 
-def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Diagnostics) -> None:
-    """Add an error for everything that cannot be pushed."""
+def report_forbidden_options(layer: PushedLayer, document: XmlElement, diagnostics: Diagnostics) -> None:
+    """Add an error for each section, option or secret that a pushed configuration must not contain."""
     if len(layer.text.encode("utf-8", "surrogatepass")) > MAX_BYTES:
-        faults.add(0, "the text is too long", f"at most {MAX_BYTES} bytes are allowed")
+        diagnostics.add(0, "the text is too long", f"at most {MAX_BYTES} bytes are allowed")
     for line, name in _find_secret_options(layer.text):
-        faults.add(line, f"<{printable(name, 60)}> is a secret", _NO_SECRET)
-    sections = sections_of(document)
+        diagnostics.add(line, f"<{printable(name, 60)}> is a secret", _NO_SECRET)
+    sections = list_pushed_sections(document)
     if not sections:
-        faults.add(0, "the text has no sections", _EXPECTED)
+        diagnostics.add(0, "the text has no sections", _EXPECTED)
     for section in sections:
         if section.name not in SECTIONS:
-            faults.add(section.line, f"<{printable(section.name, 60)}> cannot be pushed", _EXPECTED)
+            diagnostics.add(section.line, f"<{printable(section.name, 60)}> cannot be pushed", _EXPECTED)
         elif section.name == "auth":
-            _check_auth(section, faults)
-    for fault in check_protected_settings(sections, faults.path):
-        faults.add(fault.line, fault.found, fault.expected)
+            _report_unpushable_auth_options(section, diagnostics)
+    for error in find_protected_option_violations(sections, diagnostics.path):
+        diagnostics.add(error.line, error.found, error.expected)
 
 
-def _check_auth(section: XmlElement, faults: Diagnostics) -> None:
+def _report_unpushable_auth_options(section: XmlElement, diagnostics: Diagnostics) -> None:
     for option in section.children:
         if option.name not in AUTH_OPTIONS:
             message = (
                 f"<{printable(option.name, 60)}> of <auth> cannot be pushed, because it belongs to one node"
             )
-            faults.add(
+            diagnostics.add(
                 option.line, message, f"only these options of <auth> can be pushed: {', '.join(AUTH_OPTIONS)}"
             )
 
 
 def _find_secret_options(text: str) -> Iterator[tuple[int, str]]:
-    """Line and name of options that hold secrets. Comments count too, because the history keeps them."""
+    """Yield the line number and name of each option that holds a secret.
+
+    XML comments are searched too, because they would be stored in the version history with the rest of the text.
+    """
     for match in _TAG.finditer(text):
         if is_secret(match[1]):
             yield text.count("\n", 0, match.start()) + 1, match[1]

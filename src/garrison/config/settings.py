@@ -1,4 +1,5 @@
-"""A configuration file as single settings with their lines, so that nodes can be compared. Pure.
+"""Flattens a configuration file into single settings with line numbers, so that the configurations of nodes can be
+compared. Pure.
 
 <cluster><name>wazuh</name>            cluster/name                      wazuh       line 3
 two <global> blocks                    global/logall                     the last one counts, as for the reader
@@ -20,24 +21,27 @@ from msgspec import Meta
 from garrison.config.xml import XmlElement, decode_xml
 
 MAX_SETTINGS = 5_000
-"""Settings of one node that are compared by name."""
+"""The maximum number of settings of one node that are compared individually."""
 
-MAX_VALUE = 2_000
-"""Characters of a value."""
+MAX_VALUE_CHARS = 2_000
+"""The maximum length of a setting's value."""
 
-MAX_PATH = 500
-"""Characters of a name."""
+MAX_PATH_CHARS = 500
+"""The maximum length of a setting's path, such as `cluster/name`."""
 ROOT = "ossec_config"
 MASK = "*****"
 
 MERGED_SECTIONS = frozenset({"global", "alerts", "ruleset", "rule_test", "cluster", "labels"})
-"""Sections whose blocks count as one; the last value of an option counts."""
+"""Sections whose repeated blocks are merged into one; the last value of an option wins."""
 
-LISTS = frozenset(
+REPEATABLE_OPTIONS = frozenset(
     "node white_list list include rule_include rule_exclude rule_dir decoder_include decoder_exclude decoder_dir "
     "allowed-ips denied-ips copy_from".split()
 )
-"""Options that may be repeated in any order. Their values distinguish them."""
+"""Options that may occur several times and in any order.
+
+Each occurrence is identified by its value instead of its position.
+"""
 
 SHOWN_SECTIONS = frozenset(
     "global alerts ruleset rule_test cluster labels auth remote logging internal syscheck rootcheck sca "
@@ -60,19 +64,24 @@ _SECRET_ARGUMENT = re.compile(
     re.IGNORECASE,
 )
 _NO_SECRETS = frozenset({"use_password", "ssl_manager_key", "audit_key"})
-"""A flag, a path and a tag of audit rules, which are no secrets in spite of their names."""
+"""Options whose names look like secrets but are not: a flag, a path and a tag of audit rules."""
 
 
 class Setting(NamedTuple):
-    """One value in a file. `path` names it, and `line` counts from 1."""
+    """One option of a configuration file: its path (such as `cluster/name`), its value, and its line number, counted
+    from 1.
+    """
 
-    path: Annotated[str, Meta(max_length=MAX_PATH)]
-    value: Annotated[str, Meta(max_length=MAX_VALUE)]
+    path: Annotated[str, Meta(max_length=MAX_PATH_CHARS)]
+    value: Annotated[str, Meta(max_length=MAX_VALUE_CHARS)]
     line: Annotated[int, Meta(ge=0, lt=1 << 31)]
 
 
 def is_secret(path: str) -> bool:
-    """True for a setting with the name of a secret; `path` may be the name of an option alone."""
+    """Return True if the setting's name indicates a secret, such as a key or password.
+
+    `path` may be a bare option name.
+    """
     name = re.sub(r"\[[^/]*\]$", "", path).rsplit("/", 1)[-1]
     if "@" in name:  # an attribute; the `key` of a label is no secret
         name = name.rsplit("@", 1)[-1]
@@ -80,29 +89,38 @@ def is_secret(path: str) -> bool:
     return name not in _NO_SECRETS and _SECRET_NAME.fullmatch(name) is not None
 
 
-def without_secrets(text: str) -> str:
-    """`text` with MASK for the login, path and query of each URL, and for secrets in the words of a command."""
-    return _SECRET_ARGUMENT.sub(lambda argument: argument[1] + MASK, _URL.sub(_masked_url, text))
+def redact_text(text: str) -> str:
+    """Return `text` with its secrets replaced by MASK.
+
+    This masks the login, path and query of each URL, and passwords or tokens in command-line arguments.
+    """
+    return _SECRET_ARGUMENT.sub(lambda argument: argument[1] + MASK, _URL.sub(_mask_url, text))
 
 
-def _masked_url(url: re.Match[str]) -> str:
-    """An `@` behind a slash may end a password or stand in a path, so no part of such a URL is shown."""
-    login, at, place = url[1].rpartition("@")
+def _mask_url(url: re.Match[str]) -> str:
+    """Mask the login, path and query of a URL.
+
+    If the URL has an `@` after a slash, everything after the scheme is masked, because the slash may be part of a
+    password.
+    """
+    login, at_sign, location = url[1].rpartition("@")
     if re.search(r"[/?#]", login):
         return f"://{MASK}"
-    host, *rest = re.split(r"[/?#]", place, maxsplit=1)
-    return f"://{MASK * bool(at)}{at}{host}{f'/{MASK}' if any(rest) else '/' * len(rest)}"
+    host, *rest = re.split(r"[/?#]", location, maxsplit=1)
+    return f"://{MASK * bool(at_sign)}{at_sign}{host}{f'/{MASK}' if any(rest) else '/' * len(rest)}"
 
 
 def redact_value(name: str, text: str) -> str:
-    """The value of an option or attribute for users who may not change it."""
-    # its host cannot be told from the rest
+    """Return the value of an option or attribute with its secrets masked, for users who may not change the
+    configuration.
+    """
+    # its host cannot be separated from its secret parts
     is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(text)
-    return MASK if text.strip() and (is_odd_url or is_secret(name)) else without_secrets(text)
+    return MASK if text.strip() and (is_odd_url or is_secret(name)) else redact_text(text)
 
 
 def redact_json(value: object, name: str = "") -> object:
-    """A configuration that an agent reports as JSON, for users who may not change it. `name` is the member of `value`."""
+    """Mask the secrets in a configuration that an agent reports as JSON. `name` is the JSON key that holds `value`."""
     if isinstance(value, dict):
         is_label = name == "labels"  # its `key` is the label's name
         return {
@@ -114,26 +132,29 @@ def redact_json(value: object, name: str = "") -> object:
     return redact_value(name, value) if isinstance(value, str) else value
 
 
-def is_value_visible(path: str) -> bool:
-    """True for a setting whose value is shown."""
+def is_setting_safe_to_display(path: str) -> bool:
+    """Return True if the setting's value may be displayed: it is in SHOWN_SECTIONS and is not a secret."""
     section = re.split(r"[\[/@]", path, maxsplit=1)[0]
     return section in SHOWN_SECTIONS and not is_secret(path)
 
 
-def settings_of_xml(text: str, path: str) -> list[Setting]:
-    """All settings of `ossec.conf` in their order. Raises `ConfigError` for invalid XML.
+def parse_xml_settings(text: str, path: str) -> list[Setting]:
+    """Return all settings of an `ossec.conf` text in file order. Raises `ConfigError` for invalid XML.
 
-    The last setting with the same path counts.
+    If several settings have the same path, the last one is the effective value.
     """
     roots = decode_xml(text, path).children
     sections = [section for root in roots for section in (root.children if root.name == ROOT else [root])]
     last_auth = next((section for section in reversed(sections) if section.name == "auth"), None)
     used = [section for section in sections if section.name != "auth" or section is last_auth]
-    return _limit_settings(_flatten_elements(used, (), MERGED_SECTIONS))
+    return _truncate_settings_list(_flatten_elements(used, (), MERGED_SECTIONS))
 
 
 def parse_internal_settings(text: str) -> list[Setting]:
-    """All settings of `internal_options.conf`. Invalid lines are ignored, because the parser reports them."""
+    """Return all settings of `internal_options.conf`.
+
+    Invalid lines are skipped, because the configuration parser reports them.
+    """
     settings = []
     for number, line in enumerate(text.split("\n"), 1):
         match = _OPTION.fullmatch(line)
@@ -141,56 +162,72 @@ def parse_internal_settings(text: str) -> list[Setting]:
             settings.append(
                 Setting(path=f"internal/{match[1]}", value=shorten_with_digest(match[2]), line=number)
             )
-    return _limit_settings(settings)
+    return _truncate_settings_list(settings)
 
 
-def _limit_settings(settings: Iterable[Setting]) -> list[Setting]:
-    """At most MAX_SETTINGS; the last one then holds the number and the digest of the others."""
-    every = list(settings)
-    if len(every) <= MAX_SETTINGS:
-        return every
-    kept, left = every[: MAX_SETTINGS - 1], every[MAX_SETTINGS - 1 :]
+def _truncate_settings_list(settings: Iterable[Setting]) -> list[Setting]:
+    """Return at most MAX_SETTINGS settings.
+
+    If there are more, the last entry holds the count and the digest of the omitted settings.
+    """
+    all_settings = list(settings)
+    if len(all_settings) <= MAX_SETTINGS:
+        return all_settings
+    retained, overflow = all_settings[: MAX_SETTINGS - 1], all_settings[MAX_SETTINGS - 1 :]
     digest = hashlib.sha256(
-        repr([(setting.path, setting.value) for setting in left]).encode("utf-8", "replace")
+        repr([(setting.path, setting.value) for setting in overflow]).encode("utf-8", "replace")
     )
-    more = f"{len(left)} more, {digest.hexdigest()}"
-    return [*kept, Setting(path="(the rest)", value=more, line=left[0].line)]
+    more = f"{len(overflow)} more, {digest.hexdigest()}"
+    return [*retained, Setting(path="(the rest)", value=more, line=overflow[0].line)]
 
 
 def shorten_with_digest(text: str) -> str:
-    """`text`, or its beginning and its digest, so that different texts stay different."""
-    if len(text) <= MAX_VALUE:
+    """Shorten a text longer than MAX_VALUE_CHARS to its beginning plus its SHA-256 digest, so that different texts stay
+    different.
+    """
+    if len(text) <= MAX_VALUE_CHARS:
         return text
     return f"{text[:200]}... sha256 {hashlib.sha256(text.encode('utf-8', 'surrogatepass')).hexdigest()}"
 
 
 def _flatten_elements(
-    elements: list[XmlElement], way: tuple[str, ...], merged: frozenset[str]
+    elements: list[XmlElement], parent_path: tuple[str, ...], merged_names: frozenset[str]
 ) -> Iterator[Setting]:
-    """The settings below `elements`, each under a unique name."""
+    """Yield the settings in `elements` and their descendants, each under a unique path."""
     counts = Counter(element.name for element in elements)
     seen: Counter[str] = Counter()
     for element in elements:
         name = element.name
         seen[name] += 1
-        if name in LISTS and not element.children and way and way[0].split("[")[0] in SHOWN_SECTIONS:
+        if (
+            name in REPEATABLE_OPTIONS
+            and not element.children
+            and parent_path
+            and parent_path[0].split("[")[0] in SHOWN_SECTIONS
+        ):
             step = f"{name}[{element.text[:200].replace('/', '|')}]"
-        elif counts[name] > 1 and name not in merged:
+        elif counts[name] > 1 and name not in merged_names:
             step = f"{name}[{seen[name]}]"
         else:
             step = name
-        yield from _flatten_element(element, (*way, step))
+        yield from _flatten_element(element, (*parent_path, step))
 
 
-def _flatten_element(element: XmlElement, way: tuple[str, ...]) -> Iterator[Setting]:
-    place = "/".join(way)[:MAX_PATH]
+def _flatten_element(element: XmlElement, path_parts: tuple[str, ...]) -> Iterator[Setting]:
+    setting_path = "/".join(path_parts)[:MAX_PATH_CHARS]
     for name, value in element.attributes.items():
-        yield Setting(path=f"{place}@{name}"[:MAX_PATH], value=shorten_with_digest(value), line=element.line)
+        yield Setting(
+            path=f"{setting_path}@{name}"[:MAX_PATH_CHARS],
+            value=shorten_with_digest(value),
+            line=element.line,
+        )
     if not element.children:
-        if len(way) == 1 and way[0] in MERGED_SECTIONS and not element.text:
+        if len(path_parts) == 1 and path_parts[0] in MERGED_SECTIONS and not element.text:
             return  # an empty block of these sections has no effect, but an empty <auth> opens enrollment
-        yield Setting(path=place, value=shorten_with_digest(element.text), line=element.line)
+        yield Setting(path=setting_path, value=shorten_with_digest(element.text), line=element.line)
         return
     names = frozenset(child.name for child in element.children if not child.children)
-    is_single = way[0] in MERGED_SECTIONS - {"labels"} or way[0] == "auth"
-    yield from _flatten_elements(element.children, way, names - LISTS if is_single else frozenset())
+    is_single = path_parts[0] in MERGED_SECTIONS - {"labels"} or path_parts[0] == "auth"
+    yield from _flatten_elements(
+        element.children, path_parts, names - REPEATABLE_OPTIONS if is_single else frozenset()
+    )

@@ -1,7 +1,7 @@
-"""Internal options without effect here, with the values of a new 4.x installation. Data.
+"""The default values of the Wazuh 4.x internal options that have no effect in Garrison. Data.
 
 Programs that read a running configuration (`getconfig internal`) fail when one of these names is missing, so nodes and
-agents include them. Source: the answers of a stock agent to `getconfig`, and the stock `etc/internal_options.conf`.
+agents include them. Source: the responses of a stock agent to `getconfig`, and the stock `etc/internal_options.conf`.
 """
 
 from __future__ import annotations
@@ -39,8 +39,14 @@ def _parse_stock_options() -> dict[str, dict[str, int]]:
 _STOCK = _parse_stock_options()
 
 
-def with_stock_options(component: str, own: Mapping[str, int], names: str = "") -> dict[str, int]:
-    """`own` and the stock values of the component's other options: all of them, or those in `names`."""
+def merge_stock_defaults(
+    component: str, options: Mapping[str, int], default_names: str = ""
+) -> dict[str, int]:
+    """Return the internal `options` of a Wazuh component, such as `remoted`, with the missing options filled in from
+    Wazuh's defaults.
+
+    `default_names` (space-separated) limits which defaults are added.
+    """
     stock = _STOCK.get(component, {})
-    wanted = names.split() or stock
-    return {**{name: stock[name] for name in wanted}, **own}
+    selected = default_names.split() or stock
+    return {**{name: stock[name] for name in selected}, **options}

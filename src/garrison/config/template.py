@@ -1,7 +1,8 @@
-"""The configuration files of a new home folder, with a comment for each option. Pure.
+"""Renders the configuration files of a new installation, with a comment for each option. Pure.
 
 The comments come from the declarations of the options.
-Answers are written as they were given, because the parser checks them. So numbers may be any text here.
+The operator's inputs are written without validation, because the configuration parser checks the result. Numeric fields
+therefore accept any text here.
 """
 
 from __future__ import annotations
@@ -15,17 +16,17 @@ from garrison.config import catalog
 from garrison.config.sections.default_logs import JOURNALD
 
 IDENTITY = "etc/node.identity"
-"""Path of an issued identity in the home folder."""
+"""The path of the node's issued identity file, relative to the home folder."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ManagerAnswers:
-    """Answers for `garrison init manager`."""
+    """The operator's inputs to `garrison init manager`."""
 
     node_name: str
     node_type: str
     key: str | None
-    """None when the node has an issued identity instead."""
+    """The cluster key, or None if the node has an issued identity instead."""
     bind: str = "0.0.0.0"
     advertised: str | None = None
     cluster_name: str = "wazuh"
@@ -50,7 +51,7 @@ class ServerAnswer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentAnswers:
-    """Answers for `garrison init agent`."""
+    """The operator's inputs to `garrison init agent`."""
 
     servers: tuple[ServerAnswer, ...]
     name: str | None = None
@@ -67,9 +68,14 @@ class AgentAnswers:
     scans: bool = False
 
 
-def _commented(text: str, blocks: Sequence[catalog.Block]) -> str:
-    """Put the first sentence of its description above each element that has no comment and repeats no other."""
-    descriptions = catalog.descriptions(blocks)
+def _add_option_comments(text: str, blocks: Sequence[catalog.Block]) -> str:
+    """Return the `ossec.conf` text with an explanatory XML comment above each known element.
+
+    The comment is the first sentence of the option's description.
+
+    An element gets no comment if it already has one, or if it has the same name as the element before it.
+    """
+    descriptions = catalog.map_descriptions_by_path(blocks)
     lines: list[str] = []
     parents: list[str] = []
     previous = ""
@@ -90,15 +96,15 @@ def _format_yes_no(value: bool) -> str:
     return "yes" if value else "no"
 
 
-def _render_key_or_identity(key: str | None) -> str:
+def _render_key_or_identity_element(key: str | None) -> str:
     return f"    <identity>{IDENTITY}</identity>\n" if key is None else f"    <key>{escape(key)}</key>\n"
 
 
-def _format_number(number: int | str) -> str:
-    return escape(str(number))
+def _escape_value_for_xml(value: int | str) -> str:
+    return escape(str(value))
 
 
-def _render_local_ip(bind: str) -> str:
+def _render_local_ip_or_ipv6_element(bind: str) -> str:
     if bind in ("", "0.0.0.0", "::"):
         return "    <ipv6>yes</ipv6>\n"
     return f"    <local_ip>{escape(bind)}</local_ip>\n"
@@ -111,9 +117,9 @@ def _render_advertised_addr(address: str | None) -> str:
 
 
 def render_manager_conf(answers: ManagerAnswers) -> str:
-    """`etc/ossec.conf` of a node."""
+    """Return the text of `etc/ossec.conf` for a new node."""
     nodes = "\n".join(f"      <node>{escape(node)}</node>" for node in answers.nodes)
-    local_ip = _render_local_ip(answers.bind)
+    local_ip = _render_local_ip_or_ipv6_element(answers.bind)
     text = f"""\
 <!-- Garrison: configuration of this node. It is not copied to other nodes.
      After a change, run bin/garrison-control reload or restart. docs/configuration.md lists all options. -->
@@ -138,7 +144,7 @@ def render_manager_conf(answers: ManagerAnswers) -> str:
 
   <remote>
     <connection>secure</connection>
-    <port>{_format_number(answers.agent_port)}</port>
+    <port>{_escape_value_for_xml(answers.agent_port)}</port>
     <protocol>{escape(answers.agent_protocol)}</protocol>
 {local_ip}    <connection_overtake_time>60</connection_overtake_time>
     <!-- Behind a balancer with the PROXY protocol, add <proxy_protocol>yes</proxy_protocol>
@@ -147,7 +153,7 @@ def render_manager_conf(answers: ManagerAnswers) -> str:
 
   <auth>
     <disabled>no</disabled>
-    <port>{_format_number(answers.enroll_port)}</port>
+    <port>{_escape_value_for_xml(answers.enroll_port)}</port>
 {local_ip}    <use_password>{_format_yes_no(answers.use_password)}</use_password>
     <use_source_ip>no</use_source_ip>
     <force>
@@ -162,8 +168,8 @@ def render_manager_conf(answers: ManagerAnswers) -> str:
     <name>{escape(answers.cluster_name)}</name>
     <node_name>{escape(answers.node_name)}</node_name>
     <node_type>{escape(answers.node_type)}</node_type>
-{_render_key_or_identity(answers.key)}    <port>{_format_number(answers.port)}</port>
-    <engine_port>{_format_number(answers.engine_port)}</engine_port>
+{_render_key_or_identity_element(answers.key)}    <port>{_escape_value_for_xml(answers.port)}</port>
+    <engine_port>{_escape_value_for_xml(answers.engine_port)}</engine_port>
     <bind_addr>{escape(answers.bind)}</bind_addr>
 {_render_advertised_addr(answers.advertised)}\
     <nodes>
@@ -186,7 +192,7 @@ def render_manager_conf(answers: ManagerAnswers) -> str:
 
 </ossec_config>
 """
-    return _commented(text, catalog.MANAGER)
+    return _add_option_comments(text, catalog.MANAGER)
 
 
 _SCANS = """\
@@ -218,20 +224,22 @@ _SCANS = """\
 
 
 def render_agent_conf(answers: AgentAnswers) -> str:
-    """`etc/ossec.conf` of an agent."""
+    """Return the text of `etc/ossec.conf` for a new agent."""
     servers = "".join(_render_server(server, answers) for server in answers.servers)
     local_ip = ""
     if answers.local_ip:
         local_ip = f"    <local_ip>{escape(answers.local_ip)}</local_ip>\n"
     profile = (
-        f"    <config-profile>{_format_number(answers.profile)}</config-profile>\n" if answers.profile else ""
+        f"    <config-profile>{_escape_value_for_xml(answers.profile)}</config-profile>\n"
+        if answers.profile
+        else ""
     )
     text = f"""\
 <!-- Garrison: configuration of this agent. The managers send the options of its groups. -->
 <ossec_config>
 
   <client>
-{servers}    <notify_time>{_format_number(answers.notify_time_s)}</notify_time>
+{servers}    <notify_time>{_escape_value_for_xml(answers.notify_time_s)}</notify_time>
     <time-reconnect>{_compute_reconnect_time_s(answers.notify_time_s)}</time-reconnect>
     <auto_restart>yes</auto_restart>
     <crypto_method>aes</crypto_method>
@@ -245,23 +253,23 @@ def render_agent_conf(answers: AgentAnswers) -> str:
 
 {_SCANS if answers.scans else ""}{_render_localfiles(answers.logs)}</ossec_config>
 """
-    return _commented(text, catalog.AGENT)
+    return _add_option_comments(text, catalog.AGENT)
 
 
 def _compute_reconnect_time_s(notify_time_s: int | str) -> int:
-    """Seconds: 60, or three keepalive intervals when these are longer."""
-    word = str(notify_time_s)
-    return max(60, 3 * int(word)) if word.isascii() and word.isdigit() and len(word) <= 5 else 60
+    """Return the value for `<time-reconnect>`: three keepalive intervals, but at least 60 seconds."""
+    text = str(notify_time_s)
+    return max(60, 3 * int(text)) if text.isascii() and text.isdigit() and len(text) <= 5 else 60
 
 
 def _render_server(server: ServerAnswer, answers: AgentAnswers) -> str:
     return f"""\
     <server>
       <address>{escape(server.address)}</address>
-      <port>{_format_number(server.port)}</port>
+      <port>{_escape_value_for_xml(server.port)}</port>
       <protocol>tcp</protocol>
-      <max_retries>{_format_number(answers.max_retries)}</max_retries>
-      <retry_interval>{_format_number(answers.retry_interval_s)}</retry_interval>
+      <max_retries>{_escape_value_for_xml(answers.max_retries)}</max_retries>
+      <retry_interval>{_escape_value_for_xml(answers.retry_interval_s)}</retry_interval>
     </server>
 """
 
@@ -279,7 +287,7 @@ def _render_enrollment(answers: AgentAnswers) -> str:
     return f"""\
     <enrollment>
       <enabled>yes</enabled>
-{manager}      <port>{_format_number(answers.enroll_port)}</port>
+{manager}      <port>{_escape_value_for_xml(answers.enroll_port)}</port>
 {name}{authority}      <delay_after_enrollment>1</delay_after_enrollment>
     </enrollment>
 """

@@ -1,4 +1,4 @@
-"""Sections of 4.x that Garrison accepts without using them, and the sources of events among them. Pure.
+"""Lists the Wazuh 4.x sections that Garrison accepts but ignores, and finds the event sources among them. Pure.
 
 Source of the names: src/config/config.c of Wazuh 4.14.7.
 """
@@ -11,7 +11,7 @@ from garrison.config.xml import XmlElement
 from garrison.core.log import printable
 
 HOST_SOURCES = ("localfile", "syscheck", "rootcheck", "sca", "osquery")
-"""Sections that read the host of the configuration. On a manager's host, an agent reads these sources."""
+"""Sections that collect events from the local host. On a manager's host, an agent must collect these events."""
 
 CLOUD_SOURCES = ("office365", "github", "ms-graph", "gcp-pubsub", "gcp-bucket")
 
@@ -30,27 +30,32 @@ SECTIONS = (
         "task-manager vulnerability-detection vulnerability-detector wdb"
     ).split(),
 )
-"""All sections of an `ossec.conf`. A manager and an agent each ignore those of the other."""
+"""All section names of `ossec.conf`. A manager ignores the agent sections, and an agent ignores the manager sections."""
 
 _NO_SOURCES = ("agent-key-polling", "vulnerability-detector")
-"""Modules in `<wodle>` that send no events of their own."""
+"""The names of the `<wodle>` modules that produce no events, and are therefore not reported as unsupported event
+sources.
+"""
 
 
-def section_title(section: XmlElement) -> str:
-    """Return `<office365>`, or `<wodle name="aws-s3">` for a section with a name."""
+def format_section_tag(section: XmlElement) -> str:
+    """Return the section's opening tag for messages, such as `<office365>` or `<wodle name="aws-s3">`."""
     name = printable(section.attributes.get("name", ""), 60)
     return f'<{section.name} name="{name}">' if name else f"<{section.name}>"
 
 
 def find_unsupported_sources(sections: Iterable[XmlElement]) -> tuple[str, ...]:
-    """Return the enabled sources of events among a manager's unused sections, in the order of the file.
+    """Return the event sources that a manager's `ossec.conf` enables but Garrison does not collect, in file order.
 
-    A log source is named by its file or command. A later section switches an earlier one of the same name off.
+    `sections` are the sections that no parser used.
+
+    A `<localfile>` source is identified by its file or command. A source is omitted if a later section of the same name
+    disables it.
     """
     is_enabled: dict[str, bool] = {}
     for section in sections:
         options = {option.name: option.text for option in section.children}
-        title = section_title(section)
+        title = format_section_tag(section)
         if section.name == "localfile":
             source = options.get("alias") or options.get("command") or options.get("location", "")
             is_enabled[f"{title} {printable(' '.join(source.split()), 80)}"] = True

@@ -1,4 +1,4 @@
-"""Checks an `ossec.conf` from the HTTP API before it replaces the node's own."""
+"""Validates an `ossec.conf` that was uploaded through the HTTP API before it replaces the node's file."""
 
 from __future__ import annotations
 
@@ -6,24 +6,30 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from garrison.config.home import Home
-from garrison.config.parse import detect_config_kind, parse_manager
-from garrison.config.protected import check_commands_allowed, check_protected_settings, protected_values
-from garrison.config.reader import load_layers, load_manager, load_text
+from garrison.config.parse import detect_config_kind, parse_manager_config
+from garrison.config.protected import (
+    collect_protected_values,
+    find_forbidden_commands,
+    find_protected_option_violations,
+)
+from garrison.config.reader import load_manager_config, load_pushed_layers, read_config_file_text
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.core.errors import ConfigError, Diagnostic, Refused
 
-MAX_SHOWN_FAULTS = 20
-"""Diagnostics in the answer to an upload."""
+MAX_SHOWN_DIAGNOSTICS = 20
+"""The maximum number of diagnostics in the response to an upload."""
 
 
-def check_upload(
-    text: str, home: Home, node_name: str, commands: Mapping[str, Any], *, may_change_eps: bool = True
+def validate_uploaded_config(
+    text: str, home: Home, node_name: str, command_policy: Mapping[str, Any], *, may_change_eps: bool = True
 ) -> None:
-    """Raises `Refused` with all errors unless the node in `home` can run with the text.
+    """Validate an `ossec.conf` that was uploaded through the API.
 
-    `commands` are the rules of `upload_configuration.remote_commands`. Options that name programs or paths of the host
-    must keep their present values, and so must `<limits><eps>` without `may_change_eps`.
+    Raises `Refused` with the errors if the file is invalid or makes a forbidden change.
+
+    `command_policy` holds the rules of `upload_configuration.remote_commands`. Options that name programs or paths of the
+    host must keep their current values. `<limits><eps>` may change only if `may_change_eps` is True.
     """
     path = str(home.conf)
     if not text.strip():
@@ -37,21 +43,21 @@ def check_upload(
             raise Refused("the file is not the configuration of a manager", 1125)
     except ConfigError as error:
         raise Refused(summarize_diagnostics(error.faults), 1125) from error
-    if refused := check_commands_allowed(sections, path, commands):
+    if refused := find_forbidden_commands(sections, path, command_policy):
         raise Refused(summarize_diagnostics(refused), 1124)
-    if refused := check_protected_settings(
+    if refused := find_protected_option_violations(
         sections, path, str(home.root), _read_current_protected_values(home)
     ):
         raise Refused(summarize_diagnostics(refused), 1127)
     files = (home.internal_options, home.local_internal_options)
-    internal = {str(file): load_text(file) for file in files if file.is_file()}
+    internal = {str(file): read_config_file_text(file) for file in files if file.is_file()}
     try:
-        parsed = parse_manager(text, path, internal, load_layers(home))
+        parsed = parse_manager_config(text, path, internal, load_pushed_layers(home))
     except ConfigError as error:
         raise Refused(summarize_diagnostics(error.faults), 1908) from error
     if errors := [fault for fault in find_new_tolerated_errors(parsed.warnings) if fault.path == path]:
         raise Refused(summarize_diagnostics(errors), 1908)
-    if not may_change_eps and parsed.config.global_.eps != load_manager(home).config.global_.eps:
+    if not may_change_eps and parsed.config.global_.eps != load_manager_config(home).config.global_.eps:
         raise Refused(
             "upload_configuration.limits.eps in api.yaml does not allow to change <limits><eps>", 1127
         )
@@ -64,16 +70,24 @@ def _parse_sections(text: str, path: str) -> list[XmlElement]:
 
 
 def _read_current_protected_values(home: Home) -> frozenset[tuple[str, str]]:
-    """The programs and paths in the node's own file; none when it cannot be read."""
+    """Return the options in the node's current `ossec.conf` that an upload must not change, such as programs and paths.
+
+    Return an empty set if the file cannot be read.
+    """
     try:
-        return protected_values(_parse_sections(load_text(home.conf), str(home.conf)))
+        return collect_protected_values(_parse_sections(read_config_file_text(home.conf), str(home.conf)))
     except ConfigError:
         return frozenset()
 
 
-def summarize_diagnostics(faults: Iterable[Diagnostic]) -> str:
-    """The first errors, one on each line; warnings only when there are no errors."""
-    every = list(faults)
-    errors = [str(fault) for fault in every if not fault.is_warning] or [str(fault) for fault in every]
-    more = f"\nand {len(errors) - MAX_SHOWN_FAULTS} more" if len(errors) > MAX_SHOWN_FAULTS else ""
-    return "\n".join(errors[:MAX_SHOWN_FAULTS])[:1800] + more
+def summarize_diagnostics(diagnostics: Iterable[Diagnostic]) -> str:
+    """Format up to MAX_SHOWN_DIAGNOSTICS configuration errors as text, one per line.
+
+    If there are no errors, format the warnings instead.
+    """
+    all_diagnostics = list(diagnostics)
+    errors = [str(diagnostic) for diagnostic in all_diagnostics if not diagnostic.is_warning] or [
+        str(diagnostic) for diagnostic in all_diagnostics
+    ]
+    more = f"\nand {len(errors) - MAX_SHOWN_DIAGNOSTICS} more" if len(errors) > MAX_SHOWN_DIAGNOSTICS else ""
+    return "\n".join(errors[:MAX_SHOWN_DIAGNOSTICS])[:1800] + more

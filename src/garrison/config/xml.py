@@ -1,7 +1,7 @@
-r"""`ossec.conf` as elements with line numbers. Pure.
+r"""Parses `ossec.conf` into XML elements with line numbers. Pure.
 
-The file is XML with several root elements, so the parser (expat) gets one more root around them. The same reader checks
-files and uses them (security classes T11).
+The file may have several root elements, so they are wrapped in one artificial root before expat parses them. Validation
+and loading use this same parser, so they cannot read a file differently (security classes T11).
 
 Existing files contain three things that strict XML forbids, and they are accepted: `--` inside a comment, a plain `&`
 as in `a && b`, and `\<` for a plain `<` in queries of the Windows event channel. Document types, entities, CDATA and
@@ -21,7 +21,10 @@ from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.log import printable
 
 MAX_BYTES = 1024 * 1024
-"""One configuration file. This and the next limits bound the cost of a hostile file."""
+"""The maximum size of one configuration file.
+
+This limit and the following ones bound the cost of parsing a hostile file.
+"""
 
 MAX_DEPTH = 32
 
@@ -32,14 +35,21 @@ MAX_ATTRIBUTES = 48
 _DECLARATION = re.compile(r"\s{0,1000}<\?xml[^>]{0,1000}\?>")
 _BARE_AMPERSAND = re.compile(r"&(?!#?[0-9A-Za-z_.:-]{1,64};)")
 _TEXT_BRACKET = re.compile(r"(?<!\\)((?:\\\\)*\\)<")
-"""A `<` behind an odd number of backslashes. The backslash stays, because the reader of the query removes it."""
+"""Matches a `<` that is escaped by a backslash, as in Windows event channel queries.
+
+Such a `<` is text and does not start a tag.
+
+The backslash stays, because the parser of the event channel query removes it.
+"""
 
 _ROOT = "configuration-of-garrison"
 
 
 @dataclass(slots=True)
 class XmlElement:
-    """One element. `text` is `raw` without blanks at its ends; `line` is its first line."""
+    """One XML element. `raw` is its text as written, `text` is `raw` without surrounding whitespace, and `line` is the
+    line of its start tag.
+    """
 
     name: str
     line: int
@@ -48,40 +58,40 @@ class XmlElement:
     raw: str = ""
     text: str = ""
 
-    def named(self, name: str) -> list[XmlElement]:
-        """The children of that name, in order."""
+    def find_children(self, name: str) -> list[XmlElement]:
+        """Return the child elements called `name`, in document order."""
         return [child for child in self.children if child.name == name]
 
-    def leaves(self) -> Iterator[XmlElement]:
-        """The options that are set: this element and those below it that hold only text."""
+    def iter_leaves(self) -> Iterator[XmlElement]:
+        """Yield each element of this subtree that has text and no children, that is, each option that is set."""
         if not self.children and self.text:
             yield self
         for child in self.children:
-            yield from child.leaves()
+            yield from child.iter_leaves()
 
 
 class _Refused(Exception):
-    """Raised inside the callbacks of expat with the two parts of a message: what was found, and what would be right."""
+    """Raised in the expat callbacks to reject a file. Its two arguments are the problem and the expected input."""
 
 
-class _Builder:
+class _ElementTreeBuilder:
     def __init__(self, parser: Any) -> None:
         self._parser = parser
         self._texts: list[list[str]] = []
         self._count = 0
-        self.open: list[XmlElement] = []
+        self.open_elements: list[XmlElement] = []
         self.root: XmlElement | None = None
 
-    def start(self, name: str, attributes: dict[str, str]) -> None:
+    def start_element(self, name: str, attributes: dict[str, str]) -> None:
         element = XmlElement(name, self._parser.CurrentLineNumber, attributes)
-        if self.open:
-            self.open[-1].children.append(element)
+        if self.open_elements:
+            self.open_elements[-1].children.append(element)
         else:
             self.root = element
-        self.open.append(element)
+        self.open_elements.append(element)
         self._texts.append([])
         self._count += 1
-        if len(self.open) > MAX_DEPTH:
+        if len(self.open_elements) > MAX_DEPTH:
             raise _Refused("elements are nested too deeply", f"at most {MAX_DEPTH - 1} levels are allowed")
         if self._count > MAX_ELEMENTS:
             raise _Refused("the file has too many elements", f"at most {MAX_ELEMENTS - 1} are allowed")
@@ -90,99 +100,102 @@ class _Builder:
                 f"<{printable(name, 60)}> has too many attributes", f"at most {MAX_ATTRIBUTES} are allowed"
             )
 
-    def end(self, name: str) -> None:
-        element = self.open.pop()
+    def end_element(self, name: str) -> None:
+        element = self.open_elements.pop()
         element.raw = "".join(self._texts.pop())
         element.text = element.raw.strip()
 
-    def data(self, text: str) -> None:
+    def add_text(self, text: str) -> None:
         self._texts[-1].append(text)
 
-    def refuse_instruction(self, *_: object) -> None:
+    def reject_processing_instruction(self, *_: object) -> None:
         raise _Refused("<?...?> is not allowed here", "remove it")
 
 
 def decode_xml(text: str, path: str) -> XmlElement:
-    """An element whose children are the root elements of `text`. Raises `ConfigError` with the line of an error."""
+    """Parse XML that may have several root elements, and return a wrapper element with them as children.
+
+    Raises `ConfigError` with the line of a syntax error.
+    """
     if len(text) > MAX_BYTES:
         raise _make_config_error(path, 0, "the file is too large", f"at most {MAX_BYTES} bytes are allowed")
-    text = _BARE_AMPERSAND.sub("&amp;", _without_comments(_without_declaration(text), path))
+    text = _BARE_AMPERSAND.sub("&amp;", _strip_comments(_strip_xml_declaration(text), path))
     text = _TEXT_BRACKET.sub(r"\1&lt;", text)
     parser = expat.ParserCreate("utf-8")
-    builder = _Builder(parser)
+    builder = _ElementTreeBuilder(parser)
     parser.buffer_text = True
-    parser.StartElementHandler = builder.start
-    parser.EndElementHandler = builder.end
-    parser.CharacterDataHandler = builder.data
-    parser.ProcessingInstructionHandler = builder.refuse_instruction
+    parser.StartElementHandler = builder.start_element
+    parser.EndElementHandler = builder.end_element
+    parser.CharacterDataHandler = builder.add_text
+    parser.ProcessingInstructionHandler = builder.reject_processing_instruction
     try:
         parser.Parse(f"<{_ROOT}>{text}</{_ROOT}>".encode("utf-8", "surrogatepass"), True)
     except _Refused as refusal:
         raise _make_config_error(path, parser.CurrentLineNumber, *refusal.args) from None
     except expat.ExpatError as error:
         reason = expat.ErrorString(error.code)
-        expected = _suggest_fix(reason, builder.open, text)
+        expected = _suggest_fix_for_xml_error(reason, builder.open_elements, text)
         raise _make_config_error(path, error.lineno, f"invalid XML: {reason}", expected) from None
     assert builder.root is not None
     return builder.root
 
 
-def _without_declaration(text: str) -> str:
-    """`text` without byte-order mark and `<?xml ...?>`; line numbers stay the same."""
+def _strip_xml_declaration(text: str) -> str:
+    """Remove the byte-order mark and `<?xml ...?>` from `text`, preserving line numbers."""
     text = text.removeprefix("\ufeff")
     match = _DECLARATION.match(text)
     return "\n" * match.group().count("\n") + text[match.end() :] if match else text
 
 
-def _without_comments(text: str, path: str) -> str:
-    """`text` without its comments; line numbers stay the same. Every other `<!` is refused."""
-    parts, at = [], 0
-    while (start := text.find("<!", at)) >= 0:
+def _strip_comments(text: str, path: str) -> str:
+    """Remove XML comments from `text`, preserving line numbers. Raises `ConfigError` for any other `<!` construct."""
+    parts, position = [], 0
+    while (start := text.find("<!", position)) >= 0:
         line = text.count("\n", 0, start) + 1 if not text.startswith("<!--", start) else 0
         if line:
             raise _make_config_error(
-                path, line, *_explain_refused_declaration(text[start : start + 9].upper())
+                path, line, *_describe_forbidden_xml_construct(text[start : start + 9].upper())
             )
         end = text.find("-->", start + 4)
         if end < 0:
             line = text.count("\n", 0, start) + 1
             raise _make_config_error(path, line, "the comment that begins here has no end", "end it with -->")
-        parts += [text[at:start], "\n" * text.count("\n", start, end)]
-        at = end + 3
-    return "".join([*parts, text[at:]])
+        parts += [text[position:start], "\n" * text.count("\n", start, end)]
+        position = end + 3
+    return "".join([*parts, text[position:]])
 
 
-def _explain_refused_declaration(begin: str) -> tuple[str, str]:
-    if begin.startswith("<!DOCTYPE"):
+def _describe_forbidden_xml_construct(prefix: str) -> tuple[str, str]:
+    if prefix.startswith("<!DOCTYPE"):
         return "<!DOCTYPE> is not allowed here", "remove it"
-    if begin.startswith("<!ENTITY"):
+    if prefix.startswith("<!ENTITY"):
         return "<!ENTITY> is not allowed here", "write the value itself instead of the entity"
-    if begin.startswith("<![CDATA["):
+    if prefix.startswith("<![CDATA["):
         return "CDATA is not allowed here", "write plain text, with &lt; for <"
     return "'<!' begins no comment here", "write comments as <!-- text -->"
 
 
-def _suggest_fix(found: str, still_open: list[XmlElement], text: str) -> str:
-    if "mismatched" in found:
-        if len(still_open) > 1:
-            element = still_open[-1]
+def _suggest_fix_for_xml_error(parser_error: str, open_elements: list[XmlElement], text: str) -> str:
+    if "mismatched" in parser_error:
+        if len(open_elements) > 1:
+            element = open_elements[-1]
             if f"\\&lt;/{element.name}>" in text:
                 return f"remove the backslash before </{element.name}>, because it turns the tag into text"
             return f"first close <{printable(element.name, 60)}> of line {element.line}"
         return "remove this closing tag, because no element is open"
-    if "entity" in found:
+    if "entity" in parser_error:
         return "use only &lt; &gt; &amp; &quot; and &apos;"
-    if "invalid token" in found:
+    if "invalid token" in parser_error:
         return "write &lt; for a plain '<', and put the values of attributes in quotes"
     return ""
 
 
-def _make_config_error(path: str, line: int, found: str, expected: str) -> ConfigError:
-    return ConfigError([Diagnostic(path=path, line=line, found=found, expected=expected)])
+def _make_config_error(path: str, line: int, problem: str, expected: str) -> ConfigError:
+    return ConfigError([Diagnostic(path=path, line=line, found=problem, expected=expected)])
 
 
 def encode_element(element: XmlElement, indent: str = "") -> str:
-    """The element as text for `decode_xml`, with one line for each option."""
+    """Serialize the element as XML that `decode_xml` can read, with one line for each option."""
     attributes = "".join(f" {name}={quoteattr(value)}" for name, value in element.attributes.items())
     head = f"{indent}<{element.name}{attributes}>"
     if not element.children:

@@ -1,8 +1,8 @@
-"""Configuration sections as JSON objects for the API. Pure. Comments and the order of elements are lost.
+"""Converts configuration sections to JSON objects for the API. Pure. Comments and the order of elements are lost.
 
     <localfile><location>/x</location></localfile>    ->  {"localfile": [{"location": "/x"}]}
 
-Values stay texts as in the file. Secrets are masked. Source: docs/protocol/http-api.md 1.4, 2.3, 2.4.
+All values remain strings, as written in the file. Secrets are masked. Source: docs/protocol/http-api.md 1.4, 2.3, 2.4.
 """
 
 from __future__ import annotations
@@ -11,25 +11,25 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from garrison.config.settings import redact_value, without_secrets
+from garrison.config.settings import redact_text, redact_value
 from garrison.config.xml import XmlElement
 
-MANY = frozenset(
+LIST_SECTIONS = frozenset(
     "localfile command active-response remote syslog_output email_alerts integration output reports socket".split()
 )
-"""Sections that may be repeated, which are always lists."""
+"""Sections that may be repeated and are therefore always JSON lists."""
 
-MANY_INSIDE = frozenset(
+LIST_OPTIONS = frozenset(
     "directories ignore nodiff registry registry_ignore white_list policy rule_dir decoder_dir list rule_include "
     "rule_exclude decoder_exclude decoder_include node server allowed-ips denied-ips exclude protocol".split()
 )
-"""Elements of a section that are always lists."""
+"""Options inside a section that are always JSON lists."""
 
 
-def section(element: XmlElement, *, shows_secrets: bool = False) -> Any:
-    """One section."""
+def section_to_json(element: XmlElement, *, shows_secrets: bool = False) -> Any:
+    """Convert one configuration section to JSON values. Secrets are masked unless `shows_secrets` is set."""
     if element.name == "labels":
-        return [_label_to_json(child) for child in element.named("label")]
+        return [_label_to_json(child) for child in element.find_children("label")]
     return _element_to_json(element, element.name, shows_secrets=shows_secrets)
 
 
@@ -38,57 +38,62 @@ def _label_to_json(element: XmlElement) -> dict[str, str]:
 
 
 def redact_attributes(element: XmlElement) -> dict[str, str]:
-    """The attributes with their secrets masked."""
+    """Return the element's attributes with their secrets masked."""
     return {name: redact_value(f"@{name}", value) for name, value in element.attributes.items()}
 
 
-def _element_to_json(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
+def _element_to_json(element: XmlElement, section_name: str, *, shows_secrets: bool) -> Any:
     attributes = dict(element.attributes) if shows_secrets else redact_attributes(element)
     if not element.children:
-        text = element.text if shows_secrets else redact_value(f"{way}/{element.name}", element.text)
+        text = element.text if shows_secrets else redact_value(f"{section_name}/{element.name}", element.text)
         if element.name == "query":
             text = text.replace("\\<", "<")
         return {**attributes, "item": text} if attributes else text
     members: dict[str, Any] = attributes
     for child in element.children:
-        value = _element_to_json(child, way, shows_secrets=shows_secrets)
-        before = members.get(child.name)
-        if child.name in MANY_INSIDE or isinstance(before, list):
-            members[child.name] = [*(before or []), value]
-        elif before is None:
+        value = _element_to_json(child, section_name, shows_secrets=shows_secrets)
+        existing = members.get(child.name)
+        if child.name in LIST_OPTIONS or isinstance(existing, list):
+            members[child.name] = [*(existing or []), value]
+        elif existing is None:
             members[child.name] = value
         else:
-            members[child.name] = [before, value]
+            members[child.name] = [existing, value]
     return members
 
 
 def sections_to_json(roots: Iterable[XmlElement], *, shows_secrets: bool = False) -> dict[str, Any]:
-    """All sections by name; a `<wodle>` has the name of its module.
+    """Convert all sections below `roots` to one JSON object, keyed by section name.
 
-    Repeated sections that are no lists are merged, and later values win.
+    A `<wodle>` is keyed by its module name.
+
+    Repeated sections that are not lists are merged, and later values win.
     """
     sections_by_name: dict[str, Any] = {}
     for root in roots:
         for child in root.children:
-            value = section(child, shows_secrets=shows_secrets)
+            value = section_to_json(child, shows_secrets=shows_secrets)
             name = child.attributes.get("name", "wodle") if child.name == "wodle" else child.name
-            before = sections_by_name.get(name)
-            if name in MANY:
-                sections_by_name[name] = [*(before or []), value]
+            existing = sections_by_name.get(name)
+            if name in LIST_SECTIONS:
+                sections_by_name[name] = [*(existing or []), value]
             elif isinstance(value, list):
-                sections_by_name[name] = [*(before or []), *value]
-            elif isinstance(before, dict) and isinstance(value, dict):
-                sections_by_name[name] = {**before, **value}
+                sections_by_name[name] = [*(existing or []), *value]
+            elif isinstance(existing, dict) and isinstance(value, dict):
+                sections_by_name[name] = {**existing, **value}
             else:
                 sections_by_name[name] = value
     return sections_by_name
 
 
 def agent_blocks_to_json(root: XmlElement) -> list[dict[str, Any]]:
-    """The `<agent_config>` blocks of an agent.conf: filters and sections."""
+    """Convert an `agent.conf` to a JSON list with one object per `<agent_config>` block.
+
+    `filters` holds the block's attributes, and `config` holds its sections.
+    """
     return [
         {"filters": dict(block.attributes), "config": sections_to_json([block])}
-        for block in root.named("agent_config")
+        for block in root.find_children("agent_config")
     ]
 
 
@@ -99,7 +104,7 @@ _ATTRIBUTE = re.compile(r'(?<=\s)([\w.-]{1,80})(\s*=\s*)"([^"<]*)"')
 
 
 def mask_secrets(text: str) -> str:
-    """The text of a configuration with its secrets masked, also in comments."""
+    """Return the XML text of a configuration with its secrets masked, including those in comments."""
     text = _LEAF.sub(lambda leaf: f"<{leaf[1]}{leaf[2]}>{redact_value(leaf[1], leaf[3])}</{leaf[1]}>", text)
     text = _ATTRIBUTE.sub(lambda pair: f'{pair[1]}{pair[2]}"{redact_value(f"@{pair[1]}", pair[3])}"', text)
-    return without_secrets(text)
+    return redact_text(text)

@@ -1,7 +1,8 @@
-"""A cache of API answers for the pages of one session. Pure except for its memory.
+"""A short-lived cache of API responses for the pages of one session. Pure except for its memory.
 
-Several open windows repeat the same calls, such as the topology, the history or the names of nodes. An answer is valid
-for `GOOD_S`, or until its session changes something. Changes by other users appear later by this time.
+Several open windows repeat the same calls, such as the topology, the history or the names of nodes. A cached response
+is valid for `CACHE_TTL_S`, or until the same session makes a change through the API. Changes by other users appear with
+at most this delay.
 """
 
 from __future__ import annotations
@@ -11,37 +12,49 @@ from collections import OrderedDict
 from garrison.console.ports import ApiAnswer
 from garrison.console.session import BrowserSession
 
-GOOD_S = 2.0
+CACHE_TTL_S = 2.0
 MAX_BYTES = 16 << 20
-"""For all sessions together; the oldest answers are removed first."""
+"""The size limit of the cache for all sessions together. The oldest responses are evicted first."""
 
 
-class AnswerCache:
-    """Answers to GET calls by session and call. `now` is in monotonic seconds. `good_s` 0 disables the cache."""
+class ResponseCache:
+    """Caches API responses to GET requests by session and URL.
 
-    def __init__(self, good_s: float = GOOD_S) -> None:
-        self._good_s = good_s
-        self._kept: OrderedDict[tuple[str, str], tuple[float, int, ApiAnswer]] = OrderedDict()
+    `now` is in monotonic seconds. A `ttl_s` of 0 disables the cache.
+    """
+
+    def __init__(self, ttl_s: float = CACHE_TTL_S) -> None:
+        self._ttl_s = ttl_s
+        self._entries: OrderedDict[tuple[str, str], tuple[float, int, ApiAnswer]] = OrderedDict()
         self._bytes = 0
 
-    def find(self, session: BrowserSession, call: str, now: float) -> ApiAnswer | None:
-        """Return the session's valid answer to this call, or None."""
-        while self._kept and now - next(iter(self._kept.values()))[0] >= self._good_s:
-            self._drop_oldest()
-        _, changes, answer = self._kept.get((session.id, call), (0.0, -1, None))
-        return answer if changes == session.changes else None
+    def find(self, session: BrowserSession, url: str, now: float) -> ApiAnswer | None:
+        """Return the session's cached API response for `url`, or None if there is no valid one.
 
-    def keep(self, session: BrowserSession, call: str, answer: ApiAnswer, now: float, changes: int) -> None:
-        """Store an answer that was requested at `now`, after `changes` changes of the session."""
-        self._drop((session.id, call))
-        self._kept[session.id, call] = (now, changes, answer)
-        self._bytes += len(answer.content)
+        A response becomes invalid when it expires, or when the session makes a change through the API.
+        """
+        while self._entries and now - next(iter(self._entries.values()))[0] >= self._ttl_s:
+            self._evict_oldest_entry()
+        _, changes, response = self._entries.get((session.id, url), (0.0, -1, None))
+        return response if changes == session.changes else None
+
+    def put(
+        self, session: BrowserSession, url: str, response: ApiAnswer, now: float, change_count: int
+    ) -> None:
+        """Cache the API response for a session and URL.
+
+        `now` is the time at which the request was sent. `change_count` is the number of changes that the session had
+        made by then; a later change invalidates the entry.
+        """
+        self._evict_entry((session.id, url))
+        self._entries[session.id, url] = (now, change_count, response)
+        self._bytes += len(response.content)
         while self._bytes > MAX_BYTES:
-            self._drop_oldest()
+            self._evict_oldest_entry()
 
-    def _drop_oldest(self) -> None:
-        self._drop(next(iter(self._kept)))
+    def _evict_oldest_entry(self) -> None:
+        self._evict_entry(next(iter(self._entries)))
 
-    def _drop(self, key: tuple[str, str]) -> None:
-        if key in self._kept:
-            self._bytes -= len(self._kept.pop(key)[2].content)
+    def _evict_entry(self, key: tuple[str, str]) -> None:
+        if key in self._entries:
+            self._bytes -= len(self._entries.pop(key)[2].content)

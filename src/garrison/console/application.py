@@ -1,4 +1,4 @@
-"""Answers requests: checks the session and the form, calls the page's handler, and shows faults as pages.
+"""Handles browser requests: checks the session and the form, calls the page's handler, and shows errors as pages.
 
 Without a log-in, only the log-in page and the assets are available. See docs/decisions/021-the-console.md.
 """
@@ -15,14 +15,14 @@ from urllib.parse import quote, urlencode
 
 import orjson
 
-from garrison.console.agents.bulk_runner import BulkOrders
-from garrison.console.answer_cache import AnswerCache
+from garrison.console.agents.bulk_runner import BulkActionRunner
+from garrison.console.answer_cache import ResponseCache
 from garrison.console.assets import PREFIX, assets_by_path
-from garrison.console.languages import NAMES, ReaderLocale, choose_language, find_time_zone
+from garrison.console.languages import LANGUAGE_NAMES, ReaderLocale, choose_language, find_time_zone
 from garrison.console.page import File, Outcome, Page, PageRoute, PageRouter, Redirect, safe_local_path
-from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, parse_api_error
-from garrison.console.render import build_environment, render_template
-from garrison.console.session import RIGHTS_S, BrowserSession, BrowserSessions, error_message
+from garrison.console.ports import ApiAnswer, ApiCall, ApiCaller, ApiFault, parse_api_error
+from garrison.console.render import build_jinja_environment, render_template
+from garrison.console.session import PERMISSIONS_TTL_S, BrowserSession, BrowserSessions, error_message
 from garrison.console.translations import load_catalogs
 from garrison.console.visit import FormFields, Visit, decode_json_response
 from garrison.core.clock import Clock
@@ -32,9 +32,9 @@ from garrison.web.request import BodyUnread
 
 log = logging.getLogger(__name__)
 
-MAX_STRANGER_BYTES = 16 * 1024
-MAX_BYTES = 12 << 20
-"""Greatest size of a form. A file of the ruleset may have ten million bytes."""
+MAX_ANONYMOUS_FORM_BYTES = 16 * 1024
+MAX_FORM_BYTES = 12 << 20
+"""The maximum size of a logged-in user's form. A ruleset file may have ten million bytes."""
 
 YEAR_S = 365 * 86400
 THEMES = ("auto", "light", "dark")
@@ -47,7 +47,10 @@ ReadBody = Callable[[int], Awaitable[bytes]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsoleRequest:
-    """A request without its body. Names of `headers` are in lower case, and `path` is not decoded."""
+    """A browser's HTTP request to the console, without its body.
+
+    Header names are in lower case, and `path` is still percent-encoded.
+    """
 
     method: str
     path: str
@@ -56,8 +59,8 @@ class ConsoleRequest:
     address: str
 
     @property
-    def here(self) -> str:
-        """Path and query of this page."""
+    def path_with_query(self) -> str:
+        """The requested path, followed by its query string if there is one."""
         return self.path + (f"?{self.query}" if self.query else "")
 
 
@@ -71,18 +74,21 @@ class Response:
 
 
 class Console:
-    """The console of one node. `is_secure` is True if browsers use TLS."""
+    """The web console application of one node, which turns browser requests into responses.
+
+    `is_secure` is True if browsers connect over TLS.
+    """
 
     def __init__(
         self,
-        api: AskApi,
+        api: ApiCaller,
         routes: Iterable[PageRoute],
         clock: Clock,
         entropy: Entropy,
         *,
         node: str,
         is_secure: bool = True,
-        recent: AnswerCache | None = None,
+        response_cache: ResponseCache | None = None,
     ) -> None:
         self._api = api
         self._router = PageRouter(routes)
@@ -90,39 +96,44 @@ class Console:
         self._node = node
         self._cookie = "__Host-garrison" if is_secure else "garrison"
         self._secure = "; Secure" if is_secure else ""
-        self._templates = build_environment()
-        self._recent = recent or AnswerCache()
+        self._templates = build_jinja_environment()
+        self._response_cache = response_cache or ResponseCache()
         self.sessions = BrowserSessions(entropy)
-        self.orders = BulkOrders()
+        self.orders = BulkActionRunner()
 
-    async def answer(self, request: ConsoleRequest, read_body: ReadBody) -> Response:
-        """Return the response; an internal error becomes a page too. `read_body` raises if the body is too long."""
+    async def handle_request(self, request: ConsoleRequest, read_body: ReadBody) -> Response:
+        """Handle one browser request and return the response.
+
+        An internal error becomes an error page. `read_body` raises if the body is too long.
+        """
         if request.path.startswith(PREFIX):
             return _serve_asset(request.path)
         cookies = _parse_cookies(request)
         reader_locale = self._choose_locale(request, cookies)
-        session = self.sessions.find(cookies.get(self._cookie, ""), self._clock.monotonic())
+        session = self.sessions.find_session(cookies.get(self._cookie, ""), self._clock.monotonic())
         context = RequestContext(request, cookies, reader_locale, session)
         try:
-            return await self._handle_request(context, read_body)
-        except ApiFault as fault:
-            return self._render_error_page(context, fault)
+            return await self._route_request(context, read_body)
+        except ApiFault as error:
+            return self._render_error_page(context, error)
         except (asyncio.CancelledError, BodyUnread):
             raise
         except Exception:
             log.exception("A page of the console failed: %s", printable(request.path, 200))
             return self._render_page(context, Page("fault.html", {"fault": None}, 500))
 
-    async def _handle_request(self, context: RequestContext, read_body: ReadBody) -> Response:
+    async def _route_request(self, context: RequestContext, read_body: ReadBody) -> Response:
         request, session = context.request, context.session
         if request.method == "POST":
             if not _is_same_origin(request):
                 return self._render_page(context, Page("stale.html", status=403))
             form = FormFields(
-                (await read_body(MAX_BYTES if session else MAX_STRANGER_BYTES)).decode("utf-8", "replace")
+                (await read_body(MAX_FORM_BYTES if session else MAX_ANONYMOUS_FORM_BYTES)).decode(
+                    "utf-8", "replace"
+                )
             )
             if request.path == "/preferences":
-                return _save_preferences(form, self._secure)
+                return _save_language_and_theme_cookies(form, self._secure)
             if request.path == "/login":
                 return await self._log_in(context, form)
             if session is not None and form["proof"] != session.proof:
@@ -136,15 +147,15 @@ class Console:
         if request.path == "/login":
             return _redirect(safe_local_path(FormFields(request.query)["next"]))
         if request.path == "/logout" and request.method == "POST":
-            self.sessions.end(session)
-            return _redirect("/login", (("Set-Cookie", self._set_cookie("", 0)),))
-        handler, parts = self._router.find(
+            self.sessions.remove_session(session)
+            return _redirect("/login", (("Set-Cookie", self._format_session_cookie("", 0)),))
+        handler, parts = self._router.find_handler(
             "GET" if request.method == "HEAD" else request.method, request.path
         )
         if handler is None:
             return self._render_page(context, Page("missing.html", status=404))
-        await self._renew_token(session, request.address)
-        await self._load_permissions(session, request.address)
+        await self._renew_api_token_if_due(session, request.address)
+        await self._refresh_permissions_if_stale(session, request.address)
         visit = Visit(
             path=request.path,
             parts=parts,
@@ -156,10 +167,10 @@ class Console:
             now=self._clock.monotonic(),
             address=request.address,
             api=self._api,
-            recent=self._recent,
+            recent=self._response_cache,
             orders=self.orders,
         )
-        return self._to_response(context, await handler(visit))
+        return self._handler_result_to_response(context, await handler(visit))
 
     # -- logging in ---------------------------------------------------------------------------------------------------
 
@@ -169,108 +180,117 @@ class Console:
         if request.path == "/login":
             values = {"next": safe_local_path(FormFields(request.query)["next"]), "fault": None, "user": ""}
             return self._render_page(context, Page("login.html", values))
-        wanted = (
-            f"?{urlencode({'next': request.here})}" if request.method == "GET" and request.here != "/" else ""
+        next_query = (
+            f"?{urlencode({'next': request.path_with_query})}"
+            if request.method == "GET" and request.path_with_query != "/"
+            else ""
         )
-        return _redirect(f"/login{wanted}")
+        return _redirect(f"/login{next_query}")
 
     async def _log_in(self, context: RequestContext, form: FormFields) -> Response:
-        name, wanted = form["user"], safe_local_path(form["next"])
-        basic = base64.b64encode(f"{name}:{form.raw('password')}".encode()).decode()
+        name, next_path = form["user"], safe_local_path(form["next"])
+        basic = base64.b64encode(f"{name}:{form.get_raw('password')}".encode()).decode()
         call = ApiCall(
             method="POST",
             path="/security/user/authenticate",
             headers={"authorization": f"Basic {basic}"},
             address=context.request.address,
         )
-        answer = await self._api(call)
-        if answer.status != 200:
-            values = {"next": wanted, "fault": _to_api_error(answer), "user": name}
+        response = await self._api(call)
+        if response.status != 200:
+            values = {"next": next_path, "fault": _response_to_api_fault(response), "user": name}
             return self._render_page(context, Page("login.html", values, 401))
-        token = str(orjson.loads(answer.content)["data"]["token"])
-        session = self.sessions.begin(name, token, _token_lifetime_s(token), self._clock.monotonic())
-        await self._load_permissions(session, context.request.address)
-        return _redirect(wanted, (("Set-Cookie", self._set_cookie(session.id)),))
+        token = str(orjson.loads(response.content)["data"]["token"])
+        session = self.sessions.create_session(name, token, _token_lifetime_s(token), self._clock.monotonic())
+        await self._refresh_permissions_if_stale(session, context.request.address)
+        return _redirect(next_path, (("Set-Cookie", self._format_session_cookie(session.id)),))
 
-    async def _renew_token(self, session: BrowserSession, address: str) -> None:
-        """Replace the token before it expires. Simultaneous requests renew it only once."""
+    async def _renew_api_token_if_due(self, session: BrowserSession, client_address: str) -> None:
+        """Renew the session's API token before it expires. Concurrent requests renew it only once."""
         now = self._clock.monotonic()
         if not session.needs_renewal(now):
             return
         session.renewing = True
         try:
             headers = {"authorization": f"Bearer {session.token}"}
-            answer = await self._api(
-                ApiCall(method="POST", path="/x/v1/token", headers=headers, address=address)
+            response = await self._api(
+                ApiCall(method="POST", path="/x/v1/token", headers=headers, address=client_address)
             )
-            if answer.status == 200:
-                session.token = str(orjson.loads(answer.content)["data"]["token"])
+            if response.status == 200:
+                session.token = str(orjson.loads(response.content)["data"]["token"])
                 session.token_at, session.token_s = now, _token_lifetime_s(session.token)
         finally:
             session.renewing = False
 
-    async def _load_permissions(self, session: BrowserSession, address: str) -> None:
-        """Read the user's rights, so that pages show only permitted buttons."""
+    async def _refresh_permissions_if_stale(self, session: BrowserSession, client_address: str) -> None:
+        """Refresh the user's RBAC permissions in the session from the API, if they are missing or older than
+        PERMISSIONS_TTL_S.
+
+        Pages use them to show only the permitted buttons.
+        """
         now = self._clock.monotonic()
-        if session.rights is not None and now - session.rights_at < RIGHTS_S:
+        if session.rights is not None and now - session.rights_at < PERMISSIONS_TTL_S:
             return
         headers = {"authorization": f"Bearer {session.token}"}
         path = "/security/users/me/policies"
-        call = ApiCall(method="GET", path=path, headers=headers, address=address, is_counted=False)
-        answer = await self._api(call)
-        if answer.status == 200:
-            session.store_permissions(orjson.loads(answer.content)["data"], now)
+        call = ApiCall(method="GET", path=path, headers=headers, address=client_address, is_counted=False)
+        response = await self._api(call)
+        if response.status == 200:
+            session.store_permissions(orjson.loads(response.content)["data"], now)
 
-    def _set_cookie(self, value: str, age_s: int | None = None) -> str:
+    def _format_session_cookie(self, value: str, age_s: int | None = None) -> str:
         age = "" if age_s is None else f"; Max-Age={age_s}"
         return f"{self._cookie}={value}; Path=/; HttpOnly; SameSite=Strict{self._secure}{age}"
 
-    # -- answers ------------------------------------------------------------------------------------------------------
+    # -- responses ------------------------------------------------------------------------------------------------------
 
-    def _render_error_page(self, context: RequestContext, fault: ApiFault) -> Response:
-        """Return a page for a fault. After a refused form, the user returns to its page, which shows the reason."""
+    def _render_error_page(self, context: RequestContext, error: ApiFault) -> Response:
+        """Return the error page for an API error.
+
+        After a rejected form, redirect back to the form's page and show the reason there.
+        """
         session, request = context.session, context.request
-        if fault.status == 401:
+        if error.status == 401:
             if session is not None:
-                self.sessions.end(session)
+                self.sessions.remove_session(session)
             return self._redirect_to_login(context)
         if (
             request.method == "POST"
             and session is not None
             and (back := _extract_path_and_query(request.headers.get("referer", "")))
         ):
-            session.messages.append(error_message("Refused: %(reason)s", reason=fault.detail))
+            session.messages.append(error_message("Refused: %(reason)s", reason=error.detail))
             return _redirect(back)
         return self._render_page(
-            context, Page("fault.html", {"fault": fault}, fault.status if fault.status > 399 else 409)
+            context, Page("fault.html", {"fault": error}, error.status if error.status > 399 else 409)
         )
 
-    def _to_response(self, context: RequestContext, outcome: Outcome) -> Response:
-        if isinstance(outcome, Page):
-            return self._render_page(context, outcome)
-        if isinstance(outcome, Redirect):
-            return _redirect(outcome.path)
+    def _handler_result_to_response(self, context: RequestContext, handler_result: Outcome) -> Response:
+        if isinstance(handler_result, Page):
+            return self._render_page(context, handler_result)
+        if isinstance(handler_result, Redirect):
+            return _redirect(handler_result.path)
         headers: tuple[tuple[str, str], ...] = ()
-        if outcome.name:
-            headers = (("Content-Disposition", f"attachment; filename*=UTF-8''{quote(outcome.name)}"),)
-        if not isinstance(outcome.content, bytes):
+        if handler_result.name:
+            headers = (("Content-Disposition", f"attachment; filename*=UTF-8''{quote(handler_result.name)}"),)
+        if not isinstance(handler_result.content, bytes):
             headers = (*headers, *_UNBUFFERED)
-        return Response(status=200, body=outcome, headers=headers)
+        return Response(status=200, body=handler_result, headers=headers)
 
     def _render_page(self, context: RequestContext, page: Page) -> Response:
         request, session = context.request, context.session
         messages = []
-        # A script shows only a part of its answer, so the messages wait for a whole page.
+        # A script shows only a part of the response, so the messages wait for a whole page.
         if session is not None and "hx-request" not in request.headers:
             messages = list(session.messages)
             session.messages.clear()
         values = {
             "session": session,
-            "allows": session.may if session is not None else lambda action: False,
+            "allows": session.is_action_allowed if session is not None else lambda action: False,
             "messages": messages,
             "node": self._node,
             "path": request.path,
-            "here": request.here,
+            "here": request.path_with_query,
             "theme": theme if (theme := context.cookies.get("theme")) in THEMES else "auto",
             **page.values,
         }
@@ -298,8 +318,8 @@ def _serve_asset(path: str) -> Response:
     asset = assets_by_path().get(path)
     if asset is None:
         return Response(status=404, body=File(b"", "text/plain"))
-    kept = (("Cache-Control", f"public, max-age={YEAR_S}, immutable"),)
-    return Response(status=200, body=File(asset.content, asset.content_type), headers=kept)
+    cache_headers = (("Cache-Control", f"public, max-age={YEAR_S}, immutable"),)
+    return Response(status=200, body=File(asset.content, asset.content_type), headers=cache_headers)
 
 
 def _parse_cookies(request: ConsoleRequest) -> dict[str, str]:
@@ -312,7 +332,10 @@ def _parse_cookies(request: ConsoleRequest) -> dict[str, str]:
 
 
 def _is_same_origin(request: ConsoleRequest) -> bool:
-    """Return True for a form of this console. Browsers report its origin, and other sites cannot change that."""
+    """Return True unless the browser reports that the request comes from another site.
+
+    This protects forms against CSRF.
+    """
     site = request.headers.get("sec-fetch-site")
     if site is not None:
         return site in ("same-origin", "none")
@@ -320,19 +343,19 @@ def _is_same_origin(request: ConsoleRequest) -> bool:
     return origin is None or origin.partition("://")[2] == request.headers.get("host")
 
 
-def _save_preferences(form: FormFields, secure: str) -> Response:
-    """Store language and theme in cookies of the browser."""
-    kept = [("language", form["language"], tuple(NAMES)), ("theme", form["theme"], THEMES)]
+def _save_language_and_theme_cookies(form: FormFields, secure_attribute: str) -> Response:
+    """Return a redirect to the form's `next` page that stores the chosen language and theme in cookies."""
+    preferences = [("language", form["language"], tuple(LANGUAGE_NAMES)), ("theme", form["theme"], THEMES)]
     headers = tuple(
-        ("Set-Cookie", f"{name}={value}; Path=/; SameSite=Strict; Max-Age={YEAR_S}{secure}")
-        for name, value, known in kept
-        if value in known
+        ("Set-Cookie", f"{name}={value}; Path=/; SameSite=Strict; Max-Age={YEAR_S}{secure_attribute}")
+        for name, value, allowed_values in preferences
+        if value in allowed_values
     )
     return _redirect(safe_local_path(form["next"]), headers)
 
 
 def _extract_path_and_query(url: str) -> str:
-    """Return path and query of an address, or an empty text."""
+    """Return the path and query of a URL, or an empty string if it has no path."""
     _, _, rest = url.partition("://")
     _, slash, path = rest.partition("/")
     return safe_local_path(f"/{path}") if slash else ""
@@ -342,12 +365,15 @@ def _redirect(path: str, headers: tuple[tuple[str, str], ...] = ()) -> Response:
     return Response(status=303, body=File(b"", "text/plain"), headers=(("Location", path), *headers))
 
 
-def _to_api_error(answer: ApiAnswer) -> ApiFault:
-    return parse_api_error(answer, decode_json_response(answer))
+def _response_to_api_fault(response: ApiAnswer) -> ApiFault:
+    return parse_api_error(response, decode_json_response(response))
 
 
 def _token_lifetime_s(token: str) -> float:
-    """Return the lifetime of the token. The API has just issued it, so it needs no check."""
+    """Return the lifetime of a JWT from its claims.
+
+    The signature is not verified, because the API has just issued the token.
+    """
     part = token.split(".")[1]
     claims = orjson.loads(base64.urlsafe_b64decode(part + "=" * (-len(part) % 4)))
     return float(claims["exp"] - claims["nbf"])

@@ -1,4 +1,7 @@
-"""Loads styles and scripts once, each with a path that changes with its content."""
+"""Loads the console's static files (styles, scripts, images) once.
+
+Each file's URL contains a hash of its content, so browsers can cache it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ _TYPES = {
 
 @dataclass(frozen=True, slots=True)
 class Asset:
-    """One file. Browsers may cache its `path` forever."""
+    """One static file. Its URL `path` contains a content hash, so browsers may cache it forever."""
 
     path: str
     content: bytes
@@ -30,7 +33,10 @@ class Asset:
 
 @cache
 def load_assets() -> Mapping[str, Asset]:
-    """Return the assets by their name below `static/`."""
+    """Load the console's static files, and return them keyed by their path relative to `static/`.
+
+    The files are read only once.
+    """
     assets_by_name = {}
     for file in sorted(FOLDER.rglob("*")):
         if file.is_file() and file.suffix in _TYPES:
@@ -42,5 +48,5 @@ def load_assets() -> Mapping[str, Asset]:
 
 @cache
 def assets_by_path() -> Mapping[str, Asset]:
-    """Return the assets by the path of their request."""
+    """Return the static files keyed by their URL path."""
     return {asset.path: asset for asset in load_assets().values()}

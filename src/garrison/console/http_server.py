@@ -15,18 +15,20 @@ from garrison.web import request as asked
 from garrison.web.port import HttpPort
 from garrison.web.response import make_response, send_with_timeout
 
-POLICY = (
+CSP_HEADER = (
     "Content-Security-Policy",
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
     "form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
 )
 
-REFERRER = ("Referrer-Policy", "same-origin")
-"""A refused form returns to its page, so the browser must send the page's address."""
+REFERRER_POLICY_HEADER = ("Referrer-Policy", "same-origin")
+"""Makes the browser send the `Referer` header within the console, so that a rejected form can redirect back to its
+page.
+"""
 
 
 class ConsoleServer:
-    """Serves the console on every host given, with the API's certificate."""
+    """The HTTP server of the console. It listens on all given addresses and uses the API's TLS certificate."""
 
     def __init__(
         self, console: Console, hosts: Sequence[str], port: int, proxies: Sequence[str], clock: Clock
@@ -34,17 +36,17 @@ class ConsoleServer:
         self._console = console
         self._clock = clock
         self._proxies = asked.parse_networks(proxies)
-        self.port = HttpPort("The console", self.serve, hosts, port, clock)
+        self.port = HttpPort("The console", self.handle_asgi_request, hosts, port, clock)
 
-    async def run(self, context: ssl.SSLContext | None, stop: Stop) -> None:
-        """Serves until `stop`."""
+    async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
+        """Serve the console until `stop` is set, then cancel the running bulk actions."""
         try:
-            await self.port.run(context, stop)
+            await self.port.run(ssl_context, stop)
         finally:
             await self._console.orders.end()
 
-    async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """One request as ASGI hands it over."""
+    async def handle_asgi_request(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle one HTTP request; this is the console's ASGI application."""
         if scope["type"] != "http":
             return
         headers = asked.parse_headers(scope)
@@ -57,20 +59,22 @@ class ConsoleServer:
         )
         body = Asked(scope, receive)
         try:
-            console_response = await self._console.answer(
+            console_response = await self._console.handle_request(
                 request, lambda maximum: asked.read_body(body, headers, maximum)
             )
-            status, content, more = (
+            status, content, response_headers = (
                 console_response.status,
                 console_response.body.content,
                 [*console_response.headers],
             )
-            more.insert(0, ("Content-Type", console_response.body.content_type))
+            response_headers.insert(0, ("Content-Type", console_response.body.content_type))
         except asked.PeerLeft:
             return
         except asked.TooLong:
-            status, content, more = 413, b"too long", [("Content-Type", "text/plain")]
+            status, content, response_headers = 413, b"too long", [("Content-Type", "text/plain")]
         except asked.TooSlow:
-            status, content, more = 408, b"too slow", [("Content-Type", "text/plain")]
-        response = make_response(status, content, self._clock.now(), (POLICY, REFERRER, *more))
+            status, content, response_headers = 408, b"too slow", [("Content-Type", "text/plain")]
+        response = make_response(
+            status, content, self._clock.now(), (CSP_HEADER, REFERRER_POLICY_HEADER, *response_headers)
+        )
         await send_with_timeout(response, scope, receive, send)

@@ -1,4 +1,6 @@
-"""Results of page handlers, and the routes that lead to them. Pure."""
+"""Defines the results that a console page handler can return (page, redirect or file), and routes URL paths to the
+handlers. Pure.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from garrison.console.visit import Visit
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A template of `templates/` with its values."""
+    """A handler result that renders a template of `templates/` with the given values."""
 
     template: str
     values: Mapping[str, Any] = field(default_factory=dict)
@@ -29,7 +31,7 @@ class Redirect:
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """Bytes for the browser, which saves them under `name` if there is one."""
+    """A response body, as bytes or a stream. If `name` is set, the browser downloads it under that file name."""
 
     content: bytes | AsyncIterator[bytes]
     content_type: str
@@ -51,9 +53,12 @@ class PageRoute:
     handler: Handler
 
 
-def page_route(line: str, handler: Handler) -> PageRoute:
-    """Return the route of `"GET /nodes/{name}"`. A named part matches one part of the path that is not empty."""
-    method, _, path = line.partition(" ")
+def page_route(method_and_path: str, handler: Handler) -> PageRoute:
+    """Build a route from a pattern such as `"GET /nodes/{name}"`.
+
+    A `{name}` placeholder matches one non-empty path segment.
+    """
+    method, _, path = method_and_path.partition(" ")
     parts = [
         f"(?P<{part[1:-1]}>[^/]+)" if _NAMED.fullmatch(part) else re.escape(part) for part in path.split("/")
     ]
@@ -61,24 +66,24 @@ def page_route(line: str, handler: Handler) -> PageRoute:
 
 
 def safe_local_path(path: str) -> str:
-    """Return the path if it belongs to this console, else the first page."""
-    good = (
+    """Return `path` if it is a local URL path, else `/`. This prevents redirects to other sites."""
+    is_local = (
         path.startswith("/")
         and not path.startswith(("//", "/\\"))
         and path.isprintable()
         and len(path) < 4000
     )
-    return path if good else "/"
+    return path if is_local else "/"
 
 
 class PageRouter:
-    """Finds the handler of a path."""
+    """Maps the HTTP method and URL path of a request to the console page handler that serves it."""
 
     def __init__(self, routes: Iterable[PageRoute]) -> None:
         self._routes = tuple(routes)
 
-    def find(self, method: str, path: str) -> tuple[Handler | None, dict[str, str]]:
-        """Return the handler and the named parts of the undecoded path, or None if there is no such page."""
+    def find_handler(self, method: str, path: str) -> tuple[Handler | None, dict[str, str]]:
+        """Return the handler and the decoded path parameters for a request. The handler is None if no route matches."""
         for route in self._routes:
             match = route.pattern.fullmatch(path) if route.method == method else None
             if match is not None:

@@ -1,4 +1,4 @@
-"""Every page of the console."""
+"""Collects the URL routes of all console pages, in the order in which they are matched."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from garrison.console.pages.ruleset import jobs, logtest, rule_files, rules, sil
 
 
 def all_page_routes() -> tuple[PageRoute, ...]:
-    """The routes of all pages."""
+    """Return the URL routes of all console pages, in the order in which they are matched."""
     return (
         *overview.routes(),
         *nodes.routes(),

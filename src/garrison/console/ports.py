@@ -1,4 +1,4 @@
-"""The interface between the console and the HTTP API: one call, one answer. Pure."""
+"""The interface between the console and the HTTP API: one request, one response. Pure."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ Query = Mapping[str, str | int | bool | Sequence[str] | None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiCall:
-    """A call of the API. Names of `headers` are in lower case, and `address` is that of the browser.
+    """A request to the HTTP API. Header names are in lower case, and `address` is the browser's IP address.
 
-    All calls of a page count as one for the rate limit, so only the first of them `is_counted`.
+    All API calls for one console page count as one request for the rate limit. So `is_counted` is True only for the
+    first call.
     """
 
     method: str
@@ -29,7 +30,7 @@ class ApiCall:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiAnswer:
-    """The answer to a call. `stream` is set for answers without an end."""
+    """A response of the HTTP API. `stream` is set for streamed responses."""
 
     status: int
     content: bytes
@@ -38,11 +39,11 @@ class ApiAnswer:
     stream: AsyncIterator[bytes] | None = None
 
 
-class AskApi(Protocol):
-    """The API of this node."""
+class ApiCaller(Protocol):
+    """A callable that sends a request to this node's HTTP API."""
 
     async def __call__(self, call: ApiCall) -> ApiAnswer:
-        """Return the answer, also for errors."""
+        """Send the request and return the API's response. An error status is returned, not raised."""
         ...
 
 
@@ -60,13 +61,13 @@ class ApiFault(GarrisonError):
         Exception.__init__(self, self.detail)
 
 
-def parse_api_error(answer: ApiAnswer, values: Any) -> ApiFault:
-    """Return the fault in an answer. `values` is the decoded content, or None if it is not JSON."""
-    body = values if isinstance(values, dict) else {}
-    retry = answer.headers.get("retry-after", "")
+def parse_api_error(response: ApiAnswer, decoded_body: Any) -> ApiFault:
+    """Build an `ApiFault` from an error response. `decoded_body` is the response's JSON, or None if it is not JSON."""
+    body = decoded_body if isinstance(decoded_body, dict) else {}
+    retry = response.headers.get("retry-after", "")
     return ApiFault(
-        status=answer.status,
-        detail=str(body.get("detail") or body.get("title") or f"status {answer.status}"),
+        status=response.status,
+        detail=str(body.get("detail") or body.get("title") or f"status {response.status}"),
         code=int(body.get("error") or 0),
         remedy=str(body.get("remediation") or ""),
         retry_after_s=int(retry) if retry.isdigit() else 0,

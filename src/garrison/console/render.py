@@ -15,7 +15,7 @@ from markupsafe import Markup
 
 from garrison.console.alerts import charts
 from garrison.console.assets import load_assets
-from garrison.console.languages import NAMES, ReaderLocale, to_datetime
+from garrison.console.languages import LANGUAGE_NAMES, ReaderLocale, to_datetime
 from garrison.console.session import TranslatedText
 from garrison.console.translations import load_phrasebook
 from garrison.console.visit import encode_query
@@ -24,8 +24,8 @@ FOLDER = Path(__file__).parent / "templates"
 
 
 @cache
-def build_environment() -> Environment:
-    """Return the templates and their filters, compiled once for each process."""
+def build_jinja_environment() -> Environment:
+    """Return the Jinja environment with the console's templates and filters. It is built once per process."""
     templates = Environment(
         loader=FileSystemLoader(FOLDER),
         autoescape=True,
@@ -50,18 +50,22 @@ def build_environment() -> Environment:
     }
     templates.globals |= {
         "asset": lambda name: load_assets()[name].path,
-        "languages": NAMES,
+        "languages": LANGUAGE_NAMES,
         "charts": charts,
-        "link": _build_link,
+        "link": _build_url_with_query,
     }
     return templates
 
 
 def render_template(
-    templates: Environment, name: str, reader_locale: ReaderLocale, at: datetime, values: Mapping[str, Any]
+    templates: Environment,
+    name: str,
+    reader_locale: ReaderLocale,
+    current_time: datetime,
+    values: Mapping[str, Any],
 ) -> str:
-    """Return the page as HTML. The filters also use `reader_locale` and `at`."""
-    return templates.get_template(name).render({**values, "reader_locale": reader_locale, "at": at})
+    """Render a template to HTML. The template filters use `reader_locale` and `current_time` to format values."""
+    return templates.get_template(name).render({**values, "reader_locale": reader_locale, "at": current_time})
 
 
 @pass_context
@@ -70,43 +74,43 @@ def _gettext(context: Context, message: str) -> str:
 
 
 @pass_context
-def _ngettext(context: Context, one: str, many: str, count: int) -> str:
-    return str(context["reader_locale"].catalog.ngettext(one, many, count))
+def _ngettext(context: Context, singular: str, plural: str, count: int) -> str:
+    return str(context["reader_locale"].catalog.ngettext(singular, plural, count))
 
 
 @pass_context
 def _format_number(context: Context, value: Any, digits: int = 0) -> str:
-    return str(context["reader_locale"].number(value, digits))
+    return str(context["reader_locale"].format_number(value, digits))
 
 
 @pass_context
-def _format_timestamp(context: Context, at: Any) -> str:
-    return str(context["reader_locale"].moment(at))
+def _format_timestamp(context: Context, value: Any) -> str:
+    return str(context["reader_locale"].format_timestamp(value))
 
 
 @pass_context
-def _format_datetime_field(context: Context, at: Any) -> str:
-    """Return the value of a `datetime-local` field."""
-    return _format_timestamp(context, at).replace(" ", "T") if to_datetime(at) else ""
+def _format_datetime_field(context: Context, value: Any) -> str:
+    """Format a time as the value of an HTML `datetime-local` input."""
+    return _format_timestamp(context, value).replace(" ", "T") if to_datetime(value) else ""
 
 
-def _build_link(path: str, **query: Any) -> str:
+def _build_url_with_query(path: str, **query: Any) -> str:
     return f"{path}?{encode_query(query)}".removesuffix("?")
 
 
 @pass_context
-def _format_time_of_day(context: Context, at: Any) -> str:
-    return str(context["reader_locale"].clock(at))
+def _format_time_of_day(context: Context, value: Any) -> str:
+    return str(context["reader_locale"].format_time_of_day(value))
 
 
 @pass_context
-def _format_time_ago(context: Context, at: Any) -> str:
-    return str(context["reader_locale"].ago(at, context["at"]))
+def _format_time_ago(context: Context, value: Any) -> str:
+    return str(context["reader_locale"].format_time_ago(value, context["at"]))
 
 
 @pass_context
 def _format_duration(context: Context, seconds: float | None) -> str:
-    return str(context["reader_locale"].span(seconds))
+    return str(context["reader_locale"].format_duration(seconds))
 
 
 @pass_context
@@ -114,12 +118,15 @@ def _translate_message(context: Context, message: TranslatedText) -> str:
     locale, values = context["reader_locale"], dict(message.values)
     if reason := values.get("reason"):
         values["reason"] = load_phrasebook(locale.code).translate("problem", reason) or reason
-    return str(locale.text(message.text, values))
+    return str(locale.translate(message.text, values))
 
 
 @pass_context
 def _translate_phrase(context: Context, text: str, topic: str = "problem") -> str:
-    """Return a sentence of the API in the reader's language, with the original on hover; unchanged if it is unknown."""
+    """Translate an English sentence from the API to the user's language, with the original as a tooltip.
+
+    An unknown sentence is returned unchanged.
+    """
     code = context["reader_locale"].code
     translation = load_phrasebook(code).translate(topic, str(text))
     return (
@@ -130,26 +137,34 @@ def _translate_phrase(context: Context, text: str, topic: str = "problem") -> st
 
 
 @pass_context
-def _translate_rule_description(context: Context, description: str, rule: int | str) -> str:
-    """Return a starter rule's description in the reader's language. Rule 20xxxx may have moved to 21xxxx or later."""
-    original_id = re.sub(r"^2[1-9](?=[0-9]{4}\Z)", "20", str(rule))
+def _translate_rule_description(context: Context, description: str, rule_id: int | str) -> str:
+    """Translate the description of a bundled rule to the user's language.
+
+    A bundled rule with ID 20xxxx may have been renumbered to 21xxxx through 29xxxx. Such a rule uses the translation of
+    its original ID.
+    """
+    original_id = re.sub(r"^2[1-9](?=[0-9]{4}\Z)", "20", str(rule_id))
     return _translate_phrase(context, description, f"rule {original_id}")
 
 
 @pass_context
-def _format_rule_title(context: Context, description: str, rule: int | str) -> str:
-    """Return the description with `[title]` for `$(sca.check.title)`, because long names fill a narrow list."""
+def _format_rule_title(context: Context, description: str, rule_id: int | str) -> str:
+    """Return the translated rule description with placeholders shortened for narrow lists: `$(sca.check.title)` becomes
+    `[title]`.
+    """
     return _translate_rule_description(
-        context, re.sub(r"\$\((?:\w+\.)*(\w+)\)", r"[\1]", str(description)), rule
+        context, re.sub(r"\$\((?:\w+\.)*(\w+)\)", r"[\1]", str(description)), rule_id
     )
 
 
-def format_size(count: float | None) -> str:
-    """Return `1.2 MB`, in steps of a thousand, or a dash for an unknown size."""
-    if count is None:
+def format_size(size_bytes: float | None) -> str:
+    """Format a number of bytes in decimal units, such as `1.2 MB`. None gives a dash."""
+    if size_bytes is None:
         return "–"
     for unit in ("B", "kB", "MB", "GB"):
-        if count < 1000:
-            return f"{count:.0f} {unit}" if unit == "B" or count >= 100 else f"{count:.1f} {unit}"
-        count /= 1000
-    return f"{count:.1f} TB"
+        if size_bytes < 1000:
+            return (
+                f"{size_bytes:.0f} {unit}" if unit == "B" or size_bytes >= 100 else f"{size_bytes:.1f} {unit}"
+            )
+        size_bytes /= 1000
+    return f"{size_bytes:.1f} TB"

@@ -1,8 +1,8 @@
 """Sessions of logged-in users: the browser has an opaque cookie, and the server has the API token. Pure but for memory.
 
-A session ends after `IDLE_S` without a request, with its token, and with the node. There are at most `MAX_SESSIONS`,
-and `MAX_OF_USER` of one user. The session with the oldest request is removed first.
-See docs/decisions/021-the-console.md.
+A session ends after `IDLE_TIMEOUT_S` without a request, when its API token expires, or when the node stops. There are
+at most `MAX_SESSIONS`, and `MAX_OF_USER` of one user. The session with the oldest request is removed first. See
+docs/decisions/021-the-console.md.
 """
 
 from __future__ import annotations
@@ -14,17 +14,20 @@ from typing import Any
 from garrison.console.agents.bulk_runner import BulkProgress
 from garrison.core.entropy import Entropy
 
-IDLE_S = 1800.0
+IDLE_TIMEOUT_S = 1800.0
 MAX_SESSIONS, MAX_OF_USER = 2000, 20
 """Sessions of a node, and of one user. Beyond them, the oldest is logged out."""
-RENEW_AT = 2 / 3
-RIGHTS_S = 60.0
-"""Time until a user's rights are read again."""
+TOKEN_RENEWAL_FRACTION = 2 / 3
+PERMISSIONS_TTL_S = 60.0
+"""How long a user's permissions are cached before they are read again."""
 
 
 @dataclass(slots=True, kw_only=True)
 class BrowserSession:
-    """One browser of one user. Times are monotonic seconds. The token is valid from `token_at` for `token_s`."""
+    """The login session of one user in one browser.
+
+    Times are monotonic seconds. The API token is valid for `token_s` from `token_at`.
+    """
 
     id: str
     user: str
@@ -32,44 +35,53 @@ class BrowserSession:
     token_at: float
     token_s: float
     proof: str
-    """Every form must contain this value, so that no other site can send one."""
+    """The CSRF token. Every form must contain it, so that no other site can submit a form."""
     seen_at: float
     messages: list[TranslatedText] = field(default_factory=list)
     """Messages for the next page."""
     renewing: bool = False
     changes: int = 0
-    """Increases before and after each call that may change something."""
+    """A counter that invalidates cached responses.
+
+    It increases before and after each API call that may change something.
+    """
     rights: Mapping[str, Mapping[str, str]] | None = None
-    """Effects by action and resource, from the API; None while they are unknown."""
+    """The user's RBAC effects (allow or deny) by action and resource, or None while they are unknown."""
     denies_unnamed: bool = True
     """True if an action without a policy is denied."""
     rights_at: float = 0.0
     progress: BulkProgress | None = None
-    """The last order that needed several calls."""
+    """The progress of the session's latest bulk action that needed several API calls."""
 
     def needs_renewal(self, now: float) -> bool:
-        """Return True after two thirds of the token's lifetime, unless a renewal is running."""
-        return not self.renewing and now - self.token_at > self.token_s * RENEW_AT
+        """Return True if the session's API token should be renewed: two thirds of its lifetime have passed, and no
+        renewal is running.
+        """
+        return not self.renewing and now - self.token_at > self.token_s * TOKEN_RENEWAL_FRACTION
 
-    def may(self, action: str) -> bool:
-        """Return False if the API would refuse the action for every resource. Pages hide such buttons."""
+    def is_action_allowed(self, action: str) -> bool:
+        """Return True if the user may perform the RBAC action on at least one resource, or if the permissions are not
+        loaded yet.
+
+        Pages hide the action's button otherwise.
+        """
         if self.rights is None:
             return True
         effects = self.rights.get(action, {}).values()
         return "allow" in effects or not (effects or self.denies_unnamed)
 
-    def store_permissions(self, found: Mapping[str, Any], now: float) -> None:
-        """Store the answer to `/security/users/me/policies`."""
+    def store_permissions(self, policies: Mapping[str, Any], now: float) -> None:
+        """Cache the user's permissions from the response of `/security/users/me/policies`."""
         self.rights = {
-            action: resources for action, resources in found.items() if isinstance(resources, Mapping)
+            action: resources for action, resources in policies.items() if isinstance(resources, Mapping)
         }
-        self.denies_unnamed = found.get("rbac_mode") != "black"
+        self.denies_unnamed = policies.get("rbac_mode") != "black"
         self.rights_at = now
 
 
 @dataclass(frozen=True, slots=True)
 class TranslatedText:
-    """A message that is translated when it is shown. `values` fill its `%(name)s`."""
+    """A user message that is translated when a page shows it. `values` fill the `%(name)s` placeholders in `text`."""
 
     text: str
     values: tuple[tuple[str, str], ...] = ()
@@ -77,12 +89,18 @@ class TranslatedText:
 
 
 def message(text: str, **values: object) -> TranslatedText:
-    """Return a success message. `text` must be a literal, because the catalogs are checked against these calls."""
+    """Build a success message for the next page.
+
+    `text` must be a string literal, because the translation catalogs are checked against these calls.
+    """
     return TranslatedText(text, tuple((name, str(value)) for name, value in values.items()))
 
 
 def error_message(text: str, **values: object) -> TranslatedText:
-    """Return an error message. `text` must be a literal."""
+    """Build an error message for the next page.
+
+    `text` must be a string literal, because the translation catalogs are checked against these calls.
+    """
     return TranslatedText(text, tuple((name, str(value)) for name, value in values.items()), is_bad=True)
 
 
@@ -91,47 +109,50 @@ class BrowserSessions:
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
-        self._all: dict[str, BrowserSession] = {}
+        self._sessions_by_id: dict[str, BrowserSession] = {}
 
     def __len__(self) -> int:
-        return len(self._all)
+        return len(self._sessions_by_id)
 
-    def begin(self, user: str, token: str, token_s: float, now: float) -> BrowserSession:
-        """Return a new session. An old one may be removed."""
-        self._evict_sessions(user, now)
+    def create_session(self, user: str, token: str, token_lifetime_s: float, now: float) -> BrowserSession:
+        """Create and return a login session. At the session limit, the least recently used session is evicted."""
+        self._evict_expired_and_excess_sessions(user, now)
         session = BrowserSession(
             id=self._entropy.bytes(32).hex(),
             user=user,
             token=token,
             token_at=now,
-            token_s=token_s,
+            token_s=token_lifetime_s,
             proof=self._entropy.bytes(16).hex(),
             seen_at=now,
         )
-        self._all[session.id] = session
+        self._sessions_by_id[session.id] = session
         return session
 
-    def find(self, identity: str, now: float) -> BrowserSession | None:
-        """Return the live session and note the time of this request."""
-        session = self._all.get(identity)
+    def find_session(self, session_id: str, now: float) -> BrowserSession | None:
+        """Return the session with this ID and reset its idle timer. Return None if it is unknown or has expired."""
+        session = self._sessions_by_id.get(session_id)
         if session is None or _is_expired(session, now):
-            self._all.pop(identity, None)
+            self._sessions_by_id.pop(session_id, None)
             return None
         session.seen_at = now
         return session
 
-    def end(self, session: BrowserSession) -> None:
-        """Remove the session."""
-        self._all.pop(session.id, None)
+    def remove_session(self, session: BrowserSession) -> None:
+        """Remove the session, which logs its browser out."""
+        self._sessions_by_id.pop(session.id, None)
 
-    def _evict_sessions(self, user: str, now: float) -> None:
-        for session in [session for session in self._all.values() if _is_expired(session, now)]:
-            self.end(session)
-        own = [session for session in self._all.values() if session.user == user]
-        for crowd, maximum in ((own, MAX_OF_USER), (list(self._all.values()), MAX_SESSIONS)):
-            if len(crowd) >= maximum:
-                self.end(min(crowd, key=lambda session: session.seen_at))
+    def _evict_expired_and_excess_sessions(self, user: str, now: float) -> None:
+        for session in [session for session in self._sessions_by_id.values() if _is_expired(session, now)]:
+            self.remove_session(session)
+        user_sessions = [session for session in self._sessions_by_id.values() if session.user == user]
+        for candidates, maximum in (
+            (user_sessions, MAX_OF_USER),
+            (list(self._sessions_by_id.values()), MAX_SESSIONS),
+        ):
+            if len(candidates) >= maximum:
+                self.remove_session(min(candidates, key=lambda session: session.seen_at))
 
 
 def _is_expired(session: BrowserSession, now: float) -> bool:
-    return now - session.seen_at > IDLE_S or now - session.token_at > session.token_s
+    return now - session.seen_at > IDLE_TIMEOUT_S or now - session.token_at > session.token_s

@@ -1,4 +1,4 @@
-"""CSV files for spreadsheets, and nested values as rows. Pure."""
+"""Encodes CSV files for spreadsheets, and flattens nested JSON values into table rows. Pure."""
 
 from __future__ import annotations
 
@@ -7,25 +7,28 @@ import io
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from garrison.core.spreadsheet import guard_cell
+from garrison.core.spreadsheet import escape_csv_formula
 
-MARK = b"\xef\xbb\xbf"
+UTF8_BOM = b"\xef\xbb\xbf"
 """A byte order mark, which spreadsheets on Chinese systems need to recognize UTF-8."""
 
 
-def as_csv(rows: Iterable[Sequence[object]]) -> bytes:
-    """Return the rows as CSV in UTF-8. Values that look like formulas become texts, because names come from outside."""
+def encode_csv(rows: Iterable[Sequence[object]]) -> bytes:
+    """Encode the rows as UTF-8 CSV.
+
+    Values that look like spreadsheet formulas are escaped, because they may come from untrusted sources.
+    """
     buffer = io.StringIO()
-    csv.writer(buffer).writerows([guard_cell(value) for value in row] for row in rows)
+    csv.writer(buffer).writerows([escape_csv_formula(value) for value in row] for row in rows)
     return buffer.getvalue().encode("utf-8", "replace")
 
 
-def flatten_values(values: Any, name: str = "") -> list[tuple[str, str]]:
-    """Return each single value of nested objects and lists with its path: `("global.files.0.events", "9")`."""
-    return list(_walk_values(values, name))
+def flatten_to_dotted_paths(values: Any, prefix: str = "") -> list[tuple[str, str]]:
+    """Flatten nested objects and lists into (dotted path, value) pairs, such as `("global.files.0.events", "9")`."""
+    return list(_iter_dotted_paths_and_values(values, prefix))
 
 
-def _walk_values(values: Any, name: str) -> Iterator[tuple[str, str]]:
+def _iter_dotted_paths_and_values(values: Any, prefix: str) -> Iterator[tuple[str, str]]:
     pairs = (
         values.items()
         if isinstance(values, dict)
@@ -34,7 +37,7 @@ def _walk_values(values: Any, name: str) -> Iterator[tuple[str, str]]:
         else None
     )
     if pairs is None:
-        yield name, "" if values is None else str(values)
+        yield prefix, "" if values is None else str(values)
         return
     for key, value in pairs:
-        yield from _walk_values(value, f"{name}.{key}" if name else str(key))
+        yield from _iter_dotted_paths_and_values(value, f"{prefix}.{key}" if prefix else str(key))

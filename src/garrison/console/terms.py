@@ -1,4 +1,4 @@
-"""Terms of the masters as bars, with one time line for each node. Pure."""
+"""Lays out the periods (terms) in which each node was master as bars on a timeline. Pure."""
 
 from __future__ import annotations
 
@@ -11,26 +11,30 @@ WIDTH = 1000.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TermSpan:
-    """The visible part of one term. `x` and `width` are parts of `WIDTH`."""
+    """The bar for the visible part of one master term. `x` and `width` are on a scale from 0 to `WIDTH`."""
 
     x: float
     width: float
     term: Mapping[str, Any]
 
 
-def build_term_spans(
-    terms: Sequence[Mapping[str, Any]], begin: float, end: float
+def build_master_timeline_bars(
+    master_terms: Sequence[Mapping[str, Any]], start_time: float, end_time: float
 ) -> dict[str, list[TermSpan]]:
-    """Return the terms of each node between two moments. `terms` begin with the newest."""
+    """Return timeline bars, grouped by node, that show when each node was the master between `start_time` and
+    `end_time`.
+
+    `master_terms` must be sorted newest first.
+    """
     spans_by_node: dict[str, list[TermSpan]] = {}
-    until = end
-    for term in terms:
+    until = end_time
+    for term in master_terms:
         since = min(term["since"], until)
-        if until > begin and until > since:
-            first = max(since, begin)
+        if until > start_time and until > since:
+            first = max(since, start_time)
             span = TermSpan(
-                x=WIDTH * (first - begin) / (end - begin),
-                width=max(2.0, WIDTH * (until - first) / (end - begin)),
+                x=WIDTH * (first - start_time) / (end_time - start_time),
+                width=max(2.0, WIDTH * (until - first) / (end_time - start_time)),
                 term=term,
             )
             spans_by_node.setdefault(term["node"], []).append(span)

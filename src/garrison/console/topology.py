@@ -8,8 +8,8 @@ from typing import Any
 
 BOX_WIDTH, BOX_HEIGHT, GAP, ROW = 190.0, 74.0, 22.0, 124.0
 MAX_IN_ROW = 5
-MAX_DRAWN = 30
-"""Nodes in the picture."""
+MAX_DRAWN_NODES = 30
+"""The maximum number of nodes drawn in the cluster map."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,12 +26,12 @@ class Box:
     events_per_s: float | None
     lag: int | None
     is_down: bool = False
-    """True for a stopped node. A running node that does not answer has False."""
+    """True if the node has stopped; False if it runs, even when it does not respond."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TopologyMap:
-    """The boxes, beginning with the master if there is one, and the size of the map."""
+    """The layout of the cluster map: its size and one box for each node. The master's box comes first."""
 
     boxes: tuple[Box, ...]
     width: float
@@ -40,32 +40,32 @@ class TopologyMap:
 
 
 def build_topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
-    """Return the map for the answer of `/x/v1/topology`."""
+    """Lay out the cluster map from a response of `/x/v1/topology`."""
     view = cluster["view"]
     nodes = sorted(
         view["nodes"], key=lambda node: (node["name"] != view["master"], node["report"] is not None)
     )
     lags = {member["node"]: member["lag"] for member in view["members"]}
-    looks: dict[str, str] = {}
+    styles: dict[str, str] = {}
     for problem in cluster["problems"]:
-        look = "bad" if problem["severity"] == "critical" else "warn"
-        looks[problem["node"]] = "bad" if "bad" in (look, looks.get(problem["node"])) else look
+        style = "bad" if problem["severity"] == "critical" else "warn"
+        styles[problem["node"]] = "bad" if "bad" in (style, styles.get(problem["node"])) else style
     has_master = bool(nodes) and nodes[0]["name"] == view["master"]
-    rows = _arrange_in_rows(nodes[:MAX_DRAWN], has_master)
+    rows = _arrange_in_rows(nodes[:MAX_DRAWN_NODES], has_master)
     width = max((len(row) for row in rows), default=1) * (BOX_WIDTH + GAP) - GAP
     boxes = []
-    for number, row in enumerate(rows):
+    for row_index, row in enumerate(rows):
         begin = (width - len(row) * (BOX_WIDTH + GAP) + GAP) / 2
-        for place, node in enumerate(row):
+        for column, node in enumerate(row):
             report = node["report"]
             boxes.append(
                 Box(
                     name=node["name"],
-                    x=begin + place * (BOX_WIDTH + GAP),
-                    y=number * ROW,
+                    x=begin + column * (BOX_WIDTH + GAP),
+                    y=row_index * ROW,
                     is_master=node["name"] == view["master"],
                     is_member=node["is_member"],
-                    look="bad" if report is None else looks.get(node["name"], "good"),
+                    look="bad" if report is None else styles.get(node["name"], "good"),
                     agents=report["connected_agents"] if report else None,
                     events_per_s=report["events_per_s"] if report else None,
                     lag=lags.get(node["name"]),
@@ -74,11 +74,13 @@ def build_topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
             )
     height = (len(rows) - 1) * ROW + BOX_HEIGHT if rows else BOX_HEIGHT
     return TopologyMap(
-        boxes=tuple(boxes), width=width, height=height, left_out=max(0, len(nodes) - MAX_DRAWN)
+        boxes=tuple(boxes), width=width, height=height, left_out=max(0, len(nodes) - MAX_DRAWN_NODES)
     )
 
 
 def _arrange_in_rows(nodes: list[Any], has_master: bool) -> list[list[Any]]:
     first, others = (nodes[:1], nodes[1:]) if has_master else ([], nodes)
-    rows = [others[place : place + MAX_IN_ROW] for place in range(0, len(others), MAX_IN_ROW)]
+    rows = [
+        others[start_index : start_index + MAX_IN_ROW] for start_index in range(0, len(others), MAX_IN_ROW)
+    ]
     return [first, *rows] if first else rows

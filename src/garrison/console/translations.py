@@ -15,7 +15,7 @@ from babel.messages.catalog import Catalog
 from babel.messages.mofile import write_mo
 from babel.messages.pofile import read_po
 
-from garrison.console.languages import ENGLISH, NAMES
+from garrison.console.languages import ENGLISH, LANGUAGE_NAMES
 from garrison.console.texts.phrases import Phrasebook
 
 FOLDER = Path(__file__).parent / "locale"
@@ -23,9 +23,9 @@ FOLDER = Path(__file__).parent / "locale"
 
 @cache
 def load_catalogs() -> Mapping[str, gettext.NullTranslations]:
-    """Return the translations of each language. English needs none."""
+    """Return the gettext catalog of each console language, by language code. The English catalog is empty."""
     catalogs_by_language: dict[str, gettext.NullTranslations] = {ENGLISH: gettext.NullTranslations()}
-    for language in NAMES:
+    for language in LANGUAGE_NAMES:
         if language != ENGLISH:
             content = io.BytesIO()
             write_mo(content, read_catalog(language))
@@ -35,7 +35,7 @@ def load_catalogs() -> Mapping[str, gettext.NullTranslations]:
 
 
 def read_catalog(language: str) -> Catalog:
-    """Return all messages of a language with their translations."""
+    """Read all `.po` files of a language, and return their messages as one catalog."""
     whole = Catalog(locale=language.replace("-", "_"), charset="utf-8")
     for path in sorted((FOLDER / language).glob("*.po")):
         with path.open("rb") as file:
@@ -47,12 +47,12 @@ def read_catalog(language: str) -> Catalog:
 
 @cache
 def load_phrasebook(language: str) -> Phrasebook:
-    """Return the phrases of a language, read at the first use. English has none."""
+    """Return the translations of API sentences for a language, loaded on first use. English has none."""
     return Phrasebook(read_phrases(language))
 
 
 def read_phrases(language: str) -> Iterator[tuple[str, str, str]]:
-    """Yield topic, English sentence and translation of each translated phrase."""
+    """Yield a (topic, English sentence, translation) tuple for each API sentence that is translated to `language`."""
     for path in sorted((FOLDER / language).glob("phrases/*.po")):
         with path.open("rb") as file:
             for message in read_po(file):

@@ -1,4 +1,4 @@
-"""One request of a logged-in user, and the API calls of its page."""
+"""The context of one console page request by a logged-in user, and the HTTP API calls that build the page."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from urllib.parse import parse_qsl, quote, urlencode
 
 import orjson
 
-from garrison.console.agents.bulk_runner import BulkOrders
-from garrison.console.answer_cache import AnswerCache
+from garrison.console.agents.bulk_runner import BulkActionRunner
+from garrison.console.answer_cache import ResponseCache
 from garrison.console.languages import ReaderLocale
-from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, Query, parse_api_error
+from garrison.console.ports import ApiAnswer, ApiCall, ApiCaller, ApiFault, Query, parse_api_error
 from garrison.console.session import BrowserSession, TranslatedText
 from garrison.console.texts.foreign_text import ENCODINGS, decode_for_display
-from garrison.core.tasks import run_all
+from garrison.core.tasks import run_concurrently
 
 MAX_FIELDS = 5000
 _FOREIGN = re.compile("[\ud800-\udfff]")
 JSON, OCTETS = "application/json", "application/octet-stream"
-WHOLE_LIST = 100_000
+MAX_API_LIMIT = 100_000
 """The largest `limit` of the API, for lists that a page shows without a pager."""
-CHANGED = 412
+PRECONDITION_FAILED = 412
 """HTTP status of an upload whose file was changed by somebody else."""
 
 
@@ -34,38 +34,46 @@ class FormFields:
     """The fields of a query string or a form."""
 
     def __init__(self, text: str) -> None:
-        """Raises `ValueError` for too many fields."""
+        """Parse a URL-encoded query string or form body. Raises `ValueError` for too many fields."""
         self.pairs = parse_qsl(text, keep_blank_values=True, max_num_fields=MAX_FIELDS, errors="replace")
         self._last = dict(self.pairs)
 
     def __getitem__(self, name: str) -> str:
-        """Return the last value of the name without surrounding blanks; empty if there is none."""
+        """Return the last value of the field `name` without surrounding whitespace, or an empty string if the field is
+        absent.
+        """
         return self._last.get(name, "").strip()
 
-    def raw(self, name: str) -> str:
-        """Return the last value of the name, unchanged."""
+    def get_raw(self, name: str) -> str:
+        """Return the last value of the field `name` without stripping whitespace."""
         return self._last.get(name, "")
 
-    def all(self, name: str) -> list[str]:
-        """Return all values of the name."""
+    def get_all(self, name: str) -> list[str]:
+        """Return all non-empty values of the field `name`."""
         return [value for key, value in self.pairs if key == name and value]
 
-    def whole(self, name: str, default: int, maximum: int) -> int:
-        """Return a number from 0 to `maximum`, or `default` for any other text."""
+    def get_int(self, name: str, default: int, maximum: int) -> int:
+        """Return the field `name` as a whole number, capped at `maximum`.
+
+        Return `default` if the field is not such a number.
+        """
         text = self[name]
         return min(int(text), maximum) if text.isascii() and text.isdigit() and len(text) < 10 else default
 
     def with_changes(self, **changes: object) -> str:
-        """Return the query string with some values replaced, for links to the same list. None removes a name."""
-        kept = [(name, value) for name, value in self.pairs if name not in changes and value]
+        """Return this query string with the fields in `changes` replaced, for links such as the next page of a list.
+
+        A value of None removes the field.
+        """
+        unchanged = [(name, value) for name, value in self.pairs if name not in changes and value]
         return urlencode(
-            kept + [(name, str(value)) for name, value in changes.items() if value not in (None, "")]
+            unchanged + [(name, str(value)) for name, value in changes.items() if value not in (None, "")]
         )
 
 
 @dataclass(frozen=True, slots=True)
 class PageData:
-    """The result of one call of a page: a value or a fault."""
+    """The result of one API call for a page: either a value or an error (`fault`)."""
 
     value: Any = None
     fault: ApiFault | None = None
@@ -73,11 +81,11 @@ class PageData:
 
 @dataclass(slots=True, kw_only=True)
 class Visit:
-    """One request with its user, its page and its time."""
+    """The context of one page request by a logged-in user, with methods that call the HTTP API as that user."""
 
     path: str
     parts: Mapping[str, str]
-    """Named parts of the page's path."""
+    """The path parameters of the route, such as `id` in `/agents/{id}`."""
     query: FormFields
     form: FormFields
     session: BrowserSession
@@ -86,87 +94,116 @@ class Visit:
     now: float
     """Begin of the request, in monotonic seconds."""
     address: str
-    api: AskApi
-    recent: AnswerCache
-    orders: BulkOrders
+    api: ApiCaller
+    recent: ResponseCache
+    orders: BulkActionRunner
     answers: dict[str, Any] = field(default_factory=dict)
-    """Answers that this page has already received."""
+    """The decoded GET responses that this page request has already received, by URL."""
     has_called: bool = False
 
     @property
     def encoding(self) -> str:
-        """The chosen encoding for texts that are not UTF-8. If it is empty, marks replace unreadable bytes."""
-        wanted = self.query["read"]
-        return wanted if wanted in ENCODINGS else ""
+        """The encoding that the user chose for text that is not UTF-8.
+
+        If empty, undecodable bytes are shown as U+FFFD.
+        """
+        requested = self.query["read"]
+        return requested if requested in ENCODINGS else ""
 
     def notify(self, message: TranslatedText) -> None:
         """Show the message on the user's next page."""
         self.session.messages.append(message)
 
     async def get(self, path: str, **query: Any) -> Any:
-        """Return `data` of the answer to a GET call. Raises `ApiFault` if the API refuses.
+        """Send a GET request to the API and return the response's `data`. Raises `ApiFault` if the API refuses.
 
-        A repeated call returns the same answer, also for the next page of the session.
+        The response is cached for this page, and briefly for the session's next pages.
         """
         text = encode_query(query)
         key = f"{path}?{text}"
         if key not in self.answers:
-            answer = self.recent.find(self.session, key, self.now)
-            if answer is None:
+            response = self.recent.find(self.session, key, self.now)
+            if response is None:
                 changes = self.session.changes
-                answer = await self.send("GET", path, text)
-                self.recent.keep(self.session, key, answer, self.now, changes)
-            self.answers[key] = _extract_data(answer, self.encoding)
+                response = await self.send_request("GET", path, text)
+                self.recent.put(self.session, key, response, self.now, changes)
+            self.answers[key] = _decode_response_data_field(response, self.encoding)
         return self.answers[key]
 
     async def try_get(self, path: str, **query: Any) -> PageData:
-        """Return the result of a GET call, also if the API refuses. An expired token still raises `ApiFault`."""
+        """Send a GET request to the API and return its data or its error as `PageData`.
+
+        An expired token still raises `ApiFault`.
+        """
         try:
             return PageData(await self.get(path, **query))
-        except ApiFault as fault:
-            if fault.status == 401:
+        except ApiFault as error:
+            if error.status == 401:
                 raise
-            return PageData(fault=fault)
+            return PageData(fault=error)
 
-    async def try_get_all(self, *asked: tuple[str, Query]) -> list[PageData]:
-        """Return the results of several GET calls, which run at the same time."""
-        return await run_all(*(self.try_get(path, **query) for path, query in asked), name="console.part")
+    async def try_get_all(self, *requests: tuple[str, Query]) -> list[PageData]:
+        """Send several GET requests to the API concurrently, and return the data or error of each."""
+        return await run_concurrently(
+            *(self.try_get(path, **query) for path, query in requests), name="console.part"
+        )
 
-    async def do(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
-        """Return the whole answer to a call that changes something: `data`, `message`, `error`.
+    async def call_api(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
+        """Send an uncached request, such as a POST, to the API.
 
-        Raises `ApiFault` if the API refuses, and if the answer lists only failures.
+        Return the whole JSON body, with its `data`, `message` and `error` fields.
+
+        Raises `ApiFault` if the API refuses the request or reports that all items failed.
         """
         content = b"" if body is None else body if isinstance(body, bytes) else orjson.dumps(body)
-        kind = "" if body is None else OCTETS if isinstance(body, bytes) else JSON
-        answer = await self.send(method, path, encode_query(query), content, kind)
-        values = decode_json_response(answer)
-        _require_success(values)
+        content_type = "" if body is None else OCTETS if isinstance(body, bytes) else JSON
+        response = await self.send_request(method, path, encode_query(query), content, content_type)
+        values = decode_json_response(response)
+        _raise_if_all_items_failed(values)
         return values
 
-    async def replace(
-        self, path: str, was: bytes | None, content: bytes, content_type: str = OCTETS, **query: Any
+    async def upload_if_unchanged(
+        self,
+        path: str,
+        expected_content: bytes | None,
+        content: bytes,
+        content_type: str = OCTETS,
+        **query: Any,
     ) -> None:
-        """Upload a file that contained `was` (None: it did not exist). Raises `ApiFault` 412 if it has changed since."""
-        only_if = ("if-none-match", "*") if was is None else ("if-match", f'"{content_digest(was)}"')
-        answer = await self.send("PUT", path, encode_query(query), content, content_type, (only_if,))
-        _require_success(decode_json_response(answer))
+        """Upload a file through the API, but only if the stored file still has `expected_content`.
 
-    async def raw(self, path: str, **query: Any) -> bytes:
-        """Return the bytes of a file."""
-        return (await self.send("GET", path, encode_query(query))).content
+        If `expected_content` is None, the file must not exist yet.
 
-    async def send(
+        Raises `ApiFault` 412 otherwise.
+        """
+        precondition = (
+            ("if-none-match", "*")
+            if expected_content is None
+            else ("if-match", f'"{content_sha256_hex(expected_content)}"')
+        )
+        response = await self.send_request(
+            "PUT", path, encode_query(query), content, content_type, (precondition,)
+        )
+        _raise_if_all_items_failed(decode_json_response(response))
+
+    async def get_bytes(self, path: str, **query: Any) -> bytes:
+        """Send a GET request to the API and return the undecoded response body, such as a file's content."""
+        return (await self.send_request("GET", path, encode_query(query))).content
+
+    async def send_request(
         self,
         method: str,
         path: str,
         query: str = "",
         content: bytes = b"",
         content_type: str = "",
-        more: Sequence[tuple[str, str]] = (),
+        extra_headers: Sequence[tuple[str, str]] = (),
     ) -> ApiAnswer:
-        """Send a call with the user's token and `more` headers. Raises `ApiFault` for every status above 299."""
-        headers = {"authorization": f"Bearer {self.session.token}", **dict(more)}
+        """Send a request to the API with the user's token and return the response.
+
+        Raises `ApiFault` for every status above 299.
+        """
+        headers = {"authorization": f"Bearer {self.session.token}", **dict(extra_headers)}
         if content_type:
             headers["content-type"] = content_type
         call = ApiCall(
@@ -182,26 +219,29 @@ class Visit:
         changes = int(method != "GET")
         self.session.changes += changes
         try:
-            answer = await self.api(call)
+            response = await self.api(call)
         finally:
             self.session.changes += changes
-        if answer.status > 299:
-            raise parse_api_error(answer, decode_json_response(answer))
-        return answer
+        if response.status > 299:
+            raise parse_api_error(response, decode_json_response(response))
+        return response
 
 
-def content_digest(content: bytes) -> str:
+def content_sha256_hex(content: bytes) -> str:
     """Return the SHA-256 by which forms and the API identify a file's content."""
     return hashlib.sha256(content).hexdigest()
 
 
-def quote_path_segment(part: str) -> str:
-    """Return a name as one escaped part of a path."""
-    return quote(part, safe="")
+def quote_path_segment(segment: str) -> str:
+    """Percent-encode a name so that it forms exactly one URL path segment."""
+    return quote(segment, safe="")
 
 
 def encode_query(query: Query) -> str:
-    """Return the query string of an API call. None is left out, and lists are joined by commas."""
+    """Encode the parameters as the query string of an API call.
+
+    Parameters with the value None are omitted, and lists are joined by commas.
+    """
     pairs = []
     for name, value in query.items():
         if value is None or value == "" or value == [] or value == ():
@@ -214,16 +254,19 @@ def encode_query(query: Query) -> str:
     return urlencode(pairs)
 
 
-def decode_json_response(answer: ApiAnswer, encoding: str = "") -> Any:
-    """Return the decoded JSON of an answer, or None. Bytes that are not UTF-8 are read in `encoding` or become U+FFFD."""
-    if "json" not in answer.content_type:
+def decode_json_response(response: ApiAnswer, encoding: str = "") -> Any:
+    """Return the decoded JSON body of an API response, or None if it is not JSON.
+
+    Bytes that are not UTF-8 are decoded with `encoding` or become U+FFFD.
+    """
+    if "json" not in response.content_type:
         return None
     try:
-        return orjson.loads(answer.content)
+        return orjson.loads(response.content)
     except ValueError:
         pass
     try:
-        values = json.loads(answer.content)
+        values = json.loads(response.content)
         if encoding:
             return decode_for_display(values, encoding)
         return json.loads(_FOREIGN.sub("\ufffd", json.dumps(values, ensure_ascii=False)))
@@ -231,20 +274,20 @@ def decode_json_response(answer: ApiAnswer, encoding: str = "") -> Any:
         return None
 
 
-def _extract_data(answer: ApiAnswer, encoding: str) -> Any:
-    values = decode_json_response(answer, encoding)
+def _decode_response_data_field(response: ApiAnswer, encoding: str) -> Any:
+    values = decode_json_response(response, encoding)
     return values.get("data", values) if isinstance(values, dict) else values
 
 
-def _require_success(values: Any) -> None:
-    """Raise the first failure of a list without any success."""
-    if not isinstance(values, dict) or values.get("error") != 1:
+def _raise_if_all_items_failed(body: Any) -> None:
+    """Raise `ApiFault` with the first failure if the response body reports that all items failed."""
+    if not isinstance(body, dict) or body.get("error") != 1:
         return
-    failed = (values.get("data") or {}).get("failed_items") or []
+    failed = (body.get("data") or {}).get("failed_items") or []
     error = failed[0].get("error", {}) if failed else {}
     raise ApiFault(
         status=200,
-        detail=str(error.get("message") or values.get("message") or "refused"),
+        detail=str(error.get("message") or body.get("message") or "refused"),
         code=int(error.get("code") or 0),
         remedy=str(error.get("remediation") or ""),
     )

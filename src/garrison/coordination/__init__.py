@@ -1,1 +1,3 @@
-"""The cluster engine, NATS JetStream: keyed, supervised, and wrapped in a handful of Protocols (`link`)."""
+"""The cluster engine, NATS JetStream: its certificates, its supervised process, and the Protocols (`link`) that wrap
+it.
+"""

@@ -7,7 +7,7 @@
     header   Nats-Marker-Reason                  a deletion by the engine, because the entry expired
 
 Reads go to the stream's leader, so that a node sees all earlier writes. `watch` reads a replica, which may be behind.
-`entries` reads a replica too, and waits until it has everything that the leader had at the beginning.
+`list_entries` reads a replica too, and waits until it has everything that the leader had at the beginning.
 
 Source: NATS ADR-8 (key-value), ADR-43 (per-message TTL), ADR-17 (ordered consumers), ADR-50 (atomic batches).
 """
@@ -34,10 +34,10 @@ from nats.js.api import (
 from garrison.coordination.connection import EngineConnection
 from garrison.coordination.escape import escape, unescape
 from garrison.coordination.link import (
+    MAX_BATCH_KEYS,
     MAX_KEY_BYTES,
-    MAX_TOGETHER,
     MAX_VALUE_BYTES,
-    UNWATCHED,
+    UNWATCHED_PREFIX,
     Begins,
     BucketEntry,
     BucketWrite,
@@ -46,8 +46,8 @@ from garrison.coordination.link import (
     Removed,
 )
 from garrison.coordination.session import (
+    BATCH_REJECTED_CODES,
     MESSAGE_ABSENT,
-    NOT_TOGETHER,
     OPERATION_TIMEOUT_S,
     STREAM_ABSENT,
     WRONG_LAST_SEQUENCE,
@@ -55,13 +55,13 @@ from garrison.coordination.session import (
 )
 from garrison.coordination.stream_reader import (
     MessageFeed,
+    build_push_consumer_config,
     close_consumer,
     collect_current_entries,
-    consumer_config,
-    handle_control_message,
-    is_idle,
+    is_idle_heartbeat,
     parse_delivery_info,
     read_backlog,
+    reply_to_flow_control,
     with_missed_removals,
 )
 from garrison.coordination.stream_writer import Message, store_messages
@@ -73,28 +73,35 @@ from garrison.core.errors import (
     PeerError,
     WrongRevision,
 )
-from garrison.core.tasks import Stop, first_of, start
+from garrison.core.tasks import Stop, start_task, wait_for_first
 
 log = logging.getLogger(__name__)
 
-TOMBSTONE_S = 7 * 24 * 3600
-"""Time for which the engine remembers a deleted key. A node that was away for longer cannot distinguish many deleted
-agents from lost ones, and asks the operator."""
+TOMBSTONE_TTL_S = 7 * 24 * 3600
+"""How long the cluster engine retains the tombstone of a deleted key.
 
-MARKER_S = 60.0
-"""Time for which the engine remembers that an entry expired."""
+A node that was offline for longer cannot distinguish many deleted agents from lost ones, and asks the operator.
+"""
+
+EXPIRY_MARKER_TTL_S = 60.0
+"""How long the cluster engine retains the marker of an expired entry."""
 
 MAX_UNPACED_ENTRIES = 500
-"""A watch that begins with more entries reads them in pages, so that leases pass between them on a slow link."""
+"""The largest initial backlog that a bucket watch reads in one go.
 
-_EXPECTED = "Nats-Expected-Last-Subject-Sequence"
+A larger backlog is read in pages, so that it does not delay lease renewals on a slow link.
+"""
+
+_EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence"
 _CONFLICT_PAUSES_S = (0.0, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28)
-"""Backoff after a conflict whose keys look unchanged: another write is still in flight. Fewer tries: a busy key fails
-more often. More tries: the caller waits longer for the failure."""
+"""The backoff delays for retrying a batch write that conflicted with another write still in flight.
+
+With fewer retries, writes to a busy key fail more often. With more retries, the caller waits longer for a failure.
+"""
 
 
-def stream_config(name: str, ttl_s: float | None, replicas: int) -> StreamConfig:
-    """The stream behind the bucket `name`."""
+def build_stream_config(name: str, ttl_s: float | None, replicas: int) -> StreamConfig:
+    """Return the configuration of the JetStream stream that stores the key-value bucket `name`."""
     return StreamConfig(
         name=f"KV_{name}",
         subjects=[f"$KV.{name}.>"],
@@ -113,54 +120,59 @@ def stream_config(name: str, ttl_s: float | None, replicas: int) -> StreamConfig
         allow_direct=False,
         deny_delete=True,
         allow_atomic=True,
-        subject_delete_marker_ttl=MARKER_S if ttl_s else None,
+        subject_delete_marker_ttl=EXPIRY_MARKER_TTL_S if ttl_s else None,
     )
 
 
 class EngineBucket:
-    """See `garrison.coordination.link.Bucket`."""
+    """A key-value bucket stored in a NATS JetStream stream. Implements `garrison.coordination.link.Bucket`."""
 
     def __init__(self, connection: EngineConnection, name: str, ttl_s: float | None, replicas: int) -> None:
         self._connection = connection
         self._name = name
-        self._config = stream_config(name, ttl_s, replicas)
+        self._config = build_stream_config(name, ttl_s, replicas)
         self._prefix = f"$KV.{name}."
         self._lock = asyncio.Lock()
-        self._made_in: EngineSession | None = None
-        self.unreadable = 0
-        """Messages with an invalid subject, which no node wrote. They are ignored."""
+        self._ensured_in_session: EngineSession | None = None
+        self.invalid_message_count = 0
+        """The number of stream messages that were ignored because their subject is not a valid key.
 
-    async def ready(self) -> EngineSession:
-        """The present session, after the bucket was created in it if needed."""
-        session = self._connection.session()
-        if self._made_in is not session:
+        No Garrison node writes such messages.
+        """
+
+    async def ensure_stream(self) -> EngineSession:
+        """Create the bucket's JetStream stream if needed (checked once per session), and return the current session."""
+        session = self._connection.require_session()
+        if self._ensured_in_session is not session:
             async with self._lock:
-                if self._made_in is not session:
+                if self._ensured_in_session is not session:
                     await session.ensure_stream(self._config)
-                    self._made_in = session
+                    self._ensured_in_session = session
         return session
 
-    def _validated_subject(self, key: str, value: bytes = b"") -> str:
+    def _validate_entry_and_build_subject(self, key: str, value: bytes = b"") -> str:
         if not 0 < len(key.encode("utf-8", "surrogatepass")) <= MAX_KEY_BYTES:
             raise CoordinationError("the key is empty or too long")
         if len(value) > MAX_VALUE_BYTES:
             raise CoordinationError(f"{len(value)} bytes are more than {MAX_VALUE_BYTES}")
-        if key.startswith(UNWATCHED):
-            return f"{self._prefix}unwatched.{escape(key.removeprefix(UNWATCHED))}"
+        if key.startswith(UNWATCHED_PREFIX):
+            return f"{self._prefix}unwatched.{escape(key.removeprefix(UNWATCHED_PREFIX))}"
         return self._prefix + escape(key)
 
     async def get(self, key: str) -> BucketEntry | None:
-        message = await self._get_last_message(self._validated_subject(key))
+        message = await self._get_last_message(self._validate_entry_and_build_subject(key))
         if message is None or _is_tombstone(message.headers):
             return None
         assert message.seq is not None
         return BucketEntry(key=key, value=message.data or b"", revision=message.seq)
 
     async def create(self, key: str, value: bytes) -> int:
-        subject, expected = self._validated_subject(key, value), 0
+        subject, expected = self._validate_entry_and_build_subject(key, value), 0
         for _ in range(5):
             try:
-                return await self._write(subject, value, {_EXPECTED: str(expected)})
+                return await self._store_message_and_track_writability(
+                    subject, value, {_EXPECTED_SEQUENCE_HEADER: str(expected)}
+                )
             except WrongRevision:
                 message = await self._get_last_message(subject)
                 if message is not None and not _is_tombstone(message.headers):
@@ -169,111 +181,135 @@ class EngineBucket:
         raise ClusterUnavailable(f"creating in {self._name}: others kept creating and deleting the same key")
 
     async def put(self, key: str, value: bytes) -> int:
-        return await self._write(self._validated_subject(key, value), value, {})
+        return await self._store_message_and_track_writability(
+            self._validate_entry_and_build_subject(key, value), value, {}
+        )
 
     async def update(self, key: str, value: bytes, revision: int) -> int:
-        subject = self._validated_subject(key, value)
+        subject = self._validate_entry_and_build_subject(key, value)
         if revision <= 0:
             raise WrongRevision(key)
-        return await self._write(subject, value, {_EXPECTED: str(revision)})
+        return await self._store_message_and_track_writability(
+            subject, value, {_EXPECTED_SEQUENCE_HEADER: str(revision)}
+        )
 
     async def delete(self, key: str, revision: int | None = None) -> None:
         headers = self._tombstone_headers()
         if revision is not None:
             if revision <= 0:
                 raise WrongRevision(key)
-            headers[_EXPECTED] = str(revision)
-        await self._write(self._validated_subject(key), b"", headers)
+            headers[_EXPECTED_SEQUENCE_HEADER] = str(revision)
+        await self._store_message_and_track_writability(
+            self._validate_entry_and_build_subject(key), b"", headers
+        )
 
     def _tombstone_headers(self) -> dict[str, str]:
         headers = {"KV-Operation": "DEL"}
         if self._config.max_age is None:
-            headers["Nats-TTL"] = str(TOMBSTONE_S)
+            headers["Nats-TTL"] = str(TOMBSTONE_TTL_S)
         return headers
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
-        if not 0 < len(writes) <= MAX_TOGETHER:
+        if not 0 < len(writes) <= MAX_BATCH_KEYS:
             raise CoordinationError(f"{len(writes)} keys cannot be written together")
-        messages = [self._build_message(write) for write in writes]
+        messages = [self._build_conditional_write_message(write) for write in writes]
         for pause_s in _CONFLICT_PAUSES_S:
             try:
-                last = await self._write(*messages[-1], before=messages[:-1])
+                last = await self._store_message_and_track_writability(*messages[-1], preceding=messages[:-1])
             except WrongRevision:
-                await self._check_revisions(writes, messages)
+                await self._require_expected_revisions(writes, messages)
                 await asyncio.sleep(pause_s)
             else:
                 return list(range(last - len(writes) + 1, last + 1))
         raise ClusterUnavailable(f"writing to {self._name}: others kept writing to the same keys")
 
-    def _build_message(self, write: BucketWrite) -> Message:
-        headers = {_EXPECTED: str(write.revision)}
+    def _build_conditional_write_message(self, write: BucketWrite) -> Message:
+        headers = {_EXPECTED_SEQUENCE_HEADER: str(write.revision)}
         if write.value is None:
             headers |= self._tombstone_headers()
-        return self._validated_subject(write.key, write.value or b""), write.value or b"", headers
+        return (
+            self._validate_entry_and_build_subject(write.key, write.value or b""),
+            write.value or b"",
+            headers,
+        )
 
-    async def _check_revisions(self, writes: Sequence[BucketWrite], messages: Sequence[Message]) -> None:
-        """Raises `Conflict` with the keys that have another revision. Updates the headers for keys that were deleted."""
-        wrong = set()
+    async def _require_expected_revisions(
+        self, writes: Sequence[BucketWrite], messages: Sequence[Message]
+    ) -> None:
+        """Raise `Conflict` with the keys whose revision differs from the expected one.
+
+        For a deleted key, also update the expected-sequence header in `messages` to the tombstone's sequence, so that a
+        retry can succeed.
+        """
+        conflicting_keys = set()
         last_messages = await asyncio.gather(*(self._get_last_message(subject) for subject, _, _ in messages))
         for write, (_, _, headers), last in zip(writes, messages, last_messages, strict=True):
-            present = last.seq or 0 if last is not None and not _is_tombstone(last.headers) else 0
-            if present != write.revision:
-                wrong.add(write.key)
+            current_revision = last.seq or 0 if last is not None and not _is_tombstone(last.headers) else 0
+            if current_revision != write.revision:
+                conflicting_keys.add(write.key)
             elif last is not None:
-                headers[_EXPECTED] = str(last.seq)
-        if wrong:
-            raise Conflict(frozenset(wrong))
+                headers[_EXPECTED_SEQUENCE_HEADER] = str(last.seq)
+        if conflicting_keys:
+            raise Conflict(frozenset(conflicting_keys))
 
-    async def _write(
-        self, subject: str, value: bytes, headers: dict[str, str], before: Sequence[Message] = ()
+    async def _store_message_and_track_writability(
+        self, subject: str, value: bytes, headers: dict[str, str], preceding: Sequence[Message] = ()
     ) -> int:
-        """The message's sequence. The messages of `before` are stored with it, directly before it."""
+        """Store a message in the bucket's stream and return its sequence number.
+
+        Also record on the connection whether the cluster engine accepted the write.
+
+        The `preceding` messages are stored directly before it, in one atomic batch.
+        """
         try:
-            revision = await self._try_write(subject, value, headers, before)
+            revision = await self._store_message_in_stream(subject, value, headers, preceding)
         except ClusterUnavailable:
-            self._connection.record_write_result(was_taken=False)
+            self._connection.record_write_result(was_accepted=False)
             raise
-        self._connection.record_write_result(was_taken=True)
+        self._connection.record_write_result(was_accepted=True)
         return revision
 
-    async def _try_write(
-        self, subject: str, value: bytes, headers: dict[str, str], before: Sequence[Message]
+    async def _store_message_in_stream(
+        self, subject: str, value: bytes, headers: dict[str, str], preceding: Sequence[Message]
     ) -> int:
-        session = await self.ready()
-        with session.operation(f"writing to {self._name}"):
+        session = await self.ensure_stream()
+        with session.translate_errors(f"writing to {self._name}"):
             try:
-                return await store_messages(session, [*before, (subject, value, headers)])
+                return await store_messages(session, [*preceding, (subject, value, headers)])
             except (nats.js.errors.NoStreamResponseError, nats.errors.NoRespondersError):
-                self._made_in = None
+                self._ensured_in_session = None
                 raise
             except nats.js.errors.APIError as error:
                 if error.err_code in WRONG_LAST_SEQUENCE:
                     raise WrongRevision(f"in {self._name}") from error
-                if error.err_code in NOT_TOGETHER:
-                    self._made_in = None
+                if error.err_code in BATCH_REJECTED_CODES:
+                    self._ensured_in_session = None
                 raise
 
     async def _get_last_message(self, subject: str) -> RawStreamMsg | None:
-        session = await self.ready()
-        with session.operation(f"reading from {self._name}"):
+        session = await self.ensure_stream()
+        with session.translate_errors(f"reading from {self._name}"):
             try:
                 return await session.streams.get_msg(str(self._config.name), subject=subject)
             except nats.js.errors.NotFoundError as error:
                 if error.err_code == MESSAGE_ABSENT:
                     return None
                 if error.err_code == STREAM_ABSENT:
-                    self._made_in = None
+                    self._ensured_in_session = None
                     raise nats.js.errors.NoStreamResponseError from error
                 raise
 
-    async def entries(self) -> list[BucketEntry]:
+    async def list_entries(self) -> list[BucketEntry]:
         last = await self._get_last_message(f"{self._prefix}*")
-        minimum = last.seq or 0 if last is not None and self._is_readable(last) else 0
-        session = await self.ready()
+        minimum = last.seq or 0 if last is not None and self._has_valid_key(last) else 0
+        session = await self.ensure_stream()
         return await collect_current_entries(self._stream_changes(session, Stop()), self._name, minimum)
 
-    def _is_readable(self, message: RawStreamMsg) -> bool:
-        """False for a message that a watch ignores: waiting for it would never end."""
+    def _has_valid_key(self, message: RawStreamMsg) -> bool:
+        """Return True if the message's subject decodes to a key.
+
+        A watch skips messages without a valid key, so a caller must never wait for such a message.
+        """
         try:
             unescape((message.subject or "")[len(self._prefix) :])
         except PeerError:
@@ -281,37 +317,41 @@ class EngineBucket:
         return True
 
     async def watch(
-        self, stop: Stop, after: int = 0, known: Iterable[str] = (), begins: Begins | None = None
+        self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None
     ) -> AsyncIterator[Change]:
-        delivered = set(known)
-        while await self._connection.wait_session(stop):
+        delivered = set(known_keys)
+        while await self._connection.wait_until_connected(stop):
             try:
-                made = await first_of(self.ready(), stop.wait())  # `ready` waits long without a majority
+                ensure_task = await wait_for_first(
+                    self.ensure_stream(), stop.wait()
+                )  # `ensure_stream` waits long without a majority
                 if stop.is_set():
                     return
-                session = made.result()
-                if begins is not None and not await begins():
+                session = ensure_task.result()
+                if on_connect is not None and not await on_connect():
                     return
                 # The list of keys is one message, which a slow link may never deliver. So it gets one try.
                 since, after = after, 0
-                present = await self._list_keys(session) if since else set()
+                current_keys = await self._list_watchable_keys(session) if since else set()
                 async with aclosing(self._stream_changes(session, stop, since)) as changes:
-                    async for change in with_missed_removals(changes, delivered, present):
+                    async for change in with_missed_removals(changes, delivered, current_keys):
                         yield change
             except ClusterUnavailable as error:
                 log.debug("Watching %s: %s", self._name, error)
             if not await self._connection.pause_before_retry(stop):
                 return
 
-    async def _list_keys(self, session: EngineSession) -> set[str]:
-        """The keys of all entries that can be watched, and of recent deletions."""
+    async def _list_watchable_keys(self, session: EngineSession) -> set[str]:
+        """Return the bucket's keys, including recently deleted keys but excluding keys that begin with
+        UNWATCHED_PREFIX.
+        """
         keys: set[str] = set()
-        with session.operation(f"listing the keys of {self._name}"):
+        with session.translate_errors(f"listing the keys of {self._name}"):
             while True:
-                question = orjson.dumps({"subjects_filter": f"{self._prefix}*", "offset": len(keys)})
+                request = orjson.dumps({"subjects_filter": f"{self._prefix}*", "offset": len(keys)})
                 subject = f"$JS.API.STREAM.INFO.{self._config.name}"
-                answer = await session.client.request(subject, question, timeout=OPERATION_TIMEOUT_S)
-                fields = orjson.loads(answer.data)
+                response = await session.client.request(subject, request, timeout=OPERATION_TIMEOUT_S)
+                fields = orjson.loads(response.data)
                 if "error" in fields:
                     raise nats.js.errors.APIError.from_error(fields["error"])
                 subjects = fields["state"].get("subjects") or {}
@@ -322,16 +362,21 @@ class EngineBucket:
     async def _stream_changes(
         self, session: EngineSession, stop: Stop, after: int = 0
     ) -> AsyncGenerator[Change, None]:
-        """All entries, or the changes `after` a revision, then `CaughtUp`, then changes.
+        """Yield the bucket's existing entries, then `CaughtUp`, then live changes.
 
-        Ends when the consumer is lost or silent, when it sends fewer entries than it announced, or at `stop`.
+        If `after` is set, skip the entries up to that revision.
+
+        The iteration ends when `stop` is set. It also ends if the JetStream consumer is lost, falls silent, or sends
+        fewer entries than it announced.
         """
         stream, subjects = str(self._config.name), f"{self._prefix}*"
-        ending = start(_wait_until_lost(session, stop), name="coordination.ending")
+        ending = start_task(_wait_for_session_loss_or_stop(session, stop), name="coordination.ending")
         feed, inbox = MessageFeed(ending), session.client.new_inbox()
         consumer, subscription, paged_to = "", None, 0
         try:
-            info = await self._add_consumer(session, inbox, after)  # it sends nothing before the subscription
+            info = await self._create_push_consumer(
+                session, inbox, after
+            )  # it sends nothing before the subscription
             if (info.num_pending or 0) > MAX_UNPACED_ENTRIES:
                 await close_consumer(session, stream, info.name, None)
                 transfers = self._connection.transfers
@@ -341,43 +386,48 @@ class EngineBucket:
                     async for paged_to, message in backlog:
                         if (change := self._decode_change(message, paged_to)) is not None:
                             yield change
-                info = await self._add_consumer(session, inbox, paged_to or after)
+                info = await self._create_push_consumer(session, inbox, paged_to or after)
             consumer = info.name
-            with session.operation(f"watching {self._name}"):
-                subscription = await session.client.subscribe(inbox, cb=feed.take)
-            async with aclosing(self._read_feed(session, feed, info.num_pending or 0)) as changes:
+            with session.translate_errors(f"watching {self._name}"):
+                subscription = await session.client.subscribe(inbox, cb=feed.enqueue_message)
+            async with aclosing(
+                self._iter_changes_from_consumer(session, feed, info.num_pending or 0)
+            ) as changes:
                 async for change in changes:
                     # This replica may be behind the one that sent the pages.
                     if isinstance(change, CaughtUp) or change.revision > paged_to:
                         yield change
         finally:
-            await feed.end()
+            await feed.close()
             if subscription is not None:
                 await close_consumer(session, stream, consumer, subscription)
 
-    async def _add_consumer(self, session: EngineSession, inbox: str, after: int) -> ConsumerInfo:
-        with session.operation(f"watching {self._name}"):
+    async def _create_push_consumer(
+        self, session: EngineSession, inbox: str, after_revision: int
+    ) -> ConsumerInfo:
+        with session.translate_errors(f"watching {self._name}"):
             try:
                 return await session.streams.add_consumer(
-                    str(self._config.name), consumer_config(inbox, f"{self._prefix}*", after)
+                    str(self._config.name),
+                    build_push_consumer_config(inbox, f"{self._prefix}*", after_revision),
                 )
             except nats.js.errors.NotFoundError as error:
-                self._made_in = None
+                self._ensured_in_session = None
                 raise nats.js.errors.NoStreamResponseError from error
 
-    async def _read_feed(
-        self, session: EngineSession, feed: MessageFeed, awaited: int
+    async def _iter_changes_from_consumer(
+        self, session: EngineSession, feed: MessageFeed, backlog_count: int
     ) -> AsyncGenerator[Change, None]:
-        received, is_caught_up = 0, awaited == 0
+        received, is_caught_up = 0, backlog_count == 0
         if is_caught_up:
             yield CaughtUp()
-        while (message := await feed.next()) is not None:
+        while (message := await feed.next_message()) is not None:
             status = (message.headers or {}).get("Status")
             if status is not None:
-                if status != "100" or not await handle_control_message(session, message, received):
+                if status != "100" or not await reply_to_flow_control(session, message, received):
                     return
-                # The awaited entries may have expired, or may still come. Only a new count can tell.
-                if not is_caught_up and is_idle(message):
+                # The missing backlog entries may have expired, or may still come. Only a new count can decide that.
+                if not is_caught_up and is_idle_heartbeat(message):
                     return
                 continue
             revision, consumed, pending = parse_delivery_info(message.reply)
@@ -386,7 +436,7 @@ class EngineBucket:
             received = consumed
             if (change := self._decode_change(message, revision)) is not None:
                 yield change
-            if not is_caught_up and (received >= awaited or pending == 0):
+            if not is_caught_up and (received >= backlog_count or pending == 0):
                 is_caught_up = True
                 yield CaughtUp()
 
@@ -394,15 +444,15 @@ class EngineBucket:
         try:
             key = unescape(message.subject[len(self._prefix) :])
         except PeerError:
-            self.unreadable += 1
+            self.invalid_message_count += 1
             return None
         if _is_tombstone(message.headers):
             return Removed(key=key, revision=revision)
         return BucketEntry(key=key, value=message.data, revision=revision)
 
 
-async def _wait_until_lost(session: EngineSession, stop: Stop) -> None:
-    await first_of(session.lost.wait(), stop.wait())
+async def _wait_for_session_loss_or_stop(session: EngineSession, stop: Stop) -> None:
+    await wait_for_first(session.lost.wait(), stop.wait())
 
 
 def _is_tombstone(headers: dict[str, str] | None) -> bool:

@@ -1,6 +1,6 @@
-"""Answers calls of other nodes, and requests of restricted nodes to this node's gateway.
+"""Serves RPC calls from other nodes, and requests from restricted nodes to this node's gateway.
 
-Each call has a task of its own, so that a slow answer delays no other.
+Each call runs in its own task, so that a slow handler delays no other call.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from nats.aio.msg import Msg
 
 from garrison.coordination import calls
 from garrison.coordination.escape import escape, unescape
-from garrison.coordination.link import Answer, check_size
+from garrison.coordination.link import Answer, require_within_max_value_size
 from garrison.coordination.session import EngineSession
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, PeerError, Refused
@@ -23,21 +23,24 @@ from garrison.core.tasks import TaskSet
 
 log = logging.getLogger(__name__)
 
-MAX_CALLS = 64
-"""Calls that are answered at the same time."""
+MAX_CONCURRENT_CALLS = 64
+"""The maximum number of RPC calls that a node handles concurrently."""
 
 MAX_GATEWAY_REQUESTS = 1024
-"""Requests of restricted nodes at the same time; most of them wait for changes."""
+"""The maximum number of concurrent requests from restricted nodes. Most of them are long polls for changes."""
 
-GATEWAYS = "gates"
+GATEWAY_QUEUE_GROUP = "gates"
 """The queue group that spreads the first requests of restricted nodes over all gateways."""
 
 Gateway = Callable[[str, str, bytes], Awaitable[bytes]]
-"""Answers (node, command, data); the engine guarantees the node's name."""
+"""A handler that takes (node, command, data) and returns the response.
+
+The cluster engine authenticates the node's name.
+"""
 
 
 class CallServer:
-    """The commands that one node answers."""
+    """Receives this node's RPC calls over NATS and runs the handler that is registered for each command."""
 
     def __init__(self, node_name: str, clock: Clock, log_limit: RateLimit) -> None:
         self._node_name = node_name
@@ -45,65 +48,69 @@ class CallServer:
         self._log_limit = log_limit
         self._calls = TaskSet("coordination.calls")
         self._requests = TaskSet("coordination.gate")
-        self.answers: dict[str, Answer] = {}
+        self.handlers: dict[str, Answer] = {}
         self.gateway: Gateway | None = None
-        self.refused = 0
-        """Calls of unknown commands, and calls beyond the limits."""
+        self.refused_count = 0
+        """The number of calls that were refused because of an unknown command or a concurrency limit."""
 
     async def listen(self, session: EngineSession) -> None:
-        """Takes calls that arrive in this session from now on."""
-        with session.operation("listening for calls"):
+        """Subscribe to this node's RPC and gateway subjects in the given NATS session."""
+        with session.translate_errors("listening for calls"):
             node = escape(self._node_name)
-            await session.client.subscribe(f"node.{node}.*", cb=self._on_call)
+            await session.client.subscribe(f"node.{node}.*", cb=self._dispatch_rpc_call)
             if self.gateway is not None:
-                await session.client.subscribe("gate.*.any.*", GATEWAYS, cb=self._on_request)
-                await session.client.subscribe(f"gate.*.{node}.*", cb=self._on_request)
+                await session.client.subscribe(
+                    "gate.*.any.*", GATEWAY_QUEUE_GROUP, cb=self._dispatch_gateway_request
+                )
+                await session.client.subscribe(f"gate.*.{node}.*", cb=self._dispatch_gateway_request)
             # The library may send the first ping before the subscriptions. The second one always follows them.
             await session.client.flush(timeout=5)
             await session.client.flush(timeout=5)
 
-    async def end(self) -> None:
-        """Cancels all answers that are under way."""
-        await self._calls.end()
-        await self._requests.end()
+    async def cancel_all(self) -> None:
+        """Cancel all calls and gateway requests that are being handled."""
+        await self._calls.cancel_all()
+        await self._requests.cancel_all()
 
-    async def _on_request(self, message: Msg) -> None:
-        _, asking, _, command = message.subject.split(".")
+    async def _dispatch_gateway_request(self, message: Msg) -> None:
+        _, caller, _, command = message.subject.split(".")
         gateway = self.gateway
         assert gateway is not None
 
-        async def answer(data: bytes) -> bytes:
-            return await gateway(unescape(asking), unescape(command), data)
+        async def forward_to_gateway(data: bytes) -> bytes:
+            return await gateway(unescape(caller), unescape(command), data)
 
         if len(self._requests) >= MAX_GATEWAY_REQUESTS:
             await self._refuse_call(message, "Too many requests of restricted nodes at a time")
         else:
-            self._requests.start(self._handle_call(message, "gate", answer), name="gate")
+            self._requests.start(
+                self._run_handler_and_respond(message, "gate", forward_to_gateway), name="gate"
+            )
 
-    async def _on_call(self, message: Msg) -> None:
+    async def _dispatch_rpc_call(self, message: Msg) -> None:
         try:
             command = unescape(message.subject.rpartition(".")[2])
         except PeerError:
             command = ""
-        answer = self.answers.get(command)
-        if answer is None:
+        handler = self.handlers.get(command)
+        if handler is None:
             await self._refuse_call(message, f"Unknown command: {printable(command)}")
-        elif len(self._calls) >= MAX_CALLS:
+        elif len(self._calls) >= MAX_CONCURRENT_CALLS:
             await self._refuse_call(message, "Too many calls at a time")
         else:
-            self._calls.start(self._handle_call(message, command, answer), name=command)
+            self._calls.start(self._run_handler_and_respond(message, command, handler), name=command)
 
-    async def _refuse_call(self, message: Msg, text: str) -> None:
-        self.refused += 1
-        if self._log_limit.allows(f"refused {text}", self._clock.monotonic()):
-            log.warning("Refused a call: %s", text)
-        await _respond(message, calls.encode_refusal(Refused(text)))
+    async def _refuse_call(self, message: Msg, reason: str) -> None:
+        self.refused_count += 1
+        if self._log_limit.try_acquire(f"refused {reason}", self._clock.monotonic()):
+            log.warning("Refused a call: %s", reason)
+        await _send_rpc_response(message, calls.encode_refusal(Refused(reason)))
 
-    async def _handle_call(self, message: Msg, command: str, answer: Answer) -> None:
+    async def _run_handler_and_respond(self, message: Msg, command: str, handler: Answer) -> None:
         try:
-            data = await answer(message.data)
-            check_size(data)
-            envelope = calls.encode_answer(data)
+            data = await handler(message.data)
+            require_within_max_value_size(data)
+            envelope = calls.encode_success(data)
         except Refused as refusal:
             envelope = calls.encode_refusal(refusal)
         except ClusterUnavailable as error:
@@ -114,10 +121,10 @@ class CallServer:
         except Exception:
             log.exception("Answering the call %s failed", command)
             envelope = calls.encode_failure(f"{command} failed; see its log")
-        await _respond(message, envelope)
+        await _send_rpc_response(message, envelope)
 
 
-async def _respond(message: Msg, envelope: bytes) -> None:
+async def _send_rpc_response(message: Msg, envelope: bytes) -> None:
     try:
         if message.reply:
             await message.respond(envelope)

@@ -1,9 +1,9 @@
-"""The answer to a call between nodes. Pure.
+"""The NATS subjects and the response format of RPC calls between nodes. Pure.
 
     0
     | kind | rest ...
 
-`kind` is `+` (the answer follows), `-` (refused: JSON with `code` and `text`) or `!` (failed: text). A request does
+`kind` is `+` (the response follows), `-` (refused: JSON with `code` and `text`) or `!` (failed: text). A request does
 not name its sender, because every node that reaches the engine holds the cluster's key.
 """
 
@@ -16,46 +16,49 @@ from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import decode, encode
 
-_MAX_TEXT = 2000
-"""Characters of a refusal."""
+_MAX_REFUSAL_CHARS = 2000
+"""The maximum length of the message in a refusal."""
 
 
 class CallRefusal(Struct, frozen=True, forbid_unknown_fields=True):
-    """A `Refused` on its way to the caller."""
+    """The wire format of a `Refused` error in an RPC response."""
 
     code: int
     text: str
 
 
 def call_subject(node: str, command: str) -> str:
-    """The subject for calls of `command` at `node`."""
+    """Return the NATS subject on which `node` receives calls of `command`."""
     if not node or not command:
         raise CoordinationError("a call needs a node and a command")
     return f"node.{escape(node)}.{escape(command)}"
 
 
 def restricted_call_subject(node: str, command: str) -> str:
-    """The same subject for a restricted node."""
+    """Return the NATS subject on which the restricted node `node` receives calls of `command`."""
     return f"issued.{escape(node)}.{escape(command)}"
 
 
-def encode_answer(data: bytes) -> bytes:
-    """The envelope of an answer."""
+def encode_success(data: bytes) -> bytes:
+    """Wrap the result of a successful RPC call in a response envelope."""
     return b"+" + data
 
 
 def encode_refusal(refusal: Refused) -> bytes:
-    """The envelope of a refusal."""
-    return b"-" + encode(CallRefusal(refusal.code, refusal.message[:_MAX_TEXT]))
+    """Wrap a `Refused` error in an RPC response envelope."""
+    return b"-" + encode(CallRefusal(refusal.code, refusal.message[:_MAX_REFUSAL_CHARS]))
 
 
 def encode_failure(text: str) -> bytes:
-    """The envelope of a failure. `text` must not describe the inside of this node."""
+    """Wrap an error message in an RPC response envelope. `text` must not reveal internals of this node."""
     return b"!" + text.encode()
 
 
 def decode_reply(envelope: bytes) -> bytes:
-    """The answer. Raises the `Refused` or the `CoordinationError` of the envelope, or `PeerError`."""
+    """Return the payload of an RPC response envelope.
+
+    If the envelope holds an error, raise it as `Refused` or `CoordinationError`. A malformed envelope raises `PeerError`.
+    """
     kind, rest = envelope[:1], envelope[1:]
     if kind == b"+":
         return rest
@@ -64,5 +67,5 @@ def decode_reply(envelope: bytes) -> bytes:
     if kind != b"-":
         raise PeerError("an answer of unknown kind")
     refusal = decode(rest, CallRefusal)
-    lines = refusal.text[:_MAX_TEXT].split("\n")  # a refusal may list faults, one a line
-    raise Refused("\n".join(printable(line, _MAX_TEXT) for line in lines), refusal.code)
+    lines = refusal.text[:_MAX_REFUSAL_CHARS].split("\n")  # a refusal may list errors, one per line
+    raise Refused("\n".join(printable(line, _MAX_REFUSAL_CHARS) for line in lines), refusal.code)

@@ -1,4 +1,5 @@
-"""The link of a node that holds the cluster's key: tables, files, subjects and calls of the cluster engine.
+"""The cluster link of a node that holds the cluster key: key-value buckets, file stores, publish/subscribe and RPC over
+NATS JetStream.
 
 See `garrison.coordination.link.ClusterLink` for the interface and `connection` for the connection.
 """
@@ -25,16 +26,16 @@ from garrison.coordination.connection import EngineConnection
 from garrison.coordination.escape import escape, unescape
 from garrison.coordination.file_store import EngineFiles
 from garrison.coordination.leader_choice import LeaderChoice
-from garrison.coordination.link import Answer, Bucket, FileStore, check_size
+from garrison.coordination.link import Answer, Bucket, FileStore, require_within_max_value_size
 from garrison.coordination.session import EngineSession
 from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable, PeerError
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, first_of
+from garrison.core.tasks import Stop, wait_for_first
 
 log = logging.getLogger(__name__)
 
 MAX_QUEUED = 4096
-"""Messages of a subscription that wait for their reader; the oldest is dropped."""
+"""The maximum number of unread messages per subscription. Beyond it, the oldest message is dropped."""
 
 _TOPIC = "topic."
 """Prefix of all published subjects, so that none collides with a subject of the engine or of a call."""
@@ -44,10 +45,10 @@ _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamState:
-    """A table or file store of the engine.
+    """The replication state of one JetStream stream, which stores a bucket or a file store.
 
-    `replicas` is the wanted number of members that keep it. `keepers` has each node whose member keeps it; True when that
-    copy is complete and online.
+    `replicas` is the configured number of replicas. `keepers` maps each node with a replica to True if that replica is
+    complete and online.
     """
 
     name: str
@@ -56,7 +57,9 @@ class StreamState:
 
 
 class EngineLink(EngineConnection):
-    """The connection with its operations."""
+    """Implements `ClusterLink` over a direct NATS JetStream connection: buckets, file stores, publish/subscribe and
+    RPC.
+    """
 
     @cached_property
     def _buckets(self) -> dict[str, EngineBucket]:
@@ -72,33 +75,35 @@ class EngineLink(EngineConnection):
 
     @property
     def refused_calls(self) -> int:
-        """Calls that this node refused: unknown commands, and too many at a time."""
-        return self._calls.refused
+        """The number of RPC calls that this node refused because of an unknown command or a concurrency limit."""
+        return self._calls.refused_count
 
     # -- tables and files ----------------------------------------------------------------------------
 
-    async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
+    async def open_bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         if (bucket := self._buckets.get(name)) is None:
-            bucket = EngineBucket(self, _validate_name(name), ttl_s, self.replicas)
-            await bucket.ready()
+            bucket = EngineBucket(self, _validate_bucket_or_store_name(name), ttl_s, self.replicas)
+            await bucket.ensure_stream()
             bucket = self._buckets.setdefault(name, bucket)
         return bucket
 
-    async def files(self, name: str) -> FileStore:
+    async def open_file_store(self, name: str) -> FileStore:
         if (files := self._stores.get(name)) is None:
-            files = EngineFiles(self, _validate_name(name), self.replicas)
-            await files.ready()
+            files = EngineFiles(self, _validate_bucket_or_store_name(name), self.replicas)
+            await files.ensure_stream()
             files = self._stores.setdefault(name, files)
         return files
 
-    async def replicas_of(self, bucket: str) -> dict[str, int]:
-        """The number of entries that each member lacks of the bucket, by node; -1 for a member that is away.
+    async def get_replica_lags(self, bucket: str) -> dict[str, int]:
+        """Return how many entries each replica of the bucket lags behind the JetStream leader, by node name.
 
-        Empty in a cluster with one member.
+        An offline replica has the value -1.
+
+        The result is empty if the cluster has only one member.
         """
-        session = self.session()
-        with session.operation(f"reading the replicas of {bucket}"):
-            info = await session.streams.stream_info(f"KV_{_validate_name(bucket)}")
+        session = self.require_session()
+        with session.translate_errors(f"reading the replicas of {bucket}"):
+            info = await session.streams.stream_info(f"KV_{_validate_bucket_or_store_name(bucket)}")
         if info.cluster is None:
             return {}
         lags = {_decode_node_name(info.cluster.leader or ""): 0} if info.cluster.leader else {}
@@ -107,66 +112,66 @@ class EngineLink(EngineConnection):
                 lags[_decode_node_name(peer.name)] = -1 if peer.offline else int(peer.lag or 0)
         return lags
 
-    async def streams(self) -> tuple[StreamState, ...]:
-        """All tables and file stores of the engine."""
-        session = self.session()
-        with session.operation("listing the engine's streams"):
+    async def list_streams(self) -> tuple[StreamState, ...]:
+        """Return the replication state of all JetStream streams in the cluster engine."""
+        session = self.require_session()
+        with session.translate_errors("listing the engine's streams"):
             infos = await session.streams.streams_info()
         return tuple(_to_stream_state(info) for info in infos)
 
-    async def replicate(self, stream: str, replicas: int) -> None:
-        """Sets the number of members that keep the stream; the engine chooses the members."""
-        session = self.session()
-        with session.operation(f"changing the replicas of {stream}"):
+    async def set_replica_count(self, stream: str, replicas: int) -> None:
+        """Set the number of replicas of a JetStream stream. JetStream chooses the members that hold them."""
+        session = self.require_session()
+        with session.translate_errors(f"changing the replicas of {stream}"):
             info = await session.streams.stream_info(stream)
             await session.streams.update_stream(info.config.evolve(num_replicas=replicas))
 
     async def transfer_leadership(self, bucket: str) -> None:
         if len(self._members) < 3:
             return
-        session, stream = self.session(), f"KV_{_validate_name(bucket)}"
-        with session.operation(f"moving the leader of {bucket}"):
+        session, stream = self.require_session(), f"KV_{_validate_bucket_or_store_name(bucket)}"
+        with session.translate_errors(f"moving the leader of {bucket}"):
             began = self._clock.monotonic()
             cluster = (await session.streams.stream_info(stream)).cluster
             if cluster is None or not cluster.leader:
                 return
-            self._leader_choice.record(cluster.leader, self._clock.monotonic() - began)
+            self._leader_choice.record_round_trip(cluster.leader, self._clock.monotonic() - began)
             followers = [peer.name for peer in cluster.replicas or () if peer.name and peer.current]
             successor = self._leader_choice.choose_successor(cluster.leader, followers)
             if successor is None:
                 return
-            await session.move_leader(stream, to=successor)
+            await session.move_stream_leader(stream, to=successor)
         log.debug("Another member leads %s from now on", bucket)
 
     # -- subjects ------------------------------------------------------------------------------------
 
     async def publish(self, subject: str, data: bytes) -> None:
-        check_size(data)
-        session = self.session()
-        with session.operation(f"publishing on {subject}"):
+        require_within_max_value_size(data)
+        session = self.require_session()
+        with session.translate_errors(f"publishing on {subject}"):
             await session.client.publish(_TOPIC + subject, data)
 
     async def subscribe(self, subject: str, stop: Stop) -> AsyncIterator[tuple[str, bytes]]:
         queue: deque[tuple[str, bytes]] = deque(maxlen=MAX_QUEUED)
         arrived = asyncio.Event()
 
-        async def take(message: Msg) -> None:
+        async def enqueue_message(message: Msg) -> None:
             self.dropped_messages += len(queue) == MAX_QUEUED
             queue.append((message.subject.removeprefix(_TOPIC), message.data))
             arrived.set()
 
-        while await self.wait_session(stop):
+        while await self.wait_until_connected(stop):
             try:
-                session = self.session()
-                with session.operation(f"subscribing to {subject}"):
-                    subscription = await session.client.subscribe(_TOPIC + subject, cb=take)
+                session = self.require_session()
+                with session.translate_errors(f"subscribing to {subject}"):
+                    subscription = await session.client.subscribe(_TOPIC + subject, cb=enqueue_message)
                 try:
                     while not (stop.is_set() or (session.lost.is_set() and not queue)):
                         if queue:
                             yield queue.popleft()
                             continue
                         arrived.clear()
-                        await first_of(arrived.wait(), session.lost.wait(), stop.wait())
+                        await wait_for_first(arrived.wait(), session.lost.wait(), stop.wait())
                 finally:
                     if not session.lost.is_set():
                         await _unsubscribe(subscription)
@@ -177,16 +182,16 @@ class EngineLink(EngineConnection):
     # -- calls ---------------------------------------------------------------------------------------
 
     async def call(self, node: str, command: str, data: bytes, timeout_s: float) -> bytes:
-        check_size(data)
-        session = self.session()
-        with session.operation(f"calling {command}"):
+        require_within_max_value_size(data)
+        session = self.require_session()
+        with session.translate_errors(f"calling {command}"):
             try:
                 try:
                     subject = calls.call_subject(node, command)
-                    message = await self._request(session, subject, data, timeout_s)
+                    message = await self._send_nats_request(session, subject, data, timeout_s)
                 except nats.errors.NoRespondersError:
                     subject = calls.restricted_call_subject(node, command)
-                    message = await self._request(session, subject, data, timeout_s)
+                    message = await self._send_nats_request(session, subject, data, timeout_s)
             except nats.errors.NoRespondersError as error:
                 raise NodeUnavailable(f"node {printable(node)} is not there") from error
             except nats.errors.TimeoutError as error:
@@ -202,14 +207,21 @@ class EngineLink(EngineConnection):
                 f"node {printable(node)} sent an invalid answer: {error.reason}"
             ) from error
 
-    async def _request(self, session: EngineSession, subject: str, data: bytes, timeout_s: float) -> Msg:
-        return await session.wait_for(session.client.request(subject, data, timeout=timeout_s), timeout_s + 1)
+    async def _send_nats_request(
+        self, session: EngineSession, subject: str, data: bytes, timeout_s: float
+    ) -> Msg:
+        return await session.wait_unless_disconnected(
+            session.client.request(subject, data, timeout=timeout_s), timeout_s + 1
+        )
 
-    def serve(self, command: str, answer: Answer) -> None:
-        self._calls.answers[command] = answer
+    def register_handler(self, command: str, handler: Answer) -> None:
+        self._calls.handlers[command] = handler
 
-    def open_gateway(self, gateway: Gateway) -> None:
-        """Answers requests of restricted nodes from the next session on. Called before `run`."""
+    def set_gateway_handler(self, gateway: Gateway) -> None:
+        """Set the handler for requests from restricted nodes.
+
+        The handler is used from the next NATS connection on, so call this method before `run`.
+        """
         self._calls.gateway = gateway
 
 
@@ -223,11 +235,11 @@ def _to_stream_state(info: StreamInfo) -> StreamState:
     return StreamState(name=info.config.name or "", replicas=info.config.num_replicas or 1, keepers=keepers)
 
 
-def _decode_node_name(server: str) -> str:
+def _decode_node_name(nats_server_name: str) -> str:
     try:
-        return unescape(server)
+        return unescape(nats_server_name)
     except PeerError:
-        return server
+        return nats_server_name
 
 
 async def _unsubscribe(subscription: Any) -> None:
@@ -237,7 +249,7 @@ async def _unsubscribe(subscription: Any) -> None:
         pass  # the subscription ended with the session
 
 
-def _validate_name(name: str) -> str:
+def _validate_bucket_or_store_name(name: str) -> str:
     if not _NAME.fullmatch(name):
         raise CoordinationError("a bucket's name has 1 to 64 letters, digits, _ or -")
     return name

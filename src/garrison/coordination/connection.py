@@ -1,6 +1,6 @@
 """One node's connection to the cluster engine, through whichever member it reaches.
 
-`run` connects to the own member or the nearest one, with growing pauses and jitter, and logs each change with its
+`run` connects to the local member or the nearest one, with exponential backoff and jitter, and logs each change with its
 reason. Operations use the present session and fail at once with `ClusterUnavailable` when there is none. Watches and
 subscriptions wait for the next session.
 """
@@ -20,38 +20,47 @@ from garrison.coordination.session import (
     EngineSession,
     IdentityRejected,
     Unreachable,
-    client_context,
+    build_client_tls_context,
     open_session,
 )
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import Clock
-from garrison.core.connect import race_attempts
+from garrison.core.connect import race_connection_attempts
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.limits.rate import RateLimit
-from garrison.core.tasks import Backoff, Stop, first_of, pause, start
+from garrison.core.tasks import Backoff, Stop, sleep_or_stop, start_task, wait_for_first
 
 log = logging.getLogger(__name__)
 
 NO_MAJORITY_AFTER_S = 3.0
 """Time without a successful write after which a node reports a lost majority."""
 
-OWN_TRIES = 4
-"""Connection attempts in a row at the own member; the last one goes to any member."""
+LOCAL_MEMBER_ATTEMPTS = 4
+"""The number of connection attempts in one retry cycle.
+
+The last attempt of a cycle tries all cluster engine members. The other attempts try only the member on this node.
+"""
 
 NEXT_MEMBER_AFTER_S = 0.05
-"""The head start of a member before the next one is tried too. A handshake takes four round trips, so members of the
-same site win, and share the nodes at random."""
+"""The delay between parallel connection attempts to different cluster engine members.
 
-OWN_MEMBER_STARTS_S = 15.0
-"""Time after the start in which a missing own member is not logged."""
+A handshake takes four round trips, so a member at the same site wins the race. Nodes spread at random over such
+members.
+"""
+
+LOCAL_MEMBER_STARTUP_S = 15.0
+"""The grace period after startup in which failed connections to the local cluster engine member are not logged."""
 
 _RETRY_S = 0.2
-"""Pause before a watch begins again."""
+"""The minimum pause before a watch or subscription restarts."""
 
 
 class EngineConnection:
-    """Works while `run` runs."""
+    """A node's connection to the cluster engine (NATS JetStream), which reconnects automatically.
+
+    It is usable only while `run` is running.
+    """
 
     def __init__(
         self,
@@ -64,12 +73,14 @@ class EngineConnection:
         clock: Clock,
         entropy: Entropy,
         inbox: str | None = None,
-        own: str | None = None,
+        local_member: str | None = None,
     ) -> None:
-        """`members` are the engine members' addresses, and `own` is the address of this node's own member among them.
+        """Configure the connection.
 
-        `replicas` as in `nats.conf.replicas`. `inbox` is the subject for answers, for a node that may listen to no
-        other.
+        `members` are the addresses of the cluster engine members, and `local_member` is the one on this node.
+
+        `replicas` is the replica count for new buckets. `inbox` is the NATS reply subject, for a restricted node that
+        may use only its own.
         """
         self.node_name = node_name
         self.transfers = Transfers(clock)
@@ -77,14 +88,17 @@ class EngineConnection:
         self.refusal = ""
         """The reason why the cluster refuses this node, and the remedy; empty while it does not."""
         self.on_local_address: Callable[[str], None] = lambda address: None
-        """Gets this host's address on each new connection, before any other part uses that connection."""
+        """A callback that receives this host's IP address after each new connection to the cluster engine.
+
+        It runs before the connection is marked as ready.
+        """
         self._port = port
         self._files = files
         self._inbox = inbox
-        self.set_members(members, own, replicas=replicas)
+        self.set_members(members, local_member, replicas=replicas)
         self._clock = clock
         self._entropy = entropy
-        self._own_ready_by = 0.0
+        self._local_member_ready_by = 0.0
         self._session: EngineSession | None = None
         self._no_write_since: float | None = None
         self._log_limit = RateLimit(burst=2, per_s=1 / 30)
@@ -92,47 +106,57 @@ class EngineConnection:
         self.dropped_messages = 0
         """Messages that were dropped because a subscriber on this node was too slow."""
 
-    def set_members(self, members: Sequence[str], own: str | None, *, replicas: int) -> None:
-        """Sets the members for the next session, and the number of replicas of new tables."""
+    def set_members(self, members: Sequence[str], local_member: str | None, *, replicas: int) -> None:
+        """Set the cluster engine members that the next session may connect to, and the replica count for new buckets."""
         self._members = [format_host_port(member, self._port) for member in members]
-        self._own = format_host_port(own, self._port) if own is not None else None
+        self._local_member = format_host_port(local_member, self._port) if local_member is not None else None
         self.replicas = replicas
 
     async def run(self, stop: Stop) -> None:
-        """Keeps this node connected until `stop`; `StoreError` when its certificate cannot be read."""
+        """Keep this node connected to the cluster engine until `stop` is set.
+
+        Raises `StoreError` if the node's certificate cannot be read.
+        """
         backoff = Backoff(self._entropy, first_s=0.1, max_s=3.0)
-        turn = 0
-        self._own_ready_by = self._clock.monotonic() + OWN_MEMBER_STARTS_S
+        attempt = 0
+        self._local_member_ready_by = self._clock.monotonic() + LOCAL_MEMBER_STARTUP_S
         try:
             while not stop.is_set():
-                if await self._stay_connected(self._members_to_try(turn), stop):
+                if await self._connect_and_hold_session(self._members_to_try(attempt), stop):
                     backoff.reset()
-                turn += 1
-                await pause(self._clock, backoff.next_s(), stop)
+                attempt += 1
+                await sleep_or_stop(self._clock, backoff.next_delay_s(), stop)
         finally:
-            await self._calls.end()
+            await self._calls.cancel_all()
 
-    def _members_to_try(self, turn: int) -> list[str]:
-        """The own member first, so that the loss of another host disconnects no other node; then all, shuffled."""
-        if self._own is not None and turn % OWN_TRIES != OWN_TRIES - 1:
-            return [self._own]
+    def _members_to_try(self, attempt: int) -> list[str]:
+        """Return the cluster engine members to try in this connection attempt.
+
+        Most attempts use only the local member, so that the failure of another host cannot disconnect this node. The
+        other attempts use all members in random order.
+        """
+        if self._local_member is not None and attempt % LOCAL_MEMBER_ATTEMPTS != LOCAL_MEMBER_ATTEMPTS - 1:
+            return [self._local_member]
         return sorted(self._members, key=lambda _: self._entropy.bytes(4))
 
     async def _open_session(self, member: str) -> EngineSession:
-        context = client_context(self._files)
+        context = build_client_tls_context(self._files)
         try:
             return await open_session(member, self.node_name, context, self._clock, self._inbox)
         except Unreachable as error:
-            self._report_unreachable(member, error)
+            self._log_unreachable_member(member, error)
             raise
 
-    async def _stay_connected(self, members: Sequence[str], stop: Stop) -> bool:
-        """Keeps one session with the fastest of `members` until it is lost or `stop`; False when there was none."""
+    async def _connect_and_hold_session(self, members: Sequence[str], stop: Stop) -> bool:
+        """Connect to the first of `members` that responds, and keep the session open until it is lost or `stop` is set.
+
+        Return False if no usable session was established.
+        """
         try:
-            session = await race_attempts(
+            session = await race_connection_attempts(
                 members,
                 self._open_session,
-                lambda slower: start(slower.close(), name="close session"),
+                lambda slower: start_task(slower.close(), name="close session"),
                 head_start_s=NEXT_MEMBER_AFTER_S,
                 cancels_others=False,  # a member logs an unfinished handshake as an intruder
             )
@@ -141,25 +165,25 @@ class EngineConnection:
         try:
             await self._calls.listen(session)  # before other nodes see this one as connected
             self._activate_session(session)
-            await first_of(session.lost.wait(), stop.wait())
+            await wait_for_first(session.lost.wait(), stop.wait())
             return True
         except CoordinationError as error:
             log.warning("The cluster engine at %s cannot be used: %s", session.member, error)
             return False
         finally:
-            self._drop_session(session, stop)
+            self._mark_session_disconnected(session, stop)
             await session.close()
 
-    def _report_unreachable(self, member: str, error: Unreachable) -> None:
+    def _log_unreachable_member(self, member: str, error: Unreachable) -> None:
         is_refused, now = isinstance(error, IdentityRejected), self._clock.monotonic()
         if is_refused and not self.refusal:
-            self.refusal = self._refusal_text()
+            self.refusal = self._describe_identity_rejection()
             log.error("%s", self.refusal)
-        is_starting = member == self._own and now < self._own_ready_by and not is_refused
-        if not is_starting and self._log_limit.allows(f"{member} {error}", now):
+        is_starting = member == self._local_member and now < self._local_member_ready_by and not is_refused
+        if not is_starting and self._log_limit.try_acquire(f"{member} {error}", now):
             log.warning("No connection to the cluster engine at %s: %s", member, error)
 
-    def _refusal_text(self) -> str:
+    def _describe_identity_rejection(self) -> str:
         return (
             "the cluster rejects this node: <key> and <name> in its <cluster> must equal those of the members"
         )
@@ -172,7 +196,7 @@ class EngineConnection:
         self.connected.set()
         log.info("Connected to the cluster engine at %s", session.member)
 
-    def _drop_session(self, session: EngineSession, stop: Stop) -> None:
+    def _mark_session_disconnected(self, session: EngineSession, stop: Stop) -> None:
         if self._session is not session:
             return
         self._session = None
@@ -182,41 +206,46 @@ class EngineConnection:
             log.warning(text, session.member)
 
     def is_connected(self) -> bool:
-        """See `ClusterLink.is_connected`."""
+        """Return True while this node has a live session with a cluster engine member."""
         return self._session is not None and not self._session.lost.is_set()
 
-    def record_write_result(self, *, was_taken: bool) -> None:
-        """Notes if the engine took a write."""
-        if was_taken:
+    def record_write_result(self, *, was_accepted: bool) -> None:
+        """Record whether the cluster engine accepted a write, so that `is_writable` can detect a lost quorum."""
+        if was_accepted:
             self._no_write_since = None
         elif self._no_write_since is None:
             self._no_write_since = self._clock.monotonic()
 
-    def takes_writes(self) -> bool:
-        """False while the reached member refuses all writes, because most of the members are away."""
+    def is_writable(self) -> bool:
+        """Return False if writes to the cluster engine have been failing for NO_MAJORITY_AFTER_S, which indicates a
+        lost quorum.
+        """
         since = self._no_write_since
         return since is None or self._clock.monotonic() - since < NO_MAJORITY_AFTER_S
 
-    def member(self) -> str | None:
-        """The connected member as `host:port`."""
+    def get_connected_member(self) -> str | None:
+        """Return the `host:port` of the cluster engine member that this node is connected to, or None."""
         return self._session.member if self._session is not None else None
 
-    def session(self) -> EngineSession:
-        """The present session; `ClusterUnavailable` while no member is reached."""
+    def require_session(self) -> EngineSession:
+        """Return the current cluster engine session. Raises `ClusterUnavailable` while disconnected."""
         if self._session is None or self._session.lost.is_set():
             raise ClusterUnavailable("no member of the cluster engine is reachable")
         return self._session
 
-    def client(self) -> Client:
-        """The client library's connection; `ClusterUnavailable` while no member is reached."""
-        return self.session().client
+    def require_client(self) -> Client:
+        """Return the NATS client of the current session. Raises `ClusterUnavailable` while disconnected."""
+        return self.require_session().client
 
-    async def wait_session(self, stop: Stop) -> bool:
-        """Waits for a session and returns True; False at `stop`."""
+    async def wait_until_connected(self, stop: Stop) -> bool:
+        """Wait until this node is connected to the cluster engine and return True.
+
+        Return False if `stop` is set first.
+        """
         while not stop.is_set() and not self.is_connected():
-            await first_of(self.connected.wait(), stop.wait(), self._clock.sleep(1.0))
+            await wait_for_first(self.connected.wait(), stop.wait(), self._clock.sleep(1.0))
         return not stop.is_set()
 
     async def pause_before_retry(self, stop: Stop) -> bool:
-        """Pauses with jitter, so that not all watches begin again at once; False at `stop`."""
-        return await pause(self._clock, _RETRY_S + self._entropy.below(200) / 1000, stop)
+        """Sleep briefly with jitter, so that not all watches restart at once. Return False if `stop` is set."""
+        return await sleep_or_stop(self._clock, _RETRY_S + self._entropy.below(200) / 1000, stop)

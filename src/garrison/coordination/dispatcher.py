@@ -1,6 +1,6 @@
-"""Takes each typed question to its handler: on this node, on another one, or on the master.
+"""Routes each typed RPC request to its handler: on this node, on another node, or on the master.
 
-`garrison.core.rpc` describes the questions and their table.
+`garrison.core.rpc` describes the requests and their table.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, GarrisonError, NodeUnavailable, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import (
-    TABLE,
+    RPC_METHODS,
     A,
     Document,
     Request,
     SignedRequest,
     Via,
-    decode_answer,
     decode_request,
+    decode_response,
     encode,
-    encode_answer,
+    encode_response,
     to_json_values,
 )
 
-MASTER_WITHIN_S = 12.0
-"""Time to wait for a master."""
+MASTER_WAIT_TIMEOUT_S = 12.0
+"""How long a request waits for the cluster to have a master."""
 
-CHECK_EVERY_S = 0.1
+MASTER_POLL_INTERVAL_S = 0.1
 
 NOT_THE_MASTER, NO_MASTER = 3013, 3023
 API_CALL = "api_question"
@@ -44,34 +44,47 @@ API_CALL = "api_question"
 Method = TypeVar("Method", bound=Callable[[Any, Any], Awaitable[Any]])
 
 HANDLERS: dict[object, type[Request[Any]]] = {}
-"""Each method with `@handler` -> its question."""
+"""Maps each method marked with `@handler` to the request type that it handles."""
 
 
 def handler(method: Method) -> Method:
-    """Mark a method as the handler of the question that its parameter's type names."""
-    kind, answer = get_type_hints(method, include_extras=True).values()
-    assert answer == TABLE[kind].answer, f"{method.__qualname__} must return {TABLE[kind].answer}"
-    HANDLERS[method] = kind
+    """Mark a method as the RPC handler for the request type in its parameter annotation."""
+    request_type, response_type = get_type_hints(method, include_extras=True).values()
+    assert response_type == RPC_METHODS[request_type].answer, (
+        f"{method.__qualname__} must return {RPC_METHODS[request_type].answer}"
+    )
+    HANDLERS[method] = request_type
     return method
 
 
 class ApiEnvelope(Struct, frozen=True):
-    """The envelope of all `Via.API` questions; they share the call API_CALL."""
+    """The wrapper for an RPC request with the route `Via.API`.
+
+    All such requests share one RPC command, so the wrapper names the actual request.
+
+    `question` is the request's name, and `given` holds its fields.
+    """
 
     question: str
     given: Document
 
 
 class Gathered(NamedTuple, Generic[A]):
-    """The outcome of a question to several nodes, in their order. Each node is in one of both."""
+    """The result of sending one RPC request to several nodes: the responses and the failures, each by node name.
+
+    Each node appears either in `answers` or in `failures`.
+    """
 
     answers: dict[str, A]
     failures: dict[str, GarrisonError]
 
 
-async def gather_answers(calls: Mapping[str, Awaitable[A]]) -> Gathered[A]:
-    """Wait for all answers at once. The failure of one does not hide the others."""
-    answers: dict[str, A] = {}
+async def gather_responses(calls: Mapping[str, Awaitable[A]]) -> Gathered[A]:
+    """Await calls to several nodes concurrently, and collect each node's response or `GarrisonError`.
+
+    One failure does not hide the other results.
+    """
+    responses: dict[str, A] = {}
     failures: dict[str, GarrisonError] = {}
     outcomes = await asyncio.gather(*calls.values(), return_exceptions=True)
     for name, outcome in zip(calls, outcomes, strict=True):
@@ -80,29 +93,34 @@ async def gather_answers(calls: Mapping[str, Awaitable[A]]) -> Gathered[A]:
         elif isinstance(outcome, BaseException):
             raise outcome
         else:
-            answers[name] = outcome
-    return Gathered(answers, failures)
+            responses[name] = outcome
+    return Gathered(responses, failures)
 
 
-async def call_node(link: ClusterLink, node: str, request: Request[A], within_s: float | None = None) -> A:
-    """Return a node's answer through the engine. `within_s` replaces the time in the question's row.
+async def call_node(link: ClusterLink, node: str, request: Request[A], timeout_s: float | None = None) -> A:
+    """Send an RPC request to `node` through the cluster engine and return its response.
 
-    `Refused` is the node's refusal, `NodeUnavailable` its absence, `CoordinationError` its failure or an invalid answer.
+    `timeout_s` overrides the request type's default timeout.
+
+    Raises `Refused` if the node refuses, `NodeUnavailable` if it is unreachable, and `CoordinationError` if it fails or
+    its response is invalid.
     """
-    row = TABLE[type(request)]
-    name, sent = (
+    row = RPC_METHODS[type(request)]
+    name, payload = (
         (API_CALL, ApiEnvelope(row.name, to_json_values(request)))
         if row.via is Via.API
         else (row.call_name, request)
     )
     try:
-        return decode_answer(request, await link.call(node, name, encode(sent), within_s or row.within_s))
+        return decode_response(
+            request, await link.call(node, name, encode(payload), timeout_s or row.within_s)
+        )
     except PeerError as error:
         raise CoordinationError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
 
 
 class Dispatcher:
-    """The handlers of one node, and its way to those of other nodes."""
+    """Holds this node's RPC handlers, and sends requests to this node, to other nodes, or to the master."""
 
     def __init__(self, link: ClusterLink, lease: Lease, clock: Clock) -> None:
         self._link = link
@@ -110,84 +128,113 @@ class Dispatcher:
         self._lease = lease
         self._clock = clock
         self._handlers: dict[type[Request[Any]], Callable[[Any], Awaitable[Any]]] = {}
-        self._arrivals: dict[type[Request[Any]], Callable[[Any], Awaitable[None]]] = {}
+        self._replication_waits: dict[type[Request[Any]], Callable[[Any], Awaitable[None]]] = {}
 
-    def add(self, *owners: object) -> None:
-        """Answer questions with the `@handler` methods of these objects from now on."""
-        for owner in owners:
+    def add(self, *services: object) -> None:
+        """Register the `@handler` methods of the objects in `services` as this node's RPC handlers."""
+        for owner in services:
             for _, method in inspect.getmembers(type(owner), inspect.isfunction):
-                if kind := HANDLERS.get(method):
-                    self._handlers[kind] = partial(method, owner)
-                    if Via.CALL in TABLE[kind].via:
-                        self._link.serve(TABLE[kind].call_name, partial(self._handle_request, kind))
+                if request_type := HANDLERS.get(method):
+                    self._handlers[request_type] = partial(method, owner)
+                    if Via.CALL in RPC_METHODS[request_type].via:
+                        self._link.register_handler(
+                            RPC_METHODS[request_type].call_name,
+                            partial(self._run_handler_on_encoded_request, request_type),
+                        )
 
-    def add_replication_wait(self, kind: type[Request[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
-        """Let `run` call `wait` with such a command after the master's answer, so that a caller reads its own change."""
-        self._arrivals[kind] = wait
+    def add_replication_wait(
+        self, request_type: type[Request[Any]], wait: Callable[[Any], Awaitable[None]]
+    ) -> None:
+        """Register a coroutine function that waits until the master's change has been replicated to this node.
 
-    def served(self, via: Via) -> dict[str, type[Request[Any]]]:
-        """Return the questions that this node answers on this way, by name."""
-        return {TABLE[kind].name: kind for kind in self._handlers if via in TABLE[kind].via}
+        It runs after the master has executed a request of `request_type`, so that the caller can read its own write.
+        """
+        self._replication_waits[request_type] = wait
 
-    async def _handle_request(self, kind: type[Request[Any]], data: bytes) -> bytes:
-        question = decode_request(data, kind)
-        return encode_answer(question, await self._handlers[kind](question))
+    def list_served_requests(self, via: Via) -> dict[str, type[Request[Any]]]:
+        """Return the request types that have a handler on this node and may be sent over the route `via`, keyed by RPC
+        method name.
+        """
+        return {
+            RPC_METHODS[request_type].name: request_type
+            for request_type in self._handlers
+            if via in RPC_METHODS[request_type].via
+        }
 
-    async def ask(self, node: str, request: Request[A], within_s: float | None = None) -> A:
-        """Return the answer of `node`, as `call_node` does. This node answers itself without the engine."""
+    async def _run_handler_on_encoded_request(self, request_type: type[Request[Any]], data: bytes) -> bytes:
+        request = decode_request(data, request_type)
+        return encode_response(request, await self._handlers[request_type](request))
+
+    async def send_request(self, node: str, request: Request[A], timeout_s: float | None = None) -> A:
+        """Send an RPC request to `node` and return its response.
+
+        A request to this node goes directly to its handler, bypassing the cluster engine.
+        """
         if node != self._link.node_name:
-            return await call_node(self._link, node, request, within_s)
+            return await call_node(self._link, node, request, timeout_s)
         # A constructor checks no limits, and the members may come from a caller of the API.
-        answer: A = await self._handlers[type(request)](decode_request(encode(request), type(request)))
-        return answer
+        response: A = await self._handlers[type(request)](decode_request(encode(request), type(request)))
+        return response
 
-    async def call_all(
-        self, nodes: Iterable[str], request: Request[A], within_s: float | None = None
+    async def call_nodes_concurrently(
+        self, nodes: Iterable[str], request: Request[A], timeout_s: float | None = None
     ) -> Gathered[A]:
-        """Ask several nodes at once."""
-        return await gather_answers({node: self.ask(node, request, within_s) for node in nodes})
+        """Send the same RPC request to several nodes concurrently, and return each node's response or failure."""
+        return await gather_responses({node: self.send_request(node, request, timeout_s) for node in nodes})
 
-    async def run(self, request: Request[A], who: str = "?") -> A:
-        """Return the answer to a command of the account `who`: the master's for `Via.MASTER`, else this node's."""
+    async def execute_command(self, request: Request[A], user: str = "?") -> A:
+        """Execute a request on behalf of `user` and return the response.
+
+        `Via.MASTER` requests run on the master, all others on this node.
+        """
         if isinstance(request, SignedRequest):
-            request = replace(request, asked_by=who[:128])
-        if TABLE[type(request)].via is Via.MASTER:
-            answer = await self.call_master(request)
-            if wait := self._arrivals.get(type(request)):
+            request = replace(request, asked_by=user[:128])
+        if RPC_METHODS[type(request)].via is Via.MASTER:
+            response = await self.call_master(request)
+            if wait := self._replication_waits.get(type(request)):
                 await wait(request)
-            return answer
-        return await self.ask(self._link.node_name, request)
+            return response
+        return await self.send_request(self._link.node_name, request)
 
     async def call_master(self, request: Request[A]) -> A:
-        """Return the master's answer. During an election, wait for the next master and ask that one.
+        """Send an RPC request to the master and return its response.
 
-        A master that did not answer may have done the work. A later refusal, such as "already exists", says so.
+        During an election, wait for the next master and retry.
+
+        A master that did not respond may still have executed the request. If a retry is then refused, for example with
+        "already exists", the error message mentions this possibility.
         """
-        until, silent_master = self._clock.monotonic() + MASTER_WITHIN_S, ""
+        deadline, unresponsive_master = self._clock.monotonic() + MASTER_WAIT_TIMEOUT_S, ""
         while True:
-            holder = self._lease.holder()
+            holder = self._lease.get_holder()
             try:
                 if holder is not None:
-                    return await self.ask(holder, request)
+                    return await self.send_request(holder, request)
             except Refused as refusal:
-                if refusal.code != NOT_THE_MASTER and silent_master:
-                    remark = f"{printable(silent_master)} did not answer an earlier try, and may have carried it out"
+                if refusal.code != NOT_THE_MASTER and unresponsive_master:
+                    remark = (
+                        f"{printable(unresponsive_master)} did not answer an earlier try, and may "
+                        "have carried it out"
+                    )
                     raise Refused(f"{refusal.message} ({remark})", refusal.code) from refusal
-                if refusal.code != NOT_THE_MASTER or self._clock.monotonic() >= until:
+                if refusal.code != NOT_THE_MASTER or self._clock.monotonic() >= deadline:
                     raise
             except NodeUnavailable:
-                if self._clock.monotonic() >= until:
+                if self._clock.monotonic() >= deadline:
                     raise
-                silent_master = holder or ""
-            if self._clock.monotonic() >= until:
+                unresponsive_master = holder or ""
+            if self._clock.monotonic() >= deadline:
                 raise Refused(
                     "Worker node is not connected to master: the cluster has no master now. When this lasts, "
                     "most members of the cluster are down: see garrison cluster status",
                     NO_MASTER,
                 )
-            await self._clock.sleep(CHECK_EVERY_S)
+            await self._clock.sleep(MASTER_POLL_INTERVAL_S)
 
     def require_master(self) -> None:
-        """Raise `Refused` unless this node is the master. `call_master` then asks the next master."""
+        """Raise `Refused` unless this node is the master.
+
+        The refusal makes the caller's `call_master` retry with the next master.
+        """
         if not self._lease.is_held():
             raise Refused(f"{self._link.node_name} is not the master any more: try again", NOT_THE_MASTER)

@@ -1,4 +1,4 @@
-"""Converts any text into one token of the engine's subjects and keys, and back. Pure.
+"""Converts any text into one token of a NATS subject or key, and back. Pure.
 
     web-01      web-01
     a.b c       a=2Eb=20c
@@ -23,13 +23,15 @@ _NEEDLESS = re.compile("|".join(f"={byte:02X}" for byte in sorted(_PLAIN)))
 
 
 def escape(text: str) -> str:
-    """The token of `text`. Different texts have different tokens. An empty text gives an empty token, which the
-    engine refuses."""
+    """Encode `text` as a single NATS subject token.
+
+    Different texts give different tokens. An empty text gives an empty token, which NATS rejects.
+    """
     return text.encode("utf-8", "surrogatepass").decode("latin-1").translate(_TOKENS)
 
 
 def unescape(token: str) -> str:
-    """The text of a token; `PeerError` for an invalid token."""
+    """Decode a NATS subject token that `escape` produced. Raises `PeerError` for an invalid token."""
     if not _TOKEN.fullmatch(token):
         raise PeerError("not an escaped token")
     if "=" not in token:

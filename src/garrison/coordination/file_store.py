@@ -1,4 +1,4 @@
-"""Contents by their SHA-256 in the engine's object store (NATS ADR-20); see `object_client`."""
+"""Stores files under their SHA-256 digest in the NATS object store (NATS ADR-20); see `object_client`."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ _EMPTY_DIGEST = hashlib.sha256().hexdigest()
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 
 
-def stream_config(name: str, replicas: int) -> StreamConfig:
-    """The stream behind the file store `name`."""
+def build_stream_config(name: str, replicas: int) -> StreamConfig:
+    """Return the configuration of the JetStream stream that stores the file store `name`."""
     return StreamConfig(
         name=f"OBJ_{name}",
         subjects=[f"$O.{name}.C.>", f"$O.{name}.M.>"],
@@ -41,23 +41,25 @@ def stream_config(name: str, replicas: int) -> StreamConfig:
 
 
 class EngineFiles:
-    """See `garrison.coordination.link.FileStore`."""
+    """A content-addressed file store in the NATS object store. Implements `garrison.coordination.link.FileStore`."""
 
     def __init__(self, connection: EngineConnection, name: str, replicas: int) -> None:
         self._connection = connection
         self._name = name
-        self._config = stream_config(name, replicas)
+        self._config = build_stream_config(name, replicas)
         self._stream = str(self._config.name)
         self._lock = asyncio.Lock()
-        self._made_in: EngineSession | None = None
+        self._ensured_in_session: EngineSession | None = None
 
-    async def ready(self) -> EngineSession:
-        """The present session, after the store was created in it if needed."""
-        session = self._connection.session()
+    async def ensure_stream(self) -> EngineSession:
+        """Create the file store's JetStream stream if needed (checked once per session), and return the current
+        session.
+        """
+        session = self._connection.require_session()
         async with self._lock:
-            if self._made_in is not session:
+            if self._ensured_in_session is not session:
                 await session.ensure_stream(self._config)
-                self._made_in = session
+                self._ensured_in_session = session
         return session
 
     def _open_object_store(self, session: EngineSession) -> ObjectStore:
@@ -67,19 +69,21 @@ class EngineFiles:
         if len(content) > MAX_FILE_BYTES:
             raise CoordinationError(f"{len(content)} bytes are more than {MAX_FILE_BYTES}")
         hashed, size = hashlib.sha256(content), len(content)
-        digest, session = hashed.hexdigest(), await self.ready()
-        present = await self._get_object_info(session, digest)
-        if present is not None and present.size == size:
+        digest, session = hashed.hexdigest(), await self.ensure_stream()
+        existing = await self._get_object_info(session, digest)
+        if existing is not None and existing.size == size:
             return digest
         nuid = session.client.new_inbox().rpartition(".")[2]
         writer = ObjectWriter(self._connection, self._stream, self._chunk_subject(nuid), content)
         try:
-            await self._connection.transfers.run(self._build_transfer(digest, writer, size, CHUNK_BYTES))
-            session = self._connection.session()
-            with session.operation(f"storing a file in {self._name}"):
-                chunks = await writer.count_chunks(session)
+            await self._connection.transfers.run(
+                self._build_object_transfer(digest, writer, size, CHUNK_BYTES)
+            )
+            session = self._connection.require_session()
+            with session.translate_errors(f"storing a file in {self._name}"):
+                chunks = await writer.verify_and_count_chunks(session)
         except BaseException:
-            await writer.discard()
+            await writer.delete_uploaded_chunks()
             raise
         description = ObjectInfo(
             name=digest,
@@ -91,14 +95,14 @@ class EngineFiles:
             options=ObjectMetaOptions(max_chunk_size=CHUNK_BYTES),
         )
         subject = f"$O.{self._name}.M.{urlsafe_b64encode(digest.encode()).decode()}"
-        with session.operation(f"storing a file in {self._name}"):
+        with session.translate_errors(f"storing a file in {self._name}"):
             await store_messages(session, [(subject, encode(description.as_dict()), {"Nats-Rollup": "sub"})])
         return digest
 
     async def get(self, digest: str) -> bytes:
         transfers = self._connection.transfers
         with transfers.recording_failures(digest):
-            description = await self._get_object_info(await self.ready(), digest)
+            description = await self._get_object_info(await self.ensure_stream(), digest)
             if description is None:
                 raise CoordinationError(f"no file with digest {digest}")
             size = description.size or 0
@@ -109,21 +113,21 @@ class EngineFiles:
                 return b""
             subject = self._chunk_subject(str(description.nuid))
             reader = ObjectReader(self._connection, self._stream, subject, size, chunk_bytes)
-            transfer = self._build_transfer(digest, reader, size, chunk_bytes)
+            transfer = self._build_object_transfer(digest, reader, size, chunk_bytes)
             transfer.sha256 = digest
             try:
-                return await transfers.read(transfer)
+                return await transfers.download(transfer)
             finally:
                 await reader.close()
 
-    def _build_transfer(
-        self, digest: str, side: ObjectReader | ObjectWriter, size: int, chunk_bytes: int
+    def _build_object_transfer(
+        self, digest: str, endpoint: ObjectReader | ObjectWriter, size: int, chunk_bytes: int
     ) -> Transfer:
         return Transfer(
             name=digest,
             peer=ENGINE,
-            move=side.move,
-            prepare=side.prepare,
+            move=endpoint.move,
+            prepare=endpoint.prepare,
             size_bytes=size,
             max_bytes=MAX_FILE_BYTES,
             unit_bytes=chunk_bytes,
@@ -133,15 +137,15 @@ class EngineFiles:
         return f"$O.{self._name}.C.{nuid}"
 
     async def _get_object_info(self, session: EngineSession, digest: str) -> ObjectInfo | None:
-        with session.operation(f"reading from {self._name}"):
+        with session.translate_errors(f"reading from {self._name}"):
             try:
                 return await self._open_object_store(session).get_info(_validate_digest(digest))
             except nats.js.errors.NotFoundError:
                 return None
 
     async def delete(self, digest: str) -> None:
-        session = await self.ready()
-        with session.operation(f"deleting a file from {self._name}"):
+        session = await self.ensure_stream()
+        with session.translate_errors(f"deleting a file from {self._name}"):
             try:
                 await self._open_object_store(session).delete(_validate_digest(digest))
             except nats.js.errors.NotFoundError:

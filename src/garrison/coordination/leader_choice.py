@@ -12,28 +12,43 @@ NEAR_S = 0.025
 """A member with a shorter round trip counts as near, and keeps its leadership."""
 
 SAMPLES = 4
-"""Recent round trips of a member. The shortest counts, because load only lengthens them."""
+"""The number of recent round-trip times that are stored per member.
+
+Only the shortest is used, because load can only lengthen a round trip.
+"""
 
 
 class LeaderChoice:
-    """The round trips from the master to other members, measured while they lead a bucket."""
+    """Chooses the cluster engine member that should be the JetStream leader of the master's buckets.
+
+    It prefers the member on another host with the shortest measured round trip.
+    """
 
     def __init__(self, own_member: str) -> None:
         self._own_member = own_member
         self._round_trips: defaultdict[str, deque[float]] = defaultdict(lambda: deque(maxlen=SAMPLES))
 
-    def record(self, member: str, round_trip_s: float) -> None:
-        """Store the duration of a request that this member answered."""
+    def record_round_trip(self, member: str, round_trip_s: float) -> None:
+        """Record the round-trip time of one request to a cluster engine member."""
         self._round_trips[member].append(round_trip_s)
 
     def choose_successor(self, leader: str, followers: Sequence[str]) -> str | None:
-        """Return the follower that should take over, or None if `leader` stays. An unmeasured member is tried once."""
+        """Return the follower that should become the bucket's JetStream leader, or None to keep the current `leader`.
+
+        A member without a measured round-trip time counts as the nearest, so that it gets a turn as leader.
+        """
         others = [member for member in followers if member != self._own_member]
-        nearest = min(others, key=self._distance_s, default=None)
+        nearest = min(others, key=self._shortest_round_trip_s, default=None)
         if nearest is None or leader == self._own_member:
             return nearest
-        is_distant = len(self._round_trips[leader]) == SAMPLES and self._distance_s(leader) > NEAR_S
-        return nearest if is_distant and self._distance_s(nearest) < self._distance_s(leader) / 2 else None
+        is_distant = (
+            len(self._round_trips[leader]) == SAMPLES and self._shortest_round_trip_s(leader) > NEAR_S
+        )
+        return (
+            nearest
+            if is_distant and self._shortest_round_trip_s(nearest) < self._shortest_round_trip_s(leader) / 2
+            else None
+        )
 
-    def _distance_s(self, member: str) -> float:
+    def _shortest_round_trip_s(self, member: str) -> float:
         return min(self._round_trips[member], default=0.0)

@@ -1,6 +1,6 @@
-"""The master's lease: one entry with a short life, which its holder renews.
+"""Elects the master with a lease: one short-lived bucket entry that its holder renews.
 
-    bucket `lease`, key `master`, value {"node", "instance"}, time to live LEASE_S
+    bucket `lease`, key `master`, value {"node", "instance"}, time to live LEASE_TTL_S
 
     holder     |renew 1 s |renew .......x          killed, or disconnected
                |<------ HOLD_S ------>|            it stops acting, by its own clock
@@ -17,38 +17,46 @@ revision is the fencing token. The entry's own time to live is only the last res
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import logging
 from collections.abc import Callable, Sequence
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
-from garrison.coordination.terms import How, record_term
+from garrison.coordination.terms import How, record_master_term
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, KeyTaken, WrongRevision
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, TaskSet, every, follow, keep_running, pause
+from garrison.core.tasks import (
+    Stop,
+    TaskSet,
+    keep_bucket_watch_running,
+    run_periodically,
+    run_with_restart_on_error,
+    sleep_or_stop,
+)
 
 log = logging.getLogger(__name__)
 
-LEASE_S = 10.0
-"""Time to live of the entry."""
+LEASE_TTL_S = 10.0
+"""The time to live of the lease's bucket entry."""
 
 HOLD_S = 4.0
-"""Time for which the master acts after its last renewal."""
+"""How long a node continues to act as master after its last successful lease renewal."""
 
 TAKE_AFTER_S = 5.5
-"""Silence after which a candidate takes the lease."""
+"""A candidate takes over the lease after seeing no renewal for this long."""
 
-RENEW_S = 1.0
-"""Time between the starts of two renewals, so that several attempts fit into HOLD_S."""
+RENEW_INTERVAL_S = 1.0
+"""The interval between lease renewals, short enough that several attempts fit into HOLD_S."""
 
-LEADERS_EVERY_S = 5.0
+LEADER_TRANSFER_INTERVAL_S = 5.0
 """Interval at which the master moves stream leaders to other hosts."""
 
-TRY_WITHIN_S = 2.0
-"""Time for one attempt; the asked member may be lost."""
+ATTEMPT_TIMEOUT_S = 2.0
+"""The timeout of one lease operation, because the contacted cluster engine member may be down."""
 
-CHECK_S = 0.5
+CHECK_INTERVAL_S = 0.5
 """Interval at which a candidate checks the lease."""
 
 HEAD_START_S = 5.0
@@ -56,11 +64,14 @@ HEAD_START_S = 5.0
 
 KEY = "master"
 OFFERED = "offered"
-"""The instance of a lease that is offered to a node and not taken yet."""
+"""The `instance` value of a lease entry that was offered to a node and is not taken yet."""
 
 
 class Lease:
-    """The lease as this node sees it. Only candidates may hold it."""
+    """This node's part in the master election.
+
+    Every node tracks who holds the master lease. A master candidate also acquires and renews the lease.
+    """
 
     def __init__(
         self,
@@ -70,13 +81,15 @@ class Lease:
         *,
         is_candidate: bool,
         stream_leaders: Sequence[str] = ("lease",),
-        gives_way: bool = False,
+        defers_first_term: bool = False,
     ) -> None:
-        """`stream_leaders` are the buckets whose leader must be on another host than the master.
+        """Set up the lease. `stream_leaders` names the buckets whose JetStream leader must run on another host than the
+        master.
 
-        With `gives_way`, this node leaves the first term of a new cluster to another one for HEAD_START_S.
+        With `defers_first_term`, this node waits HEAD_START_S in a new cluster, so that another node can become the
+        first master.
         """
-        self._first_try_at: float | None = None if gives_way else -1e9
+        self._first_try_at: float | None = None if defers_first_term else -1e9
         self._link = link
         self._clock = clock
         self._instance = instance
@@ -84,25 +97,33 @@ class Lease:
         self._stream_leaders = stream_leaders
         self._holder: str | None = None
         self._revision = 0
-        self._writing = asyncio.Lock()
-        """Excludes a renewal while the lease is given away, because it would change the revision."""
+        self._journal_lock = asyncio.Lock()
+        self._write_lock = asyncio.Lock()
+        """Prevents a renewal while the lease is being released or handed over, because a renewal would change the
+        revision.
+        """
         self._renewed_at = -1e9
         self._owns = False
         self._listeners: list[Callable[[str | None], None]] = []
         self._stepping_down_until = -1e9
         self._seen_revision = 0
-        """The newest revision of the watch; 0 when nobody has the lease. `_seen_at` is its time."""
+        """The newest observed revision of the lease entry, or 0 if nobody holds the lease.
+
+        `_seen_at` is when it was observed.
+        """
         self._seen_at = -1e9
         self._leaders_due = -1e9
         self._is_available = False
-        """True when the entry is offered to this node, or is this node's own from before a lapse."""
+        """True if this node may take the lease at once: the lease was offered to it, or the entry is still its own
+        after a missed renewal.
+        """
         self._is_offered = False
-        self._former = ""
-        self._unnoted: tuple[float, How, str] | None = None
+        self._last_holder = ""
+        self._unrecorded_term: tuple[float, How, str] | None = None
         """The term that is not in the journal yet: its start, its reason and the former holder."""
 
-    def holder(self) -> str | None:
-        """The name of the master; None while there is none or it is unknown."""
+    def get_holder(self) -> str | None:
+        """Return the name of the master node, or None while there is no master or it is unknown."""
         if self._owns:
             return self._link.node_name if self.is_held() else None
         return self._holder
@@ -111,198 +132,240 @@ class Lease:
         """True while this node is the master."""
         return self._owns and self._clock.monotonic() - self._renewed_at < HOLD_S
 
-    def may_resume(self) -> bool:
-        """Return True while this candidate lacks the lease, and no other node is known to have held it since.
+    def may_become_master_again(self) -> bool:
+        """Return True if this node is a master candidate without the lease, and no other node is known to have taken
+        the lease.
 
-        That is so at the start of a master and during a lapse. Edits on its disk then wait for the next term.
+        This is the case while a master starts, and after it failed to renew the lease. File edits on its disk then wait
+        until it is master again.
         """
         own = self._link.node_name
-        is_unclaimed = self.holder() in (None, own) and self._former in ("", own)
+        is_unclaimed = self.get_holder() in (None, own) and self._last_holder in ("", own)
         return self._is_candidate and not self.is_held() and is_unclaimed
 
-    def token(self) -> int:
-        """The fencing token. It grows with every renewal, over all holders."""
+    def get_fencing_token(self) -> int:
+        """Return the fencing token, which is the lease entry's revision.
+
+        It increases with every renewal, across all holders.
+        """
         return self._revision
 
-    def on_change(self, listener: Callable[[str | None], None]) -> None:
-        """Calls `listener` with the name of each new master, or with None."""
+    def add_holder_listener(self, listener: Callable[[str | None], None]) -> None:
+        """Register `listener` to be called with the name of each new master, or with None when there is no master."""
         self._listeners.append(listener)
 
     async def run(self, stop: Stop) -> None:
-        """Follows the lease until `stop`, and takes and renews it as a candidate. Returns it at the end."""
+        """Watch the master lease until `stop` is set.
+
+        If this node is a master candidate, also acquire and renew the lease.
+
+        Release the lease on exit.
+        """
         task_set = TaskSet("lease")
-        task_set.start(keep_running(self._clock, self._follow, stop, name="lease"), name="follow")
+        task_set.start(
+            run_with_restart_on_error(self._clock, self._watch_with_retries, stop, name="lease"),
+            name="follow",
+        )
         if self._is_candidate:
-            duties = every(self._clock, CHECK_S, self._run_master_duties, stop, name="lease duties")
+            duties = run_periodically(
+                self._clock,
+                CHECK_INTERVAL_S,
+                self._record_term_and_move_stream_leaders,
+                stop,
+                name="lease duties",
+            )
             task_set.start(duties, name="duties")
         try:
             while True:
                 began = self._clock.monotonic()
                 if self._is_candidate:
-                    await self._attempt_with_timeout()
+                    await self._acquire_or_renew_with_timeout()
                 spent_s = self._clock.monotonic() - began
-                if not await pause(self._clock, max(0.0, RENEW_S - spent_s) if self._owns else CHECK_S, stop):
+                if not await sleep_or_stop(
+                    self._clock,
+                    max(0.0, RENEW_INTERVAL_S - spent_s) if self._owns else CHECK_INTERVAL_S,
+                    stop,
+                ):
                     break
         finally:
             await self.step_down()
-            await task_set.end()
+            await task_set.cancel_all()
 
-    async def _attempt_with_timeout(self) -> None:
+    async def _acquire_or_renew_with_timeout(self) -> None:
         try:
-            async with asyncio.timeout(TRY_WITHIN_S), self._writing:
+            async with asyncio.timeout(ATTEMPT_TIMEOUT_S), self._write_lock:
                 await self._acquire_or_renew()
         except (CoordinationError, TimeoutError) as error:
             log.debug("lease not renewed: %s", error)
             if self._owns and not self.is_held():
-                self._mark_lost("it could not be renewed in time")
+                self._mark_lease_lost("it could not be renewed in time")
 
-    async def _run_master_duties(self) -> None:
-        """Write the journal of terms and move stream leaders. A slow link delays this, but never a renewal."""
-        if not self._owns:
-            return
+    async def _record_term_and_move_stream_leaders(self) -> None:
+        """Record this node's new term as master in the journal, and move JetStream stream leaders to other hosts.
+
+        A slow link delays this, but never a renewal. Failures are retried later.
+        """
+        await self._record_term()
         now = self._clock.monotonic()
+        if not self._owns or now < self._leaders_due:
+            return
+        self._leaders_due = now + LEADER_TRANSFER_INTERVAL_S
+        # If the master's host is lost, these buckets still have a leader and can be written at once.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(ATTEMPT_TIMEOUT_S):
+                for name in self._stream_leaders:
+                    await self._try_move_bucket_leader(name)
+
+    async def _record_term(self) -> None:
         try:
-            async with asyncio.timeout(TRY_WITHIN_S):
-                if self._unnoted is not None:
-                    since, how, former = self._unnoted
-                    await record_term(self._link, self._link.node_name, since, how, former)
-                    self._unnoted = None
-                if now >= self._leaders_due:
-                    self._leaders_due = now + LEADERS_EVERY_S
-                    # If the master's host is lost, these buckets still have a leader and can be written at once.
-                    for name in self._stream_leaders:
-                        await self._transfer_leadership(name)
+            async with asyncio.timeout(ATTEMPT_TIMEOUT_S), self._journal_lock:
+                if self._owns and self._unrecorded_term is not None:
+                    since, reason, former = self._unrecorded_term
+                    await record_master_term(self._link, self._link.node_name, since, reason, former)
+                    self._unrecorded_term = None
         except (CoordinationError, TimeoutError) as error:
             log.debug("the journal of terms is written later: %s", error)
 
-    async def _transfer_leadership(self, name: str) -> None:
+    async def _try_move_bucket_leader(self, bucket_name: str) -> None:
         try:
-            await self._link.transfer_leadership(name)
+            await self._link.transfer_leadership(bucket_name)
         except CoordinationError as error:
-            log.debug("the leader of %s was not moved: %s", name, error)
+            log.debug("the leader of %s was not moved: %s", bucket_name, error)
 
     async def _acquire_or_renew(self) -> None:
-        bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+        bucket = await self._link.open_bucket("lease", ttl_s=LEASE_TTL_S)
         now = self._clock.monotonic()
         if self._first_try_at is None:
             self._first_try_at = now + HEAD_START_S
         if self._owns:
             await self._renew(bucket)
-        elif now >= self._stepping_down_until and (self._former or now >= self._first_try_at):
-            await self._try_to_take(bucket)
+        elif now >= self._stepping_down_until and (self._last_holder or now >= self._first_try_at):
+            await self._try_acquire(bucket)
 
     async def _renew(self, bucket: Bucket) -> None:
         began = self._clock.monotonic()
-        revision = await self._overwrite(bucket, self._value())
+        revision = await self._replace_own_entry(bucket, self._encode_own_entry())
         if revision is None:
-            self._mark_lost("another node holds it")
+            self._mark_lease_lost("another node holds it")
         else:
             self._revision, self._renewed_at = revision, began
 
-    async def _overwrite(self, bucket: Bucket, value: bytes) -> int | None:
-        """The revision of `value`, which replaces this node's own entry; None when another node holds the lease."""
+    async def _replace_own_entry(self, bucket: Bucket, value: bytes) -> int | None:
+        """Replace this node's lease entry with `value` and return the new revision, or None if this node no longer
+        holds the lease.
+        """
         try:
             return await bucket.update(KEY, value, self._revision)
         except WrongRevision:
             entry = await bucket.get(KEY)
-            if entry is None or entry.value != self._value():
+            if entry is None or entry.value != self._encode_own_entry():
                 return None
-            # The answer to an earlier renewal was lost: the entry is this node's own, with an unknown revision.
+            # The response to an earlier renewal was lost: the entry is this node's own, with an unknown revision.
             return await bucket.update(KEY, value, entry.revision)
 
-    async def _try_to_take(self, bucket: Bucket) -> None:
+    async def _try_acquire(self, bucket: Bucket) -> None:
         began = self._clock.monotonic()
-        how: How = "free"
-        former = self._former  # the watch may deliver the new entry before the write returns
+        reason: How = "free"
+        former = self._last_holder  # the watch may deliver the new entry before the write returns
         try:
             if not self._seen_revision:
-                self._revision = await bucket.create(KEY, self._value())
+                self._revision = await bucket.create(KEY, self._encode_own_entry())
             elif self._is_available or began - self._seen_at >= TAKE_AFTER_S:
-                how = "handed over" if self._is_offered else "silence"
-                self._revision = await bucket.update(KEY, self._value(), self._seen_revision)
+                reason = "handed over" if self._is_offered else "silence"
+                self._revision = await bucket.update(KEY, self._encode_own_entry(), self._seen_revision)
             else:
                 return
         except (KeyTaken, WrongRevision):
-            await self._read_entry(bucket)
+            await self._read_current_lease_entry(bucket)
             return
         self._renewed_at, self._owns = began, True
         log.info("This node (%s) is the master now", self._link.node_name)
-        self._former = self._link.node_name
-        self._set_holder(self._link.node_name)
-        self._unnoted = (self._clock.now().timestamp(), how, former if former != self._link.node_name else "")
+        self._last_holder = self._link.node_name
+        self._set_holder_and_notify_listeners(self._link.node_name)
+        self._unrecorded_term = (
+            self._clock.now().timestamp(),
+            reason,
+            former if former != self._link.node_name else "",
+        )
 
-    async def _read_entry(self, bucket: Bucket) -> None:
-        """Reads the present entry, because the watch is behind."""
+    async def _read_current_lease_entry(self, bucket: Bucket) -> None:
+        """Read the lease entry directly from the bucket and update the known holder, because the bucket watch may lag
+        behind.
+        """
         entry = await bucket.get(KEY)
         if entry is not None and entry.revision > self._seen_revision:
-            self._apply_entry(entry)
+            self._update_holder_from_entry(entry)
         elif entry is None:
             self._seen_revision = 0
 
-    def _apply_entry(self, entry: BucketEntry) -> None:
+    def _update_holder_from_entry(self, entry: BucketEntry) -> None:
         self._seen_revision, self._seen_at = entry.revision, self._clock.monotonic()
         node, instance = _decode_holder(entry.value)
         self._is_offered = instance == OFFERED and node == self._link.node_name
-        self._is_available = self._is_offered or entry.value == self._value()
+        self._is_available = self._is_offered or entry.value == self._encode_own_entry()
         if instance != OFFERED and node is not None:
-            self._former = node
+            self._last_holder = node
         if not self._owns:
-            self._set_holder(node)
+            self._set_holder_and_notify_listeners(node)
 
-    def _mark_lost(self, why: str) -> None:
+    def _mark_lease_lost(self, reason: str) -> None:
         self._owns = False
-        log.warning("This node is no longer the master: %s", why)
-        self._set_holder(None)
+        log.warning("This node is no longer the master: %s", reason)
+        self._set_holder_and_notify_listeners(None)
 
-    def _value(self) -> bytes:
+    def _encode_own_entry(self) -> bytes:
         return _encode_holder(self._link.node_name, self._instance)
 
-    def _set_holder(self, holder: str | None) -> None:
+    def _set_holder_and_notify_listeners(self, holder: str | None) -> None:
         if holder != self._holder:
             self._holder = holder
             for listener in self._listeners:
                 listener(holder)
 
     async def step_down(self) -> None:
-        """Returns the lease, so that another candidate takes it at once."""
-        async with self._writing:
+        """Release the master lease, so that another candidate can take it immediately."""
+        await self._record_term()
+        async with self._write_lock:
             if not self._owns:
                 return
             self._owns = False
-            self._stepping_down_until = self._clock.monotonic() + LEASE_S
+            self._stepping_down_until = self._clock.monotonic() + LEASE_TTL_S
             try:
-                async with asyncio.timeout(TRY_WITHIN_S):
-                    bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+                async with asyncio.timeout(ATTEMPT_TIMEOUT_S):
+                    bucket = await self._link.open_bucket("lease", ttl_s=LEASE_TTL_S)
                     await bucket.delete(KEY, self._revision)
             except (CoordinationError, TimeoutError) as error:
                 log.debug("lease not returned, it expires: %s", error)
-            self._set_holder(None)
+            self._set_holder_and_notify_listeners(None)
 
-    async def offer_to(self, node: str) -> None:
-        """Offers the lease to `node`, which takes it at once. If it does not, other candidates take it after
-        TAKE_AFTER_S."""
-        async with self._writing:
+    async def hand_over_to(self, node: str) -> None:
+        """Hand the master lease over to `node`.
+
+        If that node does not take it, other candidates take it after TAKE_AFTER_S.
+        """
+        await self._record_term()
+        async with self._write_lock:
             if not self._owns:
                 return
             self._owns = False
-            self._stepping_down_until = self._clock.monotonic() + TAKE_AFTER_S + RENEW_S
-            bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
-            await self._overwrite(bucket, _encode_holder(node, OFFERED))
-            self._set_holder(None)
+            self._stepping_down_until = self._clock.monotonic() + TAKE_AFTER_S + RENEW_INTERVAL_S
+            bucket = await self._link.open_bucket("lease", ttl_s=LEASE_TTL_S)
+            await self._replace_own_entry(bucket, _encode_holder(node, OFFERED))
+            self._set_holder_and_notify_listeners(None)
 
-    async def _follow(self, stop: Stop) -> None:
-        await follow(self._clock, self._watch_table, stop, name="lease")
+    async def _watch_with_retries(self, stop: Stop) -> None:
+        await keep_bucket_watch_running(self._clock, self._follow_lease_holder_changes, stop, name="lease")
 
-    async def _watch_table(self, stop: Stop) -> None:
-        bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+    async def _follow_lease_holder_changes(self, stop: Stop) -> None:
+        bucket = await self._link.open_bucket("lease", ttl_s=LEASE_TTL_S)
         async for change in bucket.watch(stop):
             if isinstance(change, BucketEntry):
                 if change.revision > self._seen_revision:
-                    self._apply_entry(change)
+                    self._update_holder_from_entry(change)
             elif not isinstance(change, CaughtUp):
                 self._seen_revision = 0
                 if not self._owns:
-                    self._set_holder(None)
+                    self._set_holder_and_notify_listeners(None)
 
 
 def _encode_holder(node: str, instance: str) -> bytes:
@@ -310,7 +373,7 @@ def _encode_holder(node: str, instance: str) -> bytes:
 
 
 def _decode_holder(value: bytes) -> tuple[str | None, str]:
-    """The node and the instance of the lease; (None, "") for an unknown form."""
+    """Return the node name and instance ID in a lease entry, or (None, "") if the entry is malformed."""
     try:
         fields = json.loads(value)
         node, instance = fields["node"], fields["instance"]

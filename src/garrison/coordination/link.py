@@ -1,10 +1,10 @@
-"""The interface of the cluster engine for the rest of the product: tables, files, subjects and calls.
+"""The interface to the cluster engine (NATS JetStream): key-value buckets, file stores, publish/subscribe and RPC.
 
 `client.EngineLink` implements it. The tests have an in-memory version (`tests/support/memory_coordination.py`) that
 passes the same contract tests.
 
 Every operation raises `ClusterUnavailable` when no engine member answers within a few seconds. A write that raised it may
-still have happened. Read the entry, or repeat the write in a form that may be repeated: `put`, or `create` and
+still have happened. Read the entry, or repeat the write in an idempotent form: `put`, or `create` and
 `update`, whose `KeyTaken` or `WrongRevision` then needs a `get`.
 """
 
@@ -19,23 +19,25 @@ from garrison.core.errors import CoordinationError
 from garrison.core.tasks import Stop
 
 MAX_VALUE_BYTES = 1 << 20
-"""Longest value of a bucket, message of a subject, and request or answer of a call. Files may be longer."""
+"""The maximum size of a bucket value, a published message, or an RPC request or response. Files may be larger."""
 
 MAX_FILE_BYTES = 64 << 20
-"""Longest content of a file store."""
+"""The maximum size of one file in a file store."""
 
 MAX_KEY_BYTES = 512
-"""Longest key in UTF-8."""
+"""The maximum size of a bucket key in UTF-8."""
 
-MAX_TOGETHER = 900
-"""Keys in one `Bucket.write`; the engine takes 1,000."""
+MAX_BATCH_KEYS = 900
+"""The maximum number of keys in one atomic `Bucket.write`. JetStream accepts 1,000."""
 
-UNWATCHED = "~"
-"""Prefix of keys that `watch` and `entries` skip; only `get` reads them."""
+UNWATCHED_PREFIX = "~"
+"""The prefix of keys that `watch` and `list_entries` skip; only `get` reads them."""
 
 
-def check_size(data: bytes) -> None:
-    """Raises `CoordinationError` for data that is longer than MAX_VALUE_BYTES."""
+def require_within_max_value_size(data: bytes) -> None:
+    """Raise `CoordinationError` if `data` is larger than MAX_VALUE_BYTES, the limit for one bucket value or NATS
+    message.
+    """
     if len(data) > MAX_VALUE_BYTES:
         raise CoordinationError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
 
@@ -51,7 +53,7 @@ class BucketEntry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Removed:
-    """`key` was deleted or expired. `revision` is 0 when that happened while the watch was interrupted."""
+    """A watch event: `key` was deleted or expired. `revision` is 0 if that happened while the watch was interrupted."""
 
     key: str
     revision: int
@@ -59,8 +61,10 @@ class Removed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BucketWrite:
-    """One of several writes. `value` None deletes the key. `revision` is the expected present revision, 0 for no
-    entry."""
+    """One write in an atomic batch.
+
+    A `value` of None deletes the key. `revision` is the expected current revision, or 0 if the key must not exist.
+    """
 
     key: str
     value: bytes | None
@@ -69,107 +73,136 @@ class BucketWrite:
 
 @dataclass(frozen=True, slots=True)
 class CaughtUp:
-    """All present entries were delivered. Changes follow."""
+    """A watch event: all existing entries have been delivered, and live changes follow."""
 
 
 Change = BucketEntry | Removed | CaughtUp
 
 Begins = Callable[[], Awaitable[bool]]
-"""A watch calls this after each new connection to the engine. False ends the watch."""
+"""A callback that a watch runs after each new connection to the cluster engine. Returning False ends the watch."""
 
 Answer = Callable[[bytes], Awaitable[bytes]]
-"""Answers one call. A `Refused` travels back to the caller."""
+"""An RPC handler that takes the request and returns the response.
+
+A `Refused` that it raises is sent back to the caller.
+"""
 
 
 class Bucket(Protocol):
     """A replicated table of keys and values. Keys are any text of 1 to MAX_KEY_BYTES bytes."""
 
     async def get(self, key: str) -> BucketEntry | None:
-        """The present entry of `key`; None when there is none."""
+        """Return the current entry of `key`, or None if the key does not exist."""
         ...
 
     async def create(self, key: str, value: bytes) -> int:
-        """The revision of the new entry; `KeyTaken` when `key` exists."""
+        """Create the entry and return its revision. Raises `KeyTaken` if `key` already exists."""
         ...
 
     async def put(self, key: str, value: bytes) -> int:
-        """The revision of the entry. Replaces any present entry."""
+        """Create or overwrite the entry of `key`, and return its new revision."""
         ...
 
     async def update(self, key: str, value: bytes, revision: int) -> int:
-        """New revision; `WrongRevision` unless the present entry has exactly `revision`."""
+        """Overwrite the entry of `key` by compare-and-set, and return its new revision.
+
+        Raises `WrongRevision` unless the current revision is `revision`.
+        """
         ...
 
     async def delete(self, key: str, revision: int | None = None) -> None:
-        """Deletes `key`. `WrongRevision` when `revision` is given and is not the present one."""
+        """Delete `key`. Raises `WrongRevision` if `revision` is given and is not the current revision."""
         ...
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
-        """The revisions of `writes`. All of them happen, or none with `Conflict`. At most MAX_TOGETHER different
-        keys."""
+        """Apply up to MAX_BATCH_KEYS writes to distinct keys atomically, and return their revisions.
+
+        Raises `Conflict` and writes nothing if an expected revision is outdated.
+        """
         ...
 
-    async def entries(self) -> list[BucketEntry]:
-        """All present entries except unwatched ones, by key."""
+    async def list_entries(self) -> list[BucketEntry]:
+        """Return all current entries sorted by key, except those whose key begins with UNWATCHED_PREFIX."""
         ...
 
     def watch(
-        self, stop: Stop, after: int = 0, known: Iterable[str] = (), begins: Begins | None = None
+        self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None
     ) -> AsyncIterator[Change]:
-        """All entries except unwatched ones by revision, then `CaughtUp`, then changes in order, until `stop`.
+        """Yield all entries in revision order, then `CaughtUp`, then live changes, until `stop` is set.
 
-        A caller that has the bucket as of the revision `after` passes the keys that it knows, and gets only the
-        changes since then.
+        Keys with UNWATCHED_PREFIX are skipped.
 
-        The watch survives the loss of the engine. It then delivers all entries again, a `Removed` for each deleted
-        key, and `CaughtUp`. A reader that applies all changes is therefore correct at every `CaughtUp`.
+        To resume from a local copy, pass its revision as `after` and its keys as `known_keys`. The watch then yields
+        only later changes.
 
-        `begins` runs before each such set of entries, including the first. The watch ends when it returns False.
+        After a reconnect to the cluster engine, the watch yields all entries again, a `Removed` for each deleted key,
+        and `CaughtUp`. So the caller's copy is up to date at every `CaughtUp`.
+
+        `on_connect` runs after every connection, including the first. If the callback returns False, the watch ends.
         """
         ...
 
 
 class FileStore(Protocol):
-    """Contents by their SHA-256 (lower-case hex), which `get` checks. Both directions have no deadline."""
+    """A replicated store of files, addressed by their SHA-256 digest in lower-case hex.
+
+    Uploads and downloads have no overall deadline.
+    """
 
     async def put(self, content: bytes) -> str:
-        """Stores `content` and returns its digest. A second time changes nothing."""
+        """Store `content` and return its SHA-256 digest. Storing the same content again changes nothing."""
         ...
 
     async def get(self, digest: str) -> bytes:
-        """The content; `CoordinationError` when it is absent or does not have that digest."""
+        """Return the content with this SHA-256 digest.
+
+        Raises `CoordinationError` if it is absent or does not match the digest.
+        """
         ...
 
     async def delete(self, digest: str) -> None:
-        """Deletes the content."""
+        """Delete the stored file with this SHA-256 digest."""
         ...
 
 
 class ClusterLink(Protocol):
-    """One node's connection to the engine."""
+    """One node's access to the cluster engine (NATS JetStream): key-value buckets, file stores, publish/subscribe and
+    RPC.
+    """
 
     node_name: str
     transfers: Transfers
-    """Paces all large data on this connection."""
+    """Paces all large data transfers on this connection."""
 
     def is_connected(self) -> bool:
-        """True while a member is reached; operations may still raise `ClusterUnavailable` without a majority."""
+        """Return True while connected to a cluster engine member.
+
+        Without a quorum, operations may still raise `ClusterUnavailable`.
+        """
         ...
 
-    async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
-        """The bucket `name` (letters, digits, `_`, `-`), created when absent. Entries expire after `ttl_s`."""
+    async def open_bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
+        """Return the key-value bucket `name` (letters, digits, `_`, `-`), and create it if needed.
+
+        Its entries expire after `ttl_s`.
+        """
         ...
 
-    async def files(self, name: str) -> FileStore:
-        """The file store `name`, created when absent."""
+    async def open_file_store(self, name: str) -> FileStore:
+        """Return the file store `name`, and create it if needed."""
         ...
 
     async def publish(self, subject: str, data: bytes) -> None:
-        """Sends to all present subscribers without a confirmation. `ClusterUnavailable` while not connected."""
+        """Publish `data` to the current subscribers of `subject`, without acknowledgment.
+
+        Raises `ClusterUnavailable` while disconnected.
+        """
         ...
 
     def subscribe(self, subject: str, stop: Stop) -> AsyncIterator[tuple[str, bytes]]:
-        """(subject, data) of each published message until `stop`. `*` and `>` match as in NATS.
+        """Yield (subject, data) for each message published on `subject`, until `stop` is set.
+
+        The NATS wildcards `*` and `>` are allowed.
 
         The queue is bounded: the oldest message is dropped and counted. Messages are lost while this node is not
         connected.
@@ -177,16 +210,18 @@ class ClusterLink(Protocol):
         ...
 
     async def call(self, node: str, command: str, data: bytes, timeout_s: float) -> bytes:
-        """The answer of `node` to `command`.
+        """Call the RPC `command` on `node` and return its response.
 
-        `Refused` is the refusal of that node, `NodeUnavailable` its absence, `CoordinationError` its failure.
+        Raises `Refused` if the node refuses, `NodeUnavailable` if it is unreachable, and `CoordinationError` if it fails.
         """
         ...
 
     async def transfer_leadership(self, bucket: str) -> None:
-        """Move the leader of `bucket` to the nearest other member, so that the loss of this host interrupts less."""
+        """Move the JetStream leader of `bucket` away from this node, so that a failure of this host causes less
+        disruption.
+        """
         ...
 
-    def serve(self, command: str, answer: Answer) -> None:
-        """Answers calls of `command` with `answer`. Other commands are refused and counted."""
+    def register_handler(self, command: str, handler: Answer) -> None:
+        """Register `handler` for RPC calls of `command`. Calls of unregistered commands are refused and counted."""
         ...

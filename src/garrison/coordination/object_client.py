@@ -1,9 +1,9 @@
-"""Reads and writes the chunks of one object in the engine, for `transfer`.
+"""Reads and writes the chunks of one object in a NATS object store, on behalf of the `transfer` module.
 
     $O.<store>.C.<nuid>     the chunks, in order
-    $O.<store>.M.<name>     the description, written last
+    $O.<store>.M.<name>     the metadata, written last
 
-The client library sends and asks for a whole object at once, which blocks a slow connection until it is cut.
+The client library sends and requests a whole object at once, which blocks a slow connection until it is cut.
 Source: NATS ADR-20.
 """
 
@@ -22,7 +22,7 @@ from nats.aio.subscription import Subscription
 from garrison.coordination.connection import EngineConnection
 from garrison.coordination.session import READY_WAIT_S, EngineSession
 from garrison.coordination.stream_reader import (
-    END_WITHIN_S,
+    CONSUMER_DELETE_TIMEOUT_S,
     add_pull_consumer,
     close_consumer,
     parse_delivery_info,
@@ -30,25 +30,36 @@ from garrison.coordination.stream_reader import (
 )
 from garrison.coordination.transfer import Chunk
 from garrison.core.errors import ClusterUnavailable, CoordinationError
-from garrison.core.tasks import run_all
+from garrison.core.tasks import run_concurrently
 
 log = logging.getLogger(__name__)
 
 CHUNK_BYTES = 16 << 10
-"""One message of an object. Other messages wait behind it: for one second at 128 kbit/s. 0.3.0 wrote 128 KiB."""
+"""Size of one chunk message.
+
+Other messages wait behind a chunk, for one second at 128 kbit/s. Version 0.3.0 wrote 128 KiB.
+"""
 
 MIN_LOCAL_BYTES = 256 << 10
-"""An object of this size is read from the connected member, and written with that member as the leader."""
+"""The object size from which transfers prefer the NATS server that this node is connected to.
+
+Downloads read from that server, and uploads first make it the stream leader.
+"""
 
 MAX_LAG = 2
-"""Entries by which a member may be behind before a writer waits. Replication has no flow control, and all tables share
-its connection."""
+"""Number of entries by which a replica may lag before a writer waits.
+
+Replication has no flow control, and all tables share its connection.
+"""
 
 CATCHING_UP_LAG, SILENT_S = 64, 4.0
-"""A writer does not wait for a member that is further behind or silent for longer, because that member was away."""
+"""An upload does not wait for a replica that lags by this many entries or was silent for SILENT_S.
+
+Such a replica was offline and is still catching up.
+"""
 
 LAG_POLL_S = 0.05
-"""Pause between two looks at the members. Each look sends a request to all of them, also over the slow link."""
+"""Interval between two polls of the replication lag. Each poll sends a request to all members, also over a slow link."""
 
 
 class ObjectReader:
@@ -68,29 +79,34 @@ class ObjectReader:
         self._open: tuple[EngineSession, str, Subscription] | None = None
 
     async def prepare(self, offset: int) -> None:
-        """Create a consumer that begins at the offset."""
+        """Prepare to download the object from byte `offset` on, by creating a JetStream pull consumer at that chunk."""
         await self.close()
         del self._sequences[offset // self._chunk_bytes :]
         expected: deque[asyncio.Future[Msg]] = deque()
         self._expected, self._requested = expected, 0
-        session = self._connection.session()
+        session = self._connection.require_session()
 
-        async def take(message: Msg) -> None:
+        async def resolve_next_chunk_future(message: Msg) -> None:
             if expected and not (future := expected.popleft()).done():
                 future.set_result(message)
 
-        with session.operation(f"reading from {self._stream}"):
+        with session.translate_errors(f"reading from {self._stream}"):
             after = self._sequences[-1] if self._sequences else 0
             is_near = self._size_bytes >= MIN_LOCAL_BYTES
-            consumer = await add_pull_consumer(session, self._stream, self._subject, after, is_near=is_near)
+            consumer = await add_pull_consumer(
+                session, self._stream, self._subject, after, prefer_local=is_near
+            )
             self._open = (
                 session,
                 consumer.name,
-                await session.client.subscribe(session.client.new_inbox(), cb=take),
+                await session.client.subscribe(session.client.new_inbox(), cb=resolve_next_chunk_future),
             )
 
     async def move(self, offset: int, length: int, timeout_s: float) -> Chunk:
-        """See `transfer.Move`. The calls come in the order of their offsets."""
+        """Download `length` bytes of the object from `offset`; implements `transfer.Move`.
+
+        Calls must come in offset order.
+        """
         assert self._open is not None
         session, consumer, subscription = self._open
         count = -(-length // self._chunk_bytes)
@@ -98,10 +114,10 @@ class ObjectReader:
         self._expected.extend(futures)
         numbers = range(self._requested + 1, self._requested + count + 1)
         self._requested += count
-        with session.operation(f"reading from {self._stream}"):
+        with session.translate_errors(f"reading from {self._stream}"):
             subject = pull_subject(self._stream, consumer)
             await session.client.publish(subject, b"%d" % count, reply=subscription.subject)
-            await session.wait_for(asyncio.wait(futures), timeout_s)
+            await session.wait_unless_disconnected(asyncio.wait(futures), timeout_s)
         messages: list[Msg] = [future.result() for future in futures]
         sequences = [parse_delivery_info(message.reply) for message in messages]
         if [number for _, number, _ in sequences] != list(numbers):
@@ -112,14 +128,17 @@ class ObjectReader:
         return Chunk(b"".join(message.data for message in messages), self._size_bytes)
 
     async def close(self) -> None:
-        """Delete the consumer."""
+        """Delete this reader's pull consumer and cancel its subscription."""
         if self._open is not None:
             (session, consumer, subscription), self._open = self._open, None
             await close_consumer(session, self._stream, consumer, subscription)
 
 
 class ObjectWriter:
-    """Writes `content` as chunks on `subject`, at the pace of the slowest member."""
+    """Uploads `content` to the NATS object store as chunks on `subject`.
+
+    It slows down to the pace of the slowest replica.
+    """
 
     def __init__(self, connection: EngineConnection, stream: str, subject: str, content: bytes) -> None:
         self._connection = connection
@@ -128,31 +147,39 @@ class ObjectWriter:
         self._content = content
         self._polling = asyncio.Lock()
         self._sequences: dict[int, int] = {}
-        """Offset -> the chunk's sequence in the stream."""
+        """Maps the byte offset of each chunk to its sequence number in the stream."""
 
     async def prepare(self, offset: int) -> None:
-        """Delete the chunks from the offset on. The engine may have stored some of them, and lost others."""
-        session = self._connection.session()
+        """Prepare to resume the upload at `offset` by deleting later chunks.
+
+        After an interruption, the cluster engine may have stored only some of the later chunks.
+        """
+        session = self._connection.require_session()
         if self._connection.replicas > 1 and len(self._content) - offset >= MIN_LOCAL_BYTES:
-            with session.operation(f"moving the leader of {self._stream}"):
-                await session.wait_for(self._move_leader_here(session), READY_WAIT_S)
-        with session.operation(f"writing to {self._stream}"), suppress(nats.js.errors.NotFoundError):
+            with session.translate_errors(f"moving the leader of {self._stream}"):
+                await session.wait_unless_disconnected(
+                    self._make_connected_member_leader(session), READY_WAIT_S
+                )
+        with session.translate_errors(f"writing to {self._stream}"), suppress(nats.js.errors.NotFoundError):
             while offset:
                 last = await session.streams.get_last_msg(self._stream, self._subject)
                 if last.seq is None or last.seq <= self._sequences[offset - CHUNK_BYTES]:
                     break
                 await session.streams.delete_msg(self._stream, last.seq)
 
-    async def _move_leader_here(self, session: EngineSession) -> None:
-        """Make the connected member the leader, if it is up to date.
+    async def _make_connected_member_leader(self, session: EngineSession) -> None:
+        """Make the connected member the stream leader, if its replica is up to date.
 
-        The leader sends a copy to each other member. A distant leader would send the object back over its link twice.
+        The leader sends a copy of each chunk to every other member. With a distant leader, the object would travel back
+        over the slow link twice.
         """
-        here = session.client.server_name
+        server_name = session.client.server_name
         cluster = (await session.streams.stream_info(self._stream)).cluster
-        if cluster is None or not any(peer.name == here and peer.current for peer in cluster.replicas or ()):
+        if cluster is None or not any(
+            peer.name == server_name and peer.current for peer in cluster.replicas or ()
+        ):
             return
-        await session.move_leader(self._stream, to=here)
+        await session.move_stream_leader(self._stream, to=server_name)
         while True:
             await asyncio.sleep(LAG_POLL_S)
             with suppress(nats.errors.TimeoutError):  # no member answers between two leaders
@@ -161,19 +188,24 @@ class ObjectWriter:
                     return
 
     async def move(self, offset: int, length: int, timeout_s: float) -> Chunk:
-        """See `transfer.Move`. The calls come in the order of their offsets."""
-        session = self._connection.session()
+        """Upload `length` bytes of the content from `offset`; implements `transfer.Move`.
 
-        async def write(at: int) -> None:
-            chunk = self._content[at : at + CHUNK_BYTES]
-            self._sequences[at] = (await session.streams.publish(self._subject, chunk, timeout_s)).seq
+        Calls must come in offset order.
+        """
+        session = self._connection.require_session()
 
-        with session.operation(f"writing to {self._stream}"):
-            writes = map(write, range(offset, offset + length, CHUNK_BYTES))
-            await session.wait_for(run_all(*writes, name="chunks"), timeout_s)
+        async def write_chunk(chunk_offset: int) -> None:
+            chunk = self._content[chunk_offset : chunk_offset + CHUNK_BYTES]
+            self._sequences[chunk_offset] = (
+                await session.streams.publish(self._subject, chunk, timeout_s)
+            ).seq
+
+        with session.translate_errors(f"writing to {self._stream}"):
+            writes = map(write_chunk, range(offset, offset + length, CHUNK_BYTES))
+            await session.wait_unless_disconnected(run_concurrently(*writes, name="chunks"), timeout_s)
             if self._connection.replicas > 1 and len(self._content) > CHUNK_BYTES:
                 async with self._polling:
-                    await session.wait_for(self._wait_until_replicated(session), timeout_s)
+                    await session.wait_unless_disconnected(self._wait_until_replicated(session), timeout_s)
         return Chunk(self._content[offset : offset + length], len(self._content))
 
     async def _wait_until_replicated(self, session: EngineSession) -> None:
@@ -186,8 +218,11 @@ class ObjectWriter:
                 return
             await asyncio.sleep(LAG_POLL_S)
 
-    async def count_chunks(self, session: EngineSession) -> int:
-        """Return the number of chunks; `CoordinationError` unless the engine has exactly those, in order."""
+    async def verify_and_count_chunks(self, session: EngineSession) -> int:
+        """Return the number of chunks written.
+
+        Raises `CoordinationError` unless the stream holds exactly those chunks, in order.
+        """
         sequences = [sequence for _, sequence in sorted(self._sequences.items())]
         if len(sequences) > 1:
             stored = (await session.streams.stream_info(self._stream, self._subject)).state.subjects or {}
@@ -195,13 +230,14 @@ class ObjectWriter:
                 raise CoordinationError(f"{self._stream} did not store the chunks of a file in order")
         return len(sequences)
 
-    async def discard(self) -> None:
-        """Delete the chunks of an unfinished object, if the engine answers soon."""
+    async def delete_uploaded_chunks(self) -> None:
+        """Delete the chunks of an unfinished upload. Give up if the cluster engine does not respond quickly."""
         try:
-            session = self._connection.session()
-            with session.operation(f"deleting from {self._stream}"):
-                await session.wait_for(
-                    session.streams.purge_stream(self._stream, subject=self._subject), 4 * END_WITHIN_S
+            session = self._connection.require_session()
+            with session.translate_errors(f"deleting from {self._stream}"):
+                await session.wait_unless_disconnected(
+                    session.streams.purge_stream(self._stream, subject=self._subject),
+                    4 * CONSUMER_DELETE_TIMEOUT_S,
                 )
         except CoordinationError as error:
             log.debug("The chunks of an unfinished file stay in the engine: %s", error)

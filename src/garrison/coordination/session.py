@@ -1,7 +1,7 @@
-"""One connection to one engine member, from the handshake to its loss, and the meaning of its errors.
+"""Manages one connection to one cluster engine member (NATS server), and translates the client library's errors.
 
-A lost session never returns. The link opens a new one, perhaps to another member, and all watches and subscriptions
-begin again on it. So no message is buffered while the engine is away, and no lost consumer looks alive.
+A lost session never reconnects. The link opens a new one, perhaps to another member, and all watches and subscriptions
+restart on it. So no message is buffered while the engine is unavailable, and no lost consumer looks alive.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from garrison.coordination.transport import AllAddressesTransport
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, StoreError
 from garrison.core.rpc import encode
-from garrison.core.tasks import first_of
+from garrison.core.tasks import wait_for_first
 
 T = TypeVar("T")
 
 OPERATION_TIMEOUT_S = 5.0
-"""Time for one operation of the engine, including the write to its disks."""
+"""Timeout for one cluster engine operation, including the write to disk."""
 
 CONNECT_TIMEOUT_S = 4.0
 
@@ -38,63 +38,68 @@ READY_WAIT_S = 10.0
 
 PING_INTERVAL_S = 4
 
-_LOSING_S = 15.0
-"""Time without any successful operation after which the node leaves a member."""
+_MAX_FAILING_S = 15.0
+"""Time without any successful operation after which the session counts as lost."""
 
-NOT_TOGETHER = frozenset({10174, 10176, 10210})
-"""The engine did not store a batch: the stream does not support it yet, its leader changed, or there are too many
-batches."""
+BATCH_REJECTED_CODES = frozenset({10174, 10176, 10210})
+"""JetStream error codes for a rejected atomic batch: the stream does not support batches yet, its leader changed, or
+there are too many batches.
+"""
 
-STILL_UNDER_WAY = 10158
-"""The engine is still storing the first copy of a repeated message."""
+DUPLICATE_IN_PROGRESS = 10158
+"""JetStream error code: the first copy of a resent message is still being stored."""
 
-_AWAY_CODES = frozenset({10008, 10074, 10005, 10009, 10023, 10117, 10118, STILL_UNDER_WAY}) | NOT_TOGETHER
+_UNAVAILABLE_CODES = (
+    frozenset({10008, 10074, 10005, 10009, 10023, 10117, 10118, DUPLICATE_IN_PROGRESS}) | BATCH_REJECTED_CODES
+)
 """JetStream is temporarily unavailable, has no suitable peers or no leader, or lacks resources."""
 
 STREAM_ABSENT = 10059
 MESSAGE_ABSENT = 10037
 WRONG_LAST_SEQUENCE = frozenset({10071, 10164})
-_OTHER_CONFIGURATION = 10058
+_STREAM_CONFIG_MISMATCH = 10058
 
 
 class Unreachable(ConnectionError):
-    """There is no connection to a member. The text is the reason for the log."""
+    """A cluster engine member cannot be reached. The message gives the reason, for the log."""
 
 
 class IdentityRejected(Unreachable):
     """The member runs, but the node and the member do not accept each other's certificate."""
 
 
-_OF_A_WRITE = tuple(
+_WRITE_HEADER_PREFIXES = tuple(
     b"NATS/1.0\r\n" + name
     for name in (b"Nats-Batch-Id:", b"Nats-Expected-Last-Subject-Sequence:", b"Nats-Msg-Id:")
 )
 
 
 class EngineClient(Client):
-    """The library's client with a faster parser of headers.
+    """The nats-py client with a faster header parser.
 
     A node with 100,000 agents reads as many messages at its start, and each has headers. Headers that only describe
     the write are not read at all.
     """
 
     async def _process_msg(self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes) -> None:
-        self._pings_outstanding = 0  # on a slow link, the answer to a ping waits behind these messages
+        self._pings_outstanding = 0  # on a slow link, the response to a ping waits behind these messages
         await super()._process_msg(sid, subject, reply, data, headers)
 
     @property
     def server_name(self) -> str:
-        """The name of the connected member, as the engine writes it."""
+        """The NATS server name of the connected member."""
         return str(self._server_info.get("server_name", ""))
 
     def local_address(self) -> str:
-        """This host's address on the connection; empty when it is closed."""
+        """Return the local IP address of the connection, or an empty string if it is closed."""
         writer = getattr(self._transport, "_io_writer", None)
-        place = writer.get_extra_info("sockname") if writer is not None else None
-        return str(place[0]) if place else ""
+        sockname = writer.get_extra_info("sockname") if writer is not None else None
+        return str(sockname[0]) if sockname else ""
 
     async def _process_headers(self, headers: bytes | None) -> dict[str, str] | None:
-        if headers is None or (headers.startswith(_OF_A_WRITE) and b"\r\nKV-Operation:" not in headers):
+        if headers is None or (
+            headers.startswith(_WRITE_HEADER_PREFIXES) and b"\r\nKV-Operation:" not in headers
+        ):
             return None
         return await super()._process_headers(headers)
 
@@ -105,7 +110,7 @@ class EngineClient(Client):
 
 
 class EngineSession:
-    """A live connection. `lost` is set when it is gone for good."""
+    """A live connection to one cluster engine member. The `lost` event is set when the connection is permanently gone."""
 
     def __init__(self, client: EngineClient, member: str, clock: Clock) -> None:
         self.client = client
@@ -115,90 +120,103 @@ class EngineSession:
         self._clock = clock
         self._failing_since: float | None = None
         self._batches = count(1)
-        self._own = client.new_inbox().rpartition(".")[2]
+        self._batch_id_prefix = client.new_inbox().rpartition(".")[2]
 
     def next_batch_id(self) -> str:
-        """A unique name for a batch of messages."""
-        return f"{self._own}-{next(self._batches)}"
+        """Return a new unique id for a batch of messages."""
+        return f"{self._batch_id_prefix}-{next(self._batches)}"
 
     @contextmanager
-    def operation(self, what: str) -> Iterator[None]:
-        """Converts the client library's errors inside the block. A member that fails for too long is left."""
+    def translate_errors(self, description: str) -> Iterator[None]:
+        """Convert NATS client errors inside the block to `ClusterUnavailable` or `CoordinationError`.
+
+        Mark the session as lost if the member stays unavailable for too long.
+        """
         try:
             yield
-        except _AWAY_ERRORS as error:
-            self._record_failure()
+        except _UNAVAILABLE_ERRORS as error:
+            self._mark_lost_if_failing_too_long()
             raise ClusterUnavailable(
-                f"{what}: the cluster engine does not answer ({_describe_error(error)})"
+                f"{description}: the cluster engine does not answer ({_describe_error(error)})"
             ) from error
         except nats.js.errors.APIError as error:
-            if error.code == 503 or error.err_code in _AWAY_CODES:
-                self._record_failure()
+            if error.code == 503 or error.err_code in _UNAVAILABLE_CODES:
+                self._mark_lost_if_failing_too_long()
                 raise ClusterUnavailable(
-                    f"{what}: the cluster engine is not ready ({_describe_error(error)})"
+                    f"{description}: the cluster engine is not ready ({_describe_error(error)})"
                 ) from error
             raise CoordinationError(
-                f"{what}: the cluster engine refused ({_describe_error(error)})"
+                f"{description}: the cluster engine refused ({_describe_error(error)})"
             ) from error
         except nats.errors.Error as error:
-            raise CoordinationError(f"{what}: {_describe_error(error)}") from error
+            raise CoordinationError(f"{description}: {_describe_error(error)}") from error
         except GarrisonError:
             raise
         else:
             self._failing_since = None
 
-    async def wait_for(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
-        """The result of `work`, inside `operation`. Ends at a loss of the connection, which the library does not."""
+    async def wait_unless_disconnected(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
+        """Await `work` with a timeout and return its result.
 
-        async def fail_at_loss() -> None:
+        Raise at once if the connection is lost, because the NATS client would keep waiting.
+
+        Call it inside `translate_errors`.
+        """
+
+        async def raise_on_connection_loss() -> None:
             await self.lost.wait()
             raise nats.errors.ConnectionClosedError
 
         async with asyncio.timeout(timeout_s):
-            result: T = (await first_of(work, fail_at_loss())).result()
+            result: T = (await wait_for_first(work, raise_on_connection_loss())).result()
         return result
 
-    def _record_failure(self) -> None:
+    def _mark_lost_if_failing_too_long(self) -> None:
         now = self._clock.monotonic()
         if self._failing_since is None:
             self._failing_since = now
-        elif now - self._failing_since >= _LOSING_S:
+        elif now - self._failing_since >= _MAX_FAILING_S:
             self.lost.set()
 
     async def ensure_stream(self, config: StreamConfig) -> None:
-        """Creates the stream when it is absent. An existing one keeps its number of replicas.
+        """Create the JetStream stream, or update its configuration. An existing stream keeps its number of replicas.
 
         Waits up to READY_WAIT_S for an engine that elects its leader, then raises `ClusterUnavailable`.
         """
-        until = self._clock.monotonic() + READY_WAIT_S
+        deadline = self._clock.monotonic() + READY_WAIT_S
         while True:
             try:
-                with self.operation(f"creating {config.name}"):
-                    await self._make_stream(config)
+                with self.translate_errors(f"creating {config.name}"):
+                    await self._create_or_update_stream(config)
                 return
             except ClusterUnavailable:
-                if self.lost.is_set() or self._clock.monotonic() >= until:
+                if self.lost.is_set() or self._clock.monotonic() >= deadline:
                     raise
                 await self._clock.sleep(0.25)
 
-    async def _make_stream(self, config: StreamConfig) -> None:
+    async def _create_or_update_stream(self, config: StreamConfig) -> None:
         try:
             await self.streams.add_stream(config)
         except nats.js.errors.APIError as error:
-            if error.err_code != _OTHER_CONFIGURATION:
+            if error.err_code != _STREAM_CONFIG_MISMATCH:
                 raise
             # Another version created it, or the cluster had another number of members then. The master changes the number
             # of replicas once all members are there.
-            present = (await self.streams.stream_info(str(config.name))).config.num_replicas
-            await self.streams.update_stream(config.evolve(num_replicas=present))
+            replica_count = (await self.streams.stream_info(str(config.name))).config.num_replicas
+            await self.streams.update_stream(config.evolve(num_replicas=replica_count))
 
-    async def move_leader(self, stream: str, *, to: str = "") -> None:
-        """Asks the stream's leader to hand over to the member `to`, or to any. Call it inside `operation`."""
+    async def move_stream_leader(self, stream: str, *, to: str = "") -> None:
+        """Ask the leader of a JetStream stream to step down.
+
+        `to` names the preferred new leader. If `to` is empty, any member may take over.
+
+        Call it inside `translate_errors`.
+        """
         request = encode({"placement": {"preferred": to}}) if to else b""
         await self.client.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", request, OPERATION_TIMEOUT_S)
 
     async def close(self) -> None:
-        """Closes the connection and sets `lost`."""
+        """Close the connection and set the `lost` event."""
         self.lost.set()
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -207,7 +225,7 @@ class EngineSession:
             pass  # the connection is closed anyway
 
 
-_AWAY_ERRORS = (
+_UNAVAILABLE_ERRORS = (
     TimeoutError,
     OSError,
     nats.errors.TimeoutError,
@@ -233,16 +251,19 @@ def _describe_error(error: BaseException) -> str:
 async def open_session(
     member: str, node_name: str, context: ssl.SSLContext, clock: Clock, inbox: str | None = None
 ) -> EngineSession:
-    """A session with `member` (`host:port`); `Unreachable` with the reason."""
+    """Connect to the cluster engine `member` (`host:port`) and return the session.
+
+    Raises `Unreachable` with the reason on failure.
+    """
     client = EngineClient()
     client._transport = AllAddressesTransport()
     failures: list[BaseException] = []
     session = EngineSession(client, member, clock)
 
-    async def closed() -> None:
+    async def mark_session_lost() -> None:
         session.lost.set()
 
-    async def failed(error: BaseException) -> None:
+    async def remember_recent_error(error: BaseException) -> None:
         del failures[:-1]
         failures.append(error)
 
@@ -260,8 +281,8 @@ async def open_session(
                 ping_interval=PING_INTERVAL_S,
                 max_outstanding_pings=2,
                 inbox_prefix=inbox or "_INBOX",
-                closed_cb=closed,
-                error_cb=failed,
+                closed_cb=mark_session_lost,
+                error_cb=remember_recent_error,
             )
     except (OSError, TimeoutError, nats.errors.Error) as error:
         await session.close()
@@ -291,8 +312,10 @@ def _describe_connect_error(error: BaseException) -> str:
     return type(error).__name__
 
 
-def client_context(files: IdentityFiles) -> ssl.SSLContext:
-    """The TLS settings of a client of the engine: TLS 1.3, this node's certificate, and only the cluster's authority."""
+def build_client_tls_context(files: IdentityFiles) -> ssl.SSLContext:
+    """Return the TLS context for a cluster engine client: TLS 1.3, this node's certificate, and trust in the cluster's
+    CA only.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     try:

@@ -1,6 +1,6 @@
-"""Stores messages in a stream of the engine: one alone, or several together or none.
+"""Stores messages in a JetStream stream, either singly or as an atomic batch.
 
-A leader that steps down loses messages without an answer. Each message therefore has an id, and is sent again with the
+A leader that steps down loses messages without a response. Each message therefore has an id, and is sent again with the
 same id. The engine stores it once.
 Source: NATS ADR-50 (atomic batches).
 """
@@ -14,70 +14,81 @@ import nats.errors
 import nats.js.errors
 import orjson
 
-from garrison.coordination.session import OPERATION_TIMEOUT_S, STILL_UNDER_WAY, EngineSession
+from garrison.coordination.session import DUPLICATE_IN_PROGRESS, OPERATION_TIMEOUT_S, EngineSession
 
 Message = tuple[str, bytes, dict[str, str]]
-"""Subject, value and headers."""
+"""A message to store: its subject, value and headers."""
 
 LEADER_PAUSES_S = (0.05, 0.1, 0.2, 0.4)
-"""Pauses between tries while a stream has no leader, because the master often asks a leader to step down."""
+"""The backoff delays for publishing while a JetStream stream has no leader.
 
-_ANSWERED_S = 1.0
-"""Time to wait for an answer before the message is sent again."""
+This is common, because the master often asks a stream leader to step down.
+"""
 
-_SENT_AGAIN = 2
-"""Short tries before the last long one."""
+_ACK_TIMEOUT_S = 1.0
+"""Time to wait for the publish acknowledgement before the message is sent again."""
+
+_SHORT_ATTEMPTS = 2
+"""Number of publish attempts with a short timeout before the final attempt with a long timeout."""
 
 
 async def store_messages(session: EngineSession, messages: Sequence[Message]) -> int:
-    """The sequence of the last of `messages`. Tries again while the stream has no leader.
+    """Publish the messages atomically and return the sequence number of the last message.
 
-    A single message gets an id, so that the engine recognizes a repeated one. A batch has its own id.
+    Retry while the stream has no leader.
+
+    A single message gets a `Nats-Msg-Id` header, so that JetStream stores a resent message only once.
     """
     if len(messages) == 1:
         ((subject, value, headers),) = messages
         messages = [(subject, value, {**headers, "Nats-Msg-Id": session.next_batch_id()})]
     for pause_s in LEADER_PAUSES_S:
         try:
-            return await _publish(session, messages)
+            return await _publish_single_or_batch(session, messages)
         except (nats.js.errors.NoStreamResponseError, nats.errors.NoRespondersError):
             await asyncio.sleep(pause_s)
-    return await _publish(session, messages)
+    return await _publish_single_or_batch(session, messages)
 
 
-async def _publish(session: EngineSession, messages: Sequence[Message]) -> int:
+async def _publish_single_or_batch(session: EngineSession, messages: Sequence[Message]) -> int:
     if len(messages) > 1:
-        return await _publish_together(session, messages)
-    return await _publish_alone(session, *messages[0])
+        return await _publish_atomic_batch(session, messages)
+    return await _publish_single_message(session, *messages[0])
 
 
-async def _publish_alone(session: EngineSession, subject: str, value: bytes, headers: dict[str, str]) -> int:
-    """The message's sequence. Sends the message again while there is no answer."""
-    for _ in range(_SENT_AGAIN):
+async def _publish_single_message(
+    session: EngineSession, subject: str, value: bytes, headers: dict[str, str]
+) -> int:
+    """Publish one message and return its sequence number. Resend the message if no acknowledgement arrives in time."""
+    for _ in range(_SHORT_ATTEMPTS):
         try:
-            return int((await session.streams.publish(subject, value, _ANSWERED_S, headers=headers)).seq)
+            return int((await session.streams.publish(subject, value, _ACK_TIMEOUT_S, headers=headers)).seq)
         except nats.errors.TimeoutError:
             continue
         except nats.js.errors.APIError as error:
-            if error.err_code != STILL_UNDER_WAY:
+            if error.err_code != DUPLICATE_IN_PROGRESS:
                 raise
-            await asyncio.sleep(_ANSWERED_S)
-    last_s = max(_ANSWERED_S, OPERATION_TIMEOUT_S - _SENT_AGAIN * _ANSWERED_S)
+            await asyncio.sleep(_ACK_TIMEOUT_S)
+    last_s = max(_ACK_TIMEOUT_S, OPERATION_TIMEOUT_S - _SHORT_ATTEMPTS * _ACK_TIMEOUT_S)
     return int((await session.streams.publish(subject, value, last_s, headers=headers)).seq)
 
 
-async def _publish_together(session: EngineSession, messages: Sequence[Message]) -> int:
-    """The sequence of the last of `messages`. The engine stores all of them in a row, or none."""
+async def _publish_atomic_batch(session: EngineSession, messages: Sequence[Message]) -> int:
+    """Publish the messages as an atomic batch, and return the sequence number of the last message."""
     batch = session.next_batch_id()
-    for place, (subject, value, headers) in enumerate(messages[:-1], 1):
-        marked = {"Nats-Batch-Id": batch, "Nats-Batch-Sequence": str(place), **headers}
-        await session.client.publish(subject, value, headers=marked)
+    for position, (subject, value, headers) in enumerate(messages[:-1], 1):
+        batch_headers = {"Nats-Batch-Id": batch, "Nats-Batch-Sequence": str(position), **headers}
+        await session.client.publish(subject, value, headers=batch_headers)
     subject, value, headers = messages[-1]
-    marked = {"Nats-Batch-Id": batch, "Nats-Batch-Sequence": str(len(messages)), "Nats-Batch-Commit": "1"}
-    answer = await session.client.request(
-        subject, value, timeout=OPERATION_TIMEOUT_S, headers=marked | headers
+    batch_headers = {
+        "Nats-Batch-Id": batch,
+        "Nats-Batch-Sequence": str(len(messages)),
+        "Nats-Batch-Commit": "1",
+    }
+    response = await session.client.request(
+        subject, value, timeout=OPERATION_TIMEOUT_S, headers=batch_headers | headers
     )
-    fields = orjson.loads(answer.data)
+    fields = orjson.loads(response.data)
     if "error" in fields:
         raise nats.js.errors.APIError.from_error(fields["error"])
     return int(fields["seq"])

@@ -1,4 +1,6 @@
-"""The id of a replicated table. It distinguishes a replaced engine from one that was only away.
+"""Random ids of replicated tables.
+
+They distinguish a cluster engine that lost its data from one that was only unavailable.
 
 Nodes keep copies of some tables on disk. Such a table has a random id, and each copy has the id of its table. An
 engine that lost its data creates its tables again, with other ids. So an empty table never means "everything was
@@ -7,7 +9,7 @@ deleted".
     {"table": "5f0c1d...", "replaces": ["91ab42..."], "positions": {"91ab42...": 812}, "restored_at": 40}
 
 `replaces` names lost tables whose content was restored into this one (`garrison cluster recover`). `positions` says
-how new the restored copies were. Nodes with such a copy, or an older one, take over the table. A node with a newer
+how new the restored copies were. Nodes with such a copy, or an older one, adopt the table's content. A node with a newer
 copy keeps it and raises an alarm, so that the order in which nodes return never decides which data survives.
 """
 
@@ -24,13 +26,13 @@ from msgspec import Meta
 from garrison.coordination.link import Bucket, BucketEntry
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, KeyTaken, PeerError, Refused, WrongRevision
-from garrison.core.rpc import Count, Document, convert, decode
+from garrison.core.rpc import Count, Document, decode, validate_and_convert
 
 MAX_REPLACED = 100
-"""Former ids that a table remembers. A node that missed more recoveries needs one of its own."""
+"""Number of former ids that a table remembers. A node that missed more recoveries needs a separate recovery."""
 
 MAX_REMOVED_SHARE = 0.1
-"""Share of all items that may vanish together."""
+"""Largest fraction of all items that may be removed at once without counting as a mass removal."""
 
 _ID = re.compile(r"[0-9a-f]{32}")
 
@@ -41,17 +43,23 @@ _Positions = Annotated[Mapping[_Id, Count], Meta(max_length=MAX_REPLACED)]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TableId:
-    """`id` is empty for a table of an early version without ids."""
+    """The identity and restore history of a replicated table.
+
+    `id` is empty for a table created by an early version without ids.
+    """
 
     id: _Id = ""
     replaces: Annotated[tuple[_Id, ...], Meta(max_length=MAX_REPLACED)] = ()
     positions: _Positions = field(default_factory=dict)
-    """The id of a lost table -> the last revision of it that was restored."""
+    """Maps the id of each lost table to its last revision that was restored."""
     restored_at: Count = 0
     """The revision of this table at the end of the restore. Entries with higher revisions were changed since."""
 
     def is_continuation_of(self, copy: TableCopy) -> bool:
-        """True when this table continues the copy, so that the copy has nothing newer."""
+        """Return True if this replicated table is at least as new as a node's on-disk `copy`.
+
+        That is the case if the copy was made from this table, or from a lost table that this one replaces.
+        """
         if copy.table.id == self.id:
             return True
         if copy.position and copy.table.id in self.positions:
@@ -59,7 +67,7 @@ class TableId:
         return copy.table.id in self.replaces
 
     def is_behind(self, copy: TableCopy) -> bool:
-        """True when this table was restored from an older state of the same data than the copy has."""
+        """Return True if this replicated table was restored from data that is older than a node's on-disk `copy`."""
         lineage = {copy.table.id, *copy.table.replaces, *copy.table.positions}
         return (
             bool(copy.position)
@@ -70,51 +78,63 @@ class TableId:
 
 @dataclass(frozen=True, slots=True)
 class TableCopy:
-    """The origin of a copy on a node's disk: its table, and the last revision that it has; 0 when that is unknown."""
+    """Describes a node's on-disk copy of a replicated table.
+
+    `table` identifies the source table, and `position` is the last revision copied (0 if unknown).
+    """
 
     table: TableId = field(default_factory=TableId)
     position: Count = 0
 
     def is_newer_than(self, other: TableCopy) -> bool:
-        """True when both are copies of the same data, and this one has changes that the other one lacks."""
+        """Return True if this on-disk copy has changes that `other` lacks.
+
+        Both must be copies of the same replicated table or of its successors; otherwise the result is False.
+        """
         if self.table.id == other.table.id:
             return self.position > other.position
         return self.table.is_continuation_of(other)
 
 
 def new_table_id(entropy: Entropy) -> TableId:
-    """The id of a new table."""
+    """Return a random ID for a new replicated table."""
     return TableId(id=entropy.bytes(16).hex())
 
 
-def renew_table_id(table: TableId, lost: Iterable[TableCopy], entropy: Entropy) -> TableId:
-    """A new id for the same table. The table then replaces copies of itself, and the `lost` copies and older ones."""
+def renew_table_id(table: TableId, lost_copies: Iterable[TableCopy], entropy: Entropy) -> TableId:
+    """Return a new random ID for a restored replicated table.
+
+    The `replaces` field of the result lists the table's former IDs and the IDs of `lost_copies`, so that nodes treat
+    such copies as outdated.
+    """
     replaces, positions = list(table.replaces), dict(table.positions)
-    for copy in lost:
+    for copy in lost_copies:
         replaces += [*copy.table.replaces, copy.table.id]
         for name, position in (*copy.table.positions.items(), (copy.table.id, copy.position)):
             if position and name != table.id:
                 positions[name] = max(position, positions.get(name, 0))
-    known = [name for name in dict.fromkeys([*positions, *replaces, table.id]) if _ID.fullmatch(name)]
-    known = known[-MAX_REPLACED:]
+    former_ids = [name for name in dict.fromkeys([*positions, *replaces, table.id]) if _ID.fullmatch(name)]
+    former_ids = former_ids[-MAX_REPLACED:]
     return replace(
         new_table_id(entropy),
-        replaces=tuple(known),
-        positions={name: positions[name] for name in known if name in positions},
+        replaces=tuple(former_ids),
+        positions={name: positions[name] for name in former_ids if name in positions},
     )
 
 
-def table_id_from_copy(copy: TableCopy, entropy: Entropy) -> TableId:
-    """The id of a table that a master fills from its own copy, without knowing whether other nodes have newer ones.
+def new_id_for_table_restored_from_copy(copy: TableCopy, entropy: Entropy) -> TableId:
+    """Return a new ID for a replicated table that the master restores from its own on-disk copy.
 
-    The copy's table is not in `replaces`, because a node of 0.3.0 would then give up a newer copy.
+    Other nodes may have newer copies.
+
+    The lost table's ID is left out of `replaces`. Otherwise a node of version 0.3.0 would discard its newer copy.
     """
     table = renew_table_id(TableId(), [copy], entropy)
     return replace(table, replaces=tuple(name for name in table.replaces if name != copy.table.id))
 
 
 def encode_table_id(table: TableId) -> bytes:
-    """The entry's text."""
+    """Encode the table id as the JSON value of a bucket entry."""
     values: Document = {"table": table.id, "replaces": list(table.replaces)}
     if table.positions:
         values |= {"positions": dict(table.positions), "restored_at": table.restored_at}
@@ -122,7 +142,7 @@ def encode_table_id(table: TableId) -> bytes:
 
 
 def decode_table_id(text: bytes) -> TableId:
-    """The id; empty for an object without one, `PeerError` for anything else."""
+    """Decode a table id from JSON. An object without an id gives an empty id. Raises `PeerError` for invalid input."""
     values = decode(text, Document)
     raw_id, replaced = values.get("table", ""), values.get("replaces", [])
     if not isinstance(replaced, list) or len(replaced) > MAX_REPLACED:
@@ -132,14 +152,14 @@ def decode_table_id(text: bytes) -> TableId:
         for candidate_id in [*([raw_id] if raw_id else []), *replaced]
     ):
         raise PeerError("a table's id is out of range")
-    members: Document = {**values, "id": raw_id}
-    return convert(members, TableId)
+    fields: Document = {**values, "id": raw_id}
+    return validate_and_convert(fields, TableId)
 
 
-async def read_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:
-    """The id of the table behind `bucket`, created when there is none. `CoordinationError` as the bucket raises it.
+async def get_or_create_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:
+    """Return the table id stored under `key`, and create it if there is none. The bucket may raise `CoordinationError`.
 
-    A restricted node only reads: it gets an empty id until another node has created one.
+    A restricted node may not create the id. It gets an empty id until another node has created one.
     """
     entry = await bucket.get(key)
     if entry is None:
@@ -151,29 +171,34 @@ async def read_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:
             return TableId()
         except KeyTaken:
             entry = await bucket.get(key)
-    return _decode_entry(entry)
+    return _table_id_from_entry(entry)
 
 
-async def stored_table_id(bucket: Bucket, key: str) -> TableId:
-    """The id of the table behind `bucket`; empty when there is none."""
-    return _decode_entry(await bucket.get(key))
+async def get_stored_table_id(bucket: Bucket, key: str) -> TableId:
+    """Return the table id stored under `key`, or an empty id if there is none."""
+    return _table_id_from_entry(await bucket.get(key))
 
 
-def _decode_entry(entry: BucketEntry | None) -> TableId:
+def _table_id_from_entry(entry: BucketEntry | None) -> TableId:
     return TableId() if entry is None else decode_table_id(entry.value)
 
 
-async def renew_table(bucket: Bucket, key: str, lost: Sequence[TableCopy], entropy: Entropy) -> None:
-    """Marks the `lost` copies as out of date, so that their nodes take over this table."""
+async def supersede_table_copies(
+    bucket: Bucket, key: str, lost_copies: Sequence[TableCopy], entropy: Entropy
+) -> None:
+    """Store a new ID for a replicated table that marks `lost_copies` as outdated.
+
+    The nodes that hold those on-disk copies then adopt the table's current content.
+    """
     while True:
         entry = await bucket.get(key)
         if entry is None:
             raise ClusterUnavailable(
                 "no master has filled the cluster engine yet: run the command again in a minute"
             )
-        table = renew_table_id(decode_table_id(entry.value), lost, entropy)
+        table = renew_table_id(decode_table_id(entry.value), lost_copies, entropy)
         try:
-            # learns the table's last revision
+            # returns the table's last revision
             revision = await bucket.update(key, entry.value, entry.revision)
             await bucket.update(key, encode_table_id(replace(table, restored_at=revision)), revision)
             return
@@ -181,6 +206,6 @@ async def renew_table(bucket: Bucket, key: str, lost: Sequence[TableCopy], entro
             continue
 
 
-def is_mass_removal(removed: int, known: int) -> bool:
-    """True when a fault explains the removal of `removed` of `known` items better than an operator's order."""
-    return removed > known * MAX_REMOVED_SHARE
+def is_mass_removal(removed_count: int, total_count: int) -> bool:
+    """Return True if so many items were removed at once that a failure is more likely than an operator's command."""
+    return removed_count > total_count * MAX_REMOVED_SHARE

@@ -1,4 +1,4 @@
-"""The journal of the last terms of masters.
+"""Records the history of master terms: which node became master, when and how.
 
 bucket `terms`, key: the term's number, six digits, value {"node", "since", "how", "former"}
 """
@@ -13,17 +13,19 @@ from garrison.coordination.records import StoredName, decode_record, encode_reco
 from garrison.core.errors import KeyTaken, PeerError
 
 BUCKET = "terms"
-MAX_KEPT = 200
-"""Terms in the history of masters."""
+MAX_STORED_TERMS = 200
+"""Maximum number of master terms retained in the history."""
 
 How = Literal["free", "silence", "handed over"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MasterTerm:
-    """One term. `how` is the reason: the lease was free, its holder was silent for too long, or it was handed over.
+    """One period in which a node was master.
 
-    `since` is seconds since 1970. `former` is the holder before; empty when it is unknown.
+    `how` says why it began: the lease was free, its holder fell silent, or it was handed over.
+
+    `since` is seconds since 1970. `former` is the previous master; empty if unknown.
     """
 
     number: int
@@ -33,26 +35,28 @@ class MasterTerm:
     former: StoredName = ""
 
 
-async def record_term(link: ClusterLink, node: str, since: float, how: How, former: str) -> MasterTerm:
-    """Writes a new term under the next number, and deletes terms beyond MAX_KEPT."""
-    bucket = await link.bucket(BUCKET)
-    known = [int(entry.key) for entry in await bucket.entries() if entry.key.isdigit()]
-    number = max(known, default=0) + 1
+async def record_master_term(
+    link: ClusterLink, node: str, since: float, reason: How, former_master: str
+) -> MasterTerm:
+    """Store a new master term under the next number, and delete the oldest terms beyond MAX_STORED_TERMS."""
+    bucket = await link.open_bucket(BUCKET)
+    term_numbers = [int(entry.key) for entry in await bucket.list_entries() if entry.key.isdigit()]
+    number = max(term_numbers, default=0) + 1
     while True:
-        term = MasterTerm(number=number, node=node, since=since, how=how, former=former)
+        term = MasterTerm(number=number, node=node, since=since, how=reason, former=former_master)
         try:
             await bucket.create(f"{number:06d}", encode_term(term))
             break
         except KeyTaken:
             number += 1
-    for old in sorted(known)[: max(0, len(known) + 1 - MAX_KEPT)]:
+    for old in sorted(term_numbers)[: max(0, len(term_numbers) + 1 - MAX_STORED_TERMS)]:
         await bucket.delete(f"{old:06d}")
     return term
 
 
-async def read_terms(link: ClusterLink) -> list[MasterTerm]:
-    """All kept terms, the newest first."""
-    entries = await (await link.bucket(BUCKET)).entries()
+async def read_master_term_history(link: ClusterLink) -> list[MasterTerm]:
+    """Return all stored master terms, newest first."""
+    entries = await (await link.open_bucket(BUCKET)).list_entries()
     terms = []
     for entry in entries:
         try:
@@ -63,12 +67,12 @@ async def read_terms(link: ClusterLink) -> list[MasterTerm]:
 
 
 def encode_term(term: MasterTerm) -> bytes:
-    """The entry's text. The number is its key."""
-    return encode_record(term, key="number")
+    """Encode a master term as JSON, without its number, which is the entry's key."""
+    return encode_record(term, key_field="number")
 
 
 def decode_term(key: str, text: bytes) -> MasterTerm:
-    """The term; `PeerError` for anything else."""
+    """Decode a master term from a bucket entry's key and value. Raises `PeerError` if either is invalid."""
     if not (key.isascii() and key.isdigit()):
         raise PeerError("a term without its number")
     return decode_record(text, MasterTerm, number=int(key))

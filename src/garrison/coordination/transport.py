@@ -1,4 +1,4 @@
-"""A transport for nats-py that tries all addresses of a server's name."""
+"""A nats-py transport that tries all IP addresses of a server's host name."""
 
 from __future__ import annotations
 
@@ -8,28 +8,33 @@ from urllib.parse import ParseResult
 
 from nats.aio.transport import TcpTransport
 
-from garrison.core.connect import connect_first, resolve
+from garrison.core.connect import connect_to_first_responding_address, resolve_host
 
 _connections: Counter[str] = Counter()
 
 
 class AllAddressesTransport(TcpTransport):
-    """Each connection to a name begins with its next address, because a frozen server still accepts connections."""
+    """TCP transport that tries all addresses of a host name.
+
+    Each new connection starts with the next address, because a frozen server still accepts connections.
+    """
 
     def __init__(self) -> None:
         super().__init__()  # type: ignore[no-untyped-call]
 
     def __bool__(self) -> bool:
-        """Always true, because nats-py replaces a false transport, and its own is false until it is connected."""
+        """Return True always. nats-py replaces a transport that is falsy, and the base class is falsy until it is
+        connected.
+        """
         return True
 
     async def connect(self, uri: ParseResult, buffer_size: int, connect_timeout: int) -> None:
         assert uri.hostname and uri.port
         async with asyncio.timeout(connect_timeout):
-            addresses = await resolve(uri.hostname, uri.port)
+            addresses = await resolve_host(uri.hostname, uri.port)
             first = _connections[uri.netloc] % len(addresses)
             _connections[uri.netloc] += 1
-            opened = await connect_first(addresses[first:] + addresses[:first])
+            opened = await connect_to_first_responding_address(addresses[first:] + addresses[:first])
             reader, writer = await asyncio.open_connection(sock=opened, limit=buffer_size)
         self._bare_io_reader = self._io_reader = reader
         self._bare_io_writer = self._io_writer = writer

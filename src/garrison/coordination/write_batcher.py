@@ -1,4 +1,4 @@
-"""Combines concurrent writes of one node to a bucket into one write of the engine.
+"""Combines a node's concurrent writes to a NATS key-value bucket into one batch (group commit).
 
     batcher = WriteBatcher(bucket, clock)
     revisions = await batcher.write([BucketWrite(...), BucketWrite(...)])      all of these or none
@@ -6,7 +6,7 @@
 One write is in flight at a time. Writes that arrive meanwhile, or shortly after, form the next one. A commit on a
 majority of disks costs much more than one more entry in it, so a busy node pays less for each entry.
 
-After a conflict, only the callers whose keys have changed get it. All others are written without them.
+After a conflict, only the callers whose keys have changed get the error. The other writes are retried without them.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from garrison.coordination.link import MAX_TOGETHER, Bucket, BucketWrite
+from garrison.coordination.link import MAX_BATCH_KEYS, Bucket, BucketWrite
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, Conflict, GarrisonError
 from garrison.core.tasks import TaskSet
 
-MANY_CALLERS = 8
-"""After a write of this many callers, the next write waits the whole time for more."""
+FULL_LINGER_CALLERS = 8
+"""After a batch with this many callers, the next batch waits the full linger time for more writes."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Request:
+class _PendingWriteRequest:
     writes: Sequence[BucketWrite]
     revisions: asyncio.Future[list[int]]
 
@@ -39,97 +39,109 @@ class _Request:
 
 
 class WriteBatcher:
-    """The writes of one node to one bucket. Call `end` at the end."""
+    """Combines one node's concurrent writes to one bucket into batches. Call `close` when done."""
 
-    def __init__(self, bucket: Callable[[], Awaitable[Bucket]], clock: Clock, gather_s: float = 0.0) -> None:
-        """`bucket` returns the bucket, or raises as its operations do.
+    def __init__(
+        self, get_bucket: Callable[[], Awaitable[Bucket]], clock: Clock, linger_s: float = 0.0
+    ) -> None:
+        """Create the batcher. `get_bucket` returns the bucket, and may raise the same errors as bucket operations.
 
-        After a write of many callers, the next write waits for `gather_s` for more callers. The pause is
-        proportionally shorter after a write of fewer than `MANY_CALLERS`.
+        After each batch, the batcher pauses up to `linger_s` to collect more writes. The pause is proportionally
+        shorter if the batch had fewer than `FULL_LINGER_CALLERS` callers.
         """
-        self._bucket = bucket
+        self._get_bucket = get_bucket
         self._clock = clock
-        self._gather_s = gather_s
-        self._waiting: deque[_Request] = deque()
+        self._linger_s = linger_s
+        self._waiting: deque[_PendingWriteRequest] = deque()
         self._task_set = TaskSet("write batcher")
         self._is_writing = False
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
-        """As `Bucket.write`. A cancelled write may still happen."""
-        request = _Request(writes, asyncio.get_running_loop().create_future())
+        """Apply the writes atomically as part of the next batch, and return their revisions.
+
+        If the call is canceled, its writes may still be applied.
+        """
+        request = _PendingWriteRequest(writes, asyncio.get_running_loop().create_future())
         self._waiting.append(request)
         if not self._is_writing:
             self._is_writing = True
-            self._task_set.start(self._write_all(), name="write")
+            self._task_set.start(self._write_pending_batches(), name="write")
         return await request.revisions
 
-    async def end(self) -> None:
-        """Cancels all writes; their callers get `ClusterUnavailable`."""
-        await self._task_set.end()
+    async def close(self) -> None:
+        """Cancel all pending writes; their callers get `ClusterUnavailable`."""
+        await self._task_set.cancel_all()
         self._is_writing = False
-        _fail_unfinished(self._waiting)
+        _fail_unfinished_write_requests(self._waiting)
         self._waiting.clear()
 
-    async def _write_all(self) -> None:
+    async def _write_pending_batches(self) -> None:
         try:
             while self._waiting:
                 requests = self._pop_next_batch()
                 try:
-                    await self._write(requests)
+                    await self._write_batch(requests)
                 except GarrisonError as error:
                     for request in requests:
                         request.fail(error)
                 finally:
-                    _fail_unfinished(requests)
-                if self._gather_s:
-                    await self._clock.sleep(self._gather_s * min(1.0, len(requests) / MANY_CALLERS))
+                    _fail_unfinished_write_requests(requests)
+                if self._linger_s:
+                    await self._clock.sleep(self._linger_s * min(1.0, len(requests) / FULL_LINGER_CALLERS))
         finally:
             self._is_writing = False
 
-    def _pop_next_batch(self) -> list[_Request]:
-        """The next requests without a common key, because a second write of a key must see the first one."""
-        requests: list[_Request] = []
+    def _pop_next_batch(self) -> list[_PendingWriteRequest]:
+        """Remove and return the waiting write requests that form the next batch.
+
+        A batch never has two writes to the same key, because the second write must see the result of the first.
+        """
+        requests: list[_PendingWriteRequest] = []
         keys: set[str] = set()
         while self._waiting:
             request = self._waiting[0]
-            wanted = request.keys()
-            if requests and (len(keys) + len(wanted) > MAX_TOGETHER or not keys.isdisjoint(wanted)):
+            request_keys = request.keys()
+            if requests and (
+                len(keys) + len(request_keys) > MAX_BATCH_KEYS or not keys.isdisjoint(request_keys)
+            ):
                 break
             self._waiting.popleft()
             if not request.revisions.done():
                 requests.append(request)
-                keys |= wanted
+                keys |= request_keys
         return requests
 
-    async def _write(self, requests: list[_Request]) -> None:
+    async def _write_batch(self, requests: list[_PendingWriteRequest]) -> None:
         while requests:
             try:
-                bucket = await self._bucket()
+                bucket = await self._get_bucket()
                 revisions = await bucket.write([write for request in requests for write in request.writes])
             except Conflict as conflict:
-                requests = _fail_conflicting(requests, conflict)
+                requests = _fail_conflicting_write_requests(requests, conflict)
                 continue
-            place = 0
+            position = 0
             for request in requests:
                 if not request.revisions.done():
-                    request.revisions.set_result(revisions[place : place + len(request.writes)])
-                place += len(request.writes)
+                    request.revisions.set_result(revisions[position : position + len(request.writes)])
+                position += len(request.writes)
             return
 
 
-def _fail_unfinished(requests: Iterable[_Request]) -> None:
+def _fail_unfinished_write_requests(requests: Iterable[_PendingWriteRequest]) -> None:
     for request in requests:
         if not request.revisions.done():
             request.fail(ClusterUnavailable("this node ends"))
 
 
-def _fail_conflicting(requests: list[_Request], conflict: Conflict) -> list[_Request]:
-    """The requests that the conflict does not affect. The others fail."""
-    left = []
+def _fail_conflicting_write_requests(
+    requests: list[_PendingWriteRequest], conflict: Conflict
+) -> list[_PendingWriteRequest]:
+    """Fail the requests whose keys are in the conflict, and return the unaffected requests."""
+    unaffected = []
     for request in requests:
-        if wrong := conflict.keys & request.keys():
-            request.fail(Conflict(frozenset(wrong)))
+        if conflicting_keys := conflict.keys & request.keys():
+            request.fail(Conflict(frozenset(conflicting_keys)))
         else:
-            left.append(request)
-    assert len(left) < len(requests), "a conflict about other keys"
-    return left
+            unaffected.append(request)
+    assert len(unaffected) < len(requests), "a conflict about other keys"
+    return unaffected

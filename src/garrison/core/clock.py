@@ -1,6 +1,7 @@
-"""The clock as an argument, so that tests can replace it.
+"""An injectable clock, so that tests can control time.
 
-Code without effects takes `now` (monotonic seconds) or `at` (aware UTC) as arguments. Drivers hold a `Clock`.
+Code without side effects takes the time as an argument: monotonic seconds (`now`) or an aware UTC datetime.
+Code that does I/O holds a `Clock`.
 """
 
 from __future__ import annotations
@@ -12,18 +13,18 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """The time for drivers. Tests pass a clock that they control."""
+    """Source of time and timers. Tests pass a clock that they control."""
 
     def monotonic(self) -> float:
-        """Seconds since an arbitrary start; they never decrease."""
+        """Return the seconds since an arbitrary start; the value never decreases."""
         ...
 
     def now(self) -> datetime:
-        """The current time, aware, in UTC."""
+        """Return the current time as a timezone-aware datetime in UTC."""
         ...
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
-        """A future that is done after `seconds`, unless somebody finishes it earlier."""
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
+        """Return a future that resolves after `seconds`, unless it is resolved earlier."""
         ...
 
     async def sleep(self, seconds: float) -> None:
@@ -40,17 +41,17 @@ class SystemClock:
     def now(self) -> datetime:
         return datetime.now(UTC)
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
         loop = asyncio.get_running_loop()
         alarm: asyncio.Future[None] = loop.create_future()
-        loop.call_later(seconds, finish_alarm, alarm)
+        loop.call_later(seconds, resolve_timer, alarm)
         return alarm
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
 
-def finish_alarm(alarm: asyncio.Future[None]) -> None:
-    """Finish the alarm, unless it is done already."""
-    if not alarm.done():
-        alarm.set_result(None)
+def resolve_timer(timer: asyncio.Future[None]) -> None:
+    """Resolve the timer's future, unless it is already done."""
+    if not timer.done():
+        timer.set_result(None)

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import zip_longest
 from typing import Any, TypeVar
 
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 
 NEXT_ADDRESS_AFTER_S = 0.25
 """The head start of an address before the next one is tried too. Source: RFC 8305, section 5."""
@@ -27,56 +27,63 @@ SocketAddress = tuple[socket.AddressFamily, Any]
 """A family, and an address in the form that `socket.connect` takes for it."""
 
 
-async def resolve(host: str, port: int) -> list[SocketAddress]:
-    """The addresses of `host` in the system's order, with IPv6 and IPv4 in turn. Raises `OSError` or `UnicodeError`."""
+async def resolve_host(host: str, port: int) -> list[SocketAddress]:
+    """Resolve `host` to socket addresses in the system's order, alternating between IPv6 and IPv4.
+
+    Raises `OSError` or `UnicodeError`.
+    """
     try:  # an address needs no thread
         records = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
     except socket.gaierror:
         records = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    return _interleave_families(records)
+    return _interleave_ipv6_and_ipv4(records)
 
 
 def resolve_blocking(host: str) -> tuple[str, ...]:
-    """The addresses that `resolve` returns, in their usual spelling; none for an unknown name. It may block."""
+    """Resolve `host` to IP address strings with a blocking lookup. Return an empty tuple for an unknown name."""
     try:
-        addresses = _interleave_families(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM))
+        addresses = _interleave_ipv6_and_ipv4(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM))
         return tuple(socket.getnameinfo(address, socket.NI_NUMERICHOST)[0] for _, address in addresses)
     except (OSError, UnicodeError):
         return ()
 
 
-def _interleave_families(records: Sequence[tuple[Any, ...]]) -> list[SocketAddress]:
+def _interleave_ipv6_and_ipv4(addrinfo_records: Sequence[tuple[Any, ...]]) -> list[SocketAddress]:
     by_family: dict[socket.AddressFamily, list[SocketAddress]] = {}
-    for family, address in dict.fromkeys((record[0], record[4]) for record in records):
+    for family, address in dict.fromkeys((record[0], record[4]) for record in addrinfo_records):
         by_family.setdefault(family, []).append((family, address))
-    return [address for turn in zip_longest(*by_family.values()) for address in turn if address]
+    return [address for group in zip_longest(*by_family.values()) for address in group if address]
 
 
-async def connect_first(
+async def connect_to_first_responding_address(
     addresses: Sequence[SocketAddress],
-    kind: socket.SocketKind = socket.SOCK_STREAM,
+    socket_type: socket.SocketKind = socket.SOCK_STREAM,
     *,
     prepare: Callable[[socket.socket], None] | None = None,
     verify: Callable[[socket.socket], Awaitable[None]] | None = None,
 ) -> socket.socket:
-    """A non-blocking socket that is connected to the first address that answers; the last `OSError` when all fail.
+    """Return a non-blocking socket connected to the first address that responds.
 
-    `prepare` gets each socket before it connects. `verify` gets it afterwards, and raises `OSError` to reject the peer.
-    Over UDP only `verify` can tell whether an address answers.
+    Raises the last `OSError` if all addresses fail.
+
+    The `prepare` callback can configure each socket before it connects. The `verify` callback checks the connected
+    socket, and raises `OSError` to reject the peer. Over UDP only `verify` can detect whether an address responds.
     """
-    return await race_attempts(
-        addresses, lambda address: _connect(address, kind, prepare, verify), socket.socket.close
+    return await race_connection_attempts(
+        addresses, lambda address: _connect_socket(address, socket_type, prepare, verify), socket.socket.close
     )
 
 
-async def _connect(
+async def _connect_socket(
     address: SocketAddress,
-    kind: socket.SocketKind = socket.SOCK_STREAM,
+    socket_type: socket.SocketKind = socket.SOCK_STREAM,
     prepare: Callable[[socket.socket], None] | None = None,
     verify: Callable[[socket.socket], Awaitable[None]] | None = None,
 ) -> socket.socket:
     # asyncio sets TCP_NODELAY only on sockets that name their protocol.
-    opened = socket.socket(address[0], kind, socket.IPPROTO_TCP if kind == socket.SOCK_STREAM else 0)
+    opened = socket.socket(
+        address[0], socket_type, socket.IPPROTO_TCP if socket_type == socket.SOCK_STREAM else 0
+    )
     try:
         opened.setblocking(False)
         if prepare is not None:
@@ -90,7 +97,7 @@ async def _connect(
     return opened
 
 
-async def race_attempts(
+async def race_connection_attempts(
     addresses: Sequence[Target],
     attempt: Callable[[Target], Coroutine[Any, Any, T]],
     discard: Callable[[T], object],
@@ -98,9 +105,11 @@ async def race_attempts(
     head_start_s: float = NEXT_ADDRESS_AFTER_S,
     cancels_others: bool = True,
 ) -> T:
-    """The result of the first attempt that succeeds; the last `OSError` when all fail.
+    """Run `attempt` for each address with staggered starts, and return the first successful result.
 
-    `discard` gets the results of the other attempts.
+    Raises the last `OSError` if all attempts fail.
+
+    If other attempts succeed too, their results are passed to `discard`, which should close them.
     """
 
     def discard_result(task: asyncio.Task[T]) -> None:
@@ -115,7 +124,7 @@ async def race_attempts(
     try:
         while untried or attempts:
             if untried:
-                attempts.append(start(attempt(untried.pop(0)), name="connect"))
+                attempts.append(start_task(attempt(untried.pop(0)), name="connect"))
             timeout_s = head_start_s if untried else None
             await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             for ended in [task for task in attempts if task.done()]:
@@ -123,7 +132,9 @@ async def race_attempts(
                 try:
                     return ended.result()
                 except OSError as error:
-                    failure = failure if isinstance(failure, ssl.SSLError) else error  # it says more
+                    failure = (
+                        failure if isinstance(failure, ssl.SSLError) else error
+                    )  # a TLS error is more informative
         raise failure
     finally:
         for task in attempts:
@@ -133,34 +144,38 @@ async def race_attempts(
 
 
 async def open_socket(host: str, port: int) -> socket.socket:
-    """A non-blocking TCP socket that is connected to `host`. Raises as `resolve` and `connect_first` do."""
-    return await connect_first(await resolve(host, port))
+    """Return a non-blocking TCP socket connected to `host`. Raises `OSError` or `UnicodeError` on failure."""
+    return await connect_to_first_responding_address(await resolve_host(host, port))
 
 
 async def open_stream(
     host: str, port: int, tls: ssl.SSLContext | None = None, **options: Any
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """The streams of a TCP connection to `host`. `options` are those of `asyncio.open_connection`.
+    """Open a TCP connection to `host`, and return its asyncio reader and writer.
 
-    With `tls`, an address wins with the end of its handshake, so that a frozen server hides no other one.
+    `options` are passed to `asyncio.open_connection`.
+
+    With `tls`, the first address to complete its handshake wins, so that a frozen server does not hide the others.
     """
     if tls is not None:
         options.setdefault("server_hostname", host)
 
-    async def attempt(address: SocketAddress) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        return await asyncio.open_connection(sock=await _connect(address), ssl=tls, **options)
+    async def connect_to_address(address: SocketAddress) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        return await asyncio.open_connection(sock=await _connect_socket(address), ssl=tls, **options)
 
-    return await race_attempts(
-        await resolve(host, port), attempt, lambda streams: streams[1].transport.abort()
+    return await race_connection_attempts(
+        await resolve_host(host, port), connect_to_address, lambda streams: streams[1].transport.abort()
     )
 
 
 def open_blocking_socket(
     address: tuple[str, int], timeout: object = None, *_: object, **__: object
 ) -> socket.socket:
-    """As `socket.create_connection` without a source address, for code that has no event loop.
+    """Return a blocking TCP socket connected to `address`.
 
-    `timeout` is in seconds. Libraries pass None or a marker of their own for no limit.
+    Replaces `socket.create_connection` in code without an event loop, but ignores a source address.
+
+    `timeout` is in seconds. Libraries pass None or a private sentinel for no limit.
     """
     timeout_s = timeout if isinstance(timeout, int | float) else None
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may run a loop

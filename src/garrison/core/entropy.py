@@ -1,4 +1,4 @@
-"""Random numbers as an argument, so that tests can pass a seeded generator."""
+"""An injectable source of randomness, so that tests can pass a seeded generator."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ from typing import Protocol
 
 
 class Entropy(Protocol):
-    """The source of keys, nonces and jitter."""
+    """The source of randomness for keys, nonces and jitter."""
 
     def bytes(self, count: int) -> bytes:
-        """`count` random bytes."""
+        """Return `count` random bytes."""
         ...
 
     def below(self, bound: int) -> int:
-        """A number in [0, bound)."""
+        """Return a random integer from 0 up to, but not including, `bound`."""
         ...
 
 
 class SystemEntropy:
-    """The generator of the operating system, which is safe for keys."""
+    """The operating system's random generator, which is safe for cryptographic keys."""
 
     def bytes(self, count: int) -> bytes:
         return secrets.token_bytes(count)

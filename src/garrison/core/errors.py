@@ -5,14 +5,14 @@
     ├── RuleError      the rule author: a decoder, rule or list has errors (carries all of them)
     ├── PeerError      the peer violated the protocol: only its connection is closed
     ├── StoreError     the disk: a file cannot be read or written
-    ├── CoordinationError    the cluster engine refused an operation or does not answer
-    │   ├── ClusterUnavailable      no member answers: use the known data and try again later
+    ├── CoordinationError    the cluster engine refused an operation or does not respond
+    │   ├── ClusterUnavailable      no member responds: use the cached data and try again later
     │   │   └── ClusterDataLost      the engine lost its data: an operator recovers the cluster first
     │   ├── KeyTaken        create-if-absent found the key present
     │   └── WrongRevision   compare-and-set found another revision
     └── Refused        the request is valid, but the rules of the product forbid it
 
-Bugs of our own stay `AssertionError` and end their task.
+Internal bugs raise `AssertionError` and end their task.
 """
 
 from __future__ import annotations
@@ -27,9 +27,11 @@ class GarrisonError(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Diagnostic:
-    """One error or warning about a text: `found` describes the problem, `expected` the solution.
+    """One error or warning about a configuration or ruleset file.
 
-    `line` counts from 1, and `column` in bytes; 0 means none. A text with only warnings is still used.
+    `found` describes the problem, and `expected` says how to fix it.
+
+    `line` counts from 1, and `column` counts bytes; 0 means no position. A file with only warnings is still used.
     """
 
     path: str
@@ -41,7 +43,7 @@ class Diagnostic:
     drops_rule: bool = False
     """True for a warning about a rule that is left out of the ruleset."""
     needs_repair: bool = False
-    """True for an error that an earlier release accepted. It is only a warning at the start of a node."""
+    """True for an error that an earlier release accepted. At node startup, such an error counts only as a warning."""
 
     def __str__(self) -> str:
         kind = "warning" if self.is_warning else "error"
@@ -51,11 +53,11 @@ class Diagnostic:
 
 
 class InvalidText(GarrisonError):
-    """A text with errors; `faults` has all of them."""
+    """A configuration or ruleset file has errors; the exception carries all its diagnostics."""
 
-    def __init__(self, faults: Iterable[Diagnostic]) -> None:
-        self.faults = tuple(faults)
-        super().__init__("\n".join(str(fault) for fault in self.faults))
+    def __init__(self, diagnostics: Iterable[Diagnostic]) -> None:
+        self.faults = tuple(diagnostics)
+        super().__init__("\n".join(str(diagnostic) for diagnostic in self.faults))
 
 
 class ConfigError(InvalidText):
@@ -67,7 +69,7 @@ class RuleError(InvalidText):
 
 
 class PeerError(GarrisonError):
-    """The peer violated the protocol. `reason` is safe to log, because it holds no text of the peer."""
+    """The peer violated the protocol. `reason` is safe to log, because it contains no text from the peer."""
 
     def __init__(self, reason: str) -> None:
         self.reason = reason
@@ -88,15 +90,15 @@ class CoordinationError(GarrisonError):
 
 
 class ClusterUnavailable(CoordinationError):
-    """No engine member answers. The operation may succeed later."""
+    """No member of the cluster engine responds. The operation may succeed later."""
 
 
 class ClusterDataLost(ClusterUnavailable):
-    """The engine answers, but it lost data that the nodes still have. The message describes the recovery."""
+    """The cluster engine responds, but it lost data that the nodes still have. The message describes the recovery."""
 
 
 class NodeUnavailable(CoordinationError):
-    """The called node is away or did not answer in time. The engine itself answers."""
+    """The called node is offline or did not respond in time. The cluster engine itself is available."""
 
 
 class KeyTaken(CoordinationError):
@@ -104,7 +106,7 @@ class KeyTaken(CoordinationError):
 
 
 class WrongRevision(CoordinationError):
-    """An entry has another revision than the caller expected."""
+    """A compare-and-set failed, because the entry's revision differs from the expected revision."""
 
 
 class Conflict(WrongRevision):
@@ -116,7 +118,7 @@ class Conflict(WrongRevision):
 
 
 class Refused(GarrisonError):
-    """The request is valid but forbidden. `code` is the error number of the stock API, 0 for none."""
+    """The request is valid but forbidden. `code` is the Wazuh API error code, or 0 if there is none."""
 
     def __init__(self, message: str, code: int = 0) -> None:
         self.message = message
@@ -125,7 +127,10 @@ class Refused(GarrisonError):
 
 
 def format_error(error: BaseException) -> str:
-    """Return the message for an operator: `/etc/x: Permission denied` in place of `[Errno 13] ...`."""
+    """Return a readable error message for an operator.
+
+    An `OSError` becomes `/etc/x: Permission denied` instead of `[Errno 13] ...`.
+    """
     if isinstance(error, OSError) and error.strerror:
         return f"{error.filename}: {error.strerror}" if error.filename is not None else error.strerror
     return str(error)

@@ -17,12 +17,15 @@ _SERIAL = itertools.count()
 
 
 def write_atomic(path: Path, content: bytes, mode: int = 0o640, *, durable: bool = True) -> None:
-    """Replace the content of `path`. Raises `StoreError` and keeps the old content after a failure."""
+    """Replace the content of `path` atomically, through a temporary file.
+
+    With `durable`, also sync it to disk. A failed write raises `StoreError` and leaves no partial file.
+    """
     _write_via_temporary_file(path, content, mode, os.replace, durable=durable)
 
 
-def write_new(path: Path, content: bytes, mode: int = 0o640) -> bool:
-    """Create `path` with `content`; False when it exists already, which changes nothing."""
+def write_if_absent(path: Path, content: bytes, mode: int = 0o640) -> bool:
+    """Atomically create `path` with `content`. Return False, and change nothing, if the file already exists."""
     try:
         _write_via_temporary_file(path, content, mode, os.link, durable=True)
     except StoreError as error:
@@ -35,10 +38,10 @@ def write_new(path: Path, content: bytes, mode: int = 0o640) -> bool:
 def _write_via_temporary_file(
     path: Path, content: bytes, mode: int, publish: Callable[[Path, Path], None], *, durable: bool
 ) -> None:
-    """Write a temporary file; `publish` gives it the name `path`."""
-    aside = path.with_name(f".{path.name}.{os.getpid()}-{next(_SERIAL)}.tmp")
+    """Write `content` to a temporary file, then call `publish` to rename or link that file to `path`."""
+    temporary_path = path.with_name(f".{path.name}.{os.getpid()}-{next(_SERIAL)}.tmp")
     try:
-        descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, mode)
+        descriptor = os.open(temporary_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, mode)
         try:
             _write_all(descriptor, content)
             os.fchmod(descriptor, mode)
@@ -46,18 +49,18 @@ def _write_via_temporary_file(
                 os.fsync(descriptor)
         finally:
             os.close(descriptor)
-        publish(aside, path)
+        publish(temporary_path, path)
         if durable:
             sync_folder(path.parent)
     except OSError as error:
         raise StoreError(str(path), error.strerror or str(error)) from error
     finally:
         with contextlib.suppress(OSError):  # this fails too on a read-only mount
-            aside.unlink(missing_ok=True)
+            temporary_path.unlink(missing_ok=True)
 
 
 def make_folder(folder: Path, mode: int = 0o777) -> None:
-    """Create `folder` and all folders above it. Raises `StoreError`."""
+    """Create `folder` and any missing parent folders. Raises `StoreError` on failure."""
     try:
         folder.mkdir(mode=mode, parents=True, exist_ok=True)
     except OSError as error:
@@ -71,7 +74,7 @@ def _write_all(descriptor: int, content: bytes) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Make the names in `folder` durable. Raises `OSError`."""
+    """Fsync `folder`, so that its directory entries are durable. Raises `OSError` on failure."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)

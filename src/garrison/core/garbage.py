@@ -1,6 +1,6 @@
-"""Garbage collection in processes with many connections.
+"""Tunes garbage collection in processes with many connections.
 
-A full collection visits every object, which blocks the process for some 100 ms with 100,000 connections. So lasting
+A full collection visits every object, which blocks the process for some 100 ms with 100,000 connections. So long-lived
 objects are frozen (excluded from collections) after many new connections arrived.
 """
 
@@ -10,22 +10,28 @@ import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-COLLECT_AFTER = (50_000, 20, 50)
-"""Thresholds for `gc.set_threshold`. Events are analyzed by the hundred and free their objects without a collection."""
+GC_THRESHOLDS = (50_000, 20, 50)
+"""Thresholds for `gc.set_threshold`.
 
-MIN_GROWTH = 500
-"""New connections until the next freeze."""
+Events are analyzed in batches of hundreds, and their objects are freed without a collection.
+"""
+
+MIN_NEW_CONNECTIONS = 500
+"""Minimum number of new connections before the next `gc.freeze`."""
 
 STEADY_SHARE = 0.02
-"""Growth in the last second, as a share of all new connections, below which the wave is over."""
+"""A connection surge is over when the last second added less than this fraction of all new connections."""
 
 
 def reduce_gc_frequency() -> None:
-    """Collect less often; for processes that handle events."""
-    gc.set_threshold(*COLLECT_AFTER)
+    """Make garbage collection less frequent by increasing its thresholds.
+
+    Processes that handle events call this function.
+    """
+    gc.set_threshold(*GC_THRESHOLDS)
 
 
-def freeze() -> None:
+def collect_and_freeze() -> None:
     """Collect garbage now, and exclude all remaining objects from later collections."""
     gc.collect()
     gc.freeze()
@@ -33,7 +39,7 @@ def freeze() -> None:
 
 @contextmanager
 def gc_disabled() -> Iterator[None]:
-    """Disable collections inside of the block. This is faster when the block creates many lasting objects."""
+    """Disable garbage collection inside the block. This is faster when the block creates many long-lived objects."""
     was_on = gc.isenabled()
     gc.disable()
     try:
@@ -43,25 +49,25 @@ def gc_disabled() -> Iterator[None]:
             gc.enable()
 
 
-class ConnectionWaves:
-    """Detects the end of a wave of new connections."""
+class ConnectionSurgeDetector:
+    """Detects the end of a surge of new connections, which is the time to call `gc.freeze`."""
 
     def __init__(self) -> None:
-        self._frozen_at = 0
-        self._last = 0
+        self._count_at_freeze = 0
+        self._previous_count = 0
 
-    def is_over(self, connections: int) -> bool:
-        """True when it is time to freeze: many connections are new, but few of them since the last call.
+    def should_freeze(self, connection_count: int) -> bool:
+        """Return True if a surge of new connections has just ended, which is the time to call `gc.freeze`.
 
-        Call it once a second with the number of connections.
+        Call this method once a second with the number of open connections.
         """
-        last, self._last = self._last, connections
-        if connections < self._frozen_at // 2:
-            self._frozen_at = connections
-        grown = connections - self._frozen_at
-        if grown < max(MIN_GROWTH, self._frozen_at // 4):
+        last, self._previous_count = self._previous_count, connection_count
+        if connection_count < self._count_at_freeze // 2:
+            self._count_at_freeze = connection_count
+        grown = connection_count - self._count_at_freeze
+        if grown < max(MIN_NEW_CONNECTIONS, self._count_at_freeze // 4):
             return False
-        if connections - last > max(1, grown * STEADY_SHARE):
+        if connection_count - last > max(1, grown * STEADY_SHARE):
             return False
-        self._frozen_at = connections
+        self._count_at_freeze = connection_count
         return True

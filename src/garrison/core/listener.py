@@ -1,4 +1,4 @@
-"""A listening socket that delivers a connection once its first byte arrives.
+"""Accepts TCP connections, and passes each to a callback once its first byte arrives.
 
     accepted ──silent──▶ first byte ──▶ `deliver(connection, source)`, a few in each round of the event loop
 
@@ -20,13 +20,16 @@ from collections.abc import Awaitable, Callable
 from garrison.core.limits.pending_connections import PendingConnections
 
 MAX_ACCEPTED_AT_ONCE = 64
-"""Connections that are accepted in one turn of the event loop."""
+"""Maximum number of connections accepted in one iteration of the event loop."""
 
 MAX_DELIVERED_AT_ONCE = 4
-"""Each begins a TLS handshake of about 1 ms."""
+"""Maximum number of connections passed to the callback in one loop iteration.
 
-SWEEP_S = 1.0
-"""Interval of closing silent connections."""
+Each starts a TLS handshake of about 1 ms.
+"""
+
+SWEEP_INTERVAL_S = 1.0
+"""Interval between two checks that close connections which stayed silent for too long."""
 
 NO_FILES_PAUSE_S = 0.1
 """Pause when no file descriptor is free."""
@@ -37,11 +40,16 @@ log = logging.getLogger(__name__)
 
 
 async def _no_backpressure() -> None:
-    """The default for `room`: there is no limit."""
+    """Return immediately. This is the default `wait_for_capacity` callback, so by default the number of connections is
+    unlimited.
+    """
 
 
 class PortListener:
-    """Accepts until `run` is cancelled. `room` returns when one more connection is allowed."""
+    """Accepts connections on a listening socket until `run` is canceled.
+
+    It awaits `wait_for_capacity` before each accept.
+    """
 
     def __init__(
         self,
@@ -49,44 +57,46 @@ class PortListener:
         deliver: Callable[[socket.socket, str], None],
         *,
         max_silent: int,
-        silent_s: float,
-        room: Callable[[], Awaitable[None]] = _no_backpressure,
+        silent_timeout_s: float,
+        wait_for_capacity: Callable[[], Awaitable[None]] = _no_backpressure,
         pause_s: float = 0.0,
     ) -> None:
-        """`pause_s` separates two rounds of delivery, so that their work does not block the loop."""
+        """Create the listener. `pause_s` is the delay between two batches of `deliver` calls, so that they do not block
+        the event loop.
+        """
         self._listener = listener
         self._deliver = deliver
-        self._room = room
+        self._wait_for_capacity = wait_for_capacity
         self._pause_s = pause_s
         self._silent: PendingConnections[socket.socket] = PendingConnections(
-            max_count=max_silent, max_of_source=max_silent, max_bytes=0, timeout_s=silent_s
+            max_count=max_silent, max_per_source=max_silent, max_bytes=0, timeout_s=silent_timeout_s
         )
         self._ready: deque[tuple[socket.socket, str]] = deque()
         self._is_delivering = False
         self._loop = asyncio.get_running_loop()
 
     @property
-    def silent(self) -> int:
-        """The number of connections that sent nothing yet."""
+    def silent_count(self) -> int:
+        """The number of accepted connections that have not sent any data yet."""
         return len(self._silent)
 
     async def run(self) -> None:
-        """Accept connections. The owner closes the listening socket."""
-        sweep = self._loop.call_later(SWEEP_S, self._drop_expired)
+        """Accept connections until the task is canceled. The caller must close the listening socket afterwards."""
+        sweep = self._loop.call_later(SWEEP_INTERVAL_S, self._close_timed_out_connections)
         self._timer = sweep
         try:
             while True:
-                await self._accept_batch()
+                await self._accept_pending_connections()
         finally:
             self._timer.cancel()
-            for connection in self._silent.expire(float("inf")):
-                self._drop(connection)
+            for connection in self._silent.pop_expired(float("inf")):
+                self._close_connection(connection)
             while self._ready:
                 self._ready.popleft()[0].close()
 
-    async def _accept_batch(self) -> None:
+    async def _accept_pending_connections(self) -> None:
         for _ in range(MAX_ACCEPTED_AT_ONCE):
-            await self._room()
+            await self._wait_for_capacity()
             try:
                 connection, address = self._listener.accept()
             except BlockingIOError:
@@ -100,17 +110,20 @@ class PortListener:
                 log.error("(1242): Couldn't accept TCP connections: %s (%d)", error.strerror, error.errno)
                 await asyncio.sleep(NO_FILES_PAUSE_S)
                 return
-            self._add_connection(connection, str(address[0]))
+            self._watch_for_first_byte(connection, str(address[0]))
         await asyncio.sleep(0)
 
-    def _add_connection(self, connection: socket.socket, source: str) -> None:
+    def _watch_for_first_byte(self, connection: socket.socket, source: str) -> None:
         connection.setblocking(False)
         for other in self._silent.add(connection, source, self._loop.time()):
-            self._drop(other)
-        self._loop.add_reader(connection.fileno(), self._receive_first_byte, connection, source)
+            self._close_connection(other)
+        self._loop.add_reader(connection.fileno(), self._queue_connection_for_delivery, connection, source)
 
-    def _receive_first_byte(self, connection: socket.socket, source: str) -> None:
-        """The connection sent its first byte, or it was closed."""
+    def _queue_connection_for_delivery(self, connection: socket.socket, source: str) -> None:
+        """Queue a newly readable connection to be passed to the listener's callback.
+
+        Close it instead if the peer disconnected without sending data.
+        """
         self._loop.remove_reader(connection.fileno())
         self._silent.remove(connection)
         try:
@@ -123,47 +136,52 @@ class PortListener:
         self._ready.append((connection, source))
         if not self._is_delivering:
             self._is_delivering = True
-            self._deliver_batch()
+            self._pass_ready_connections_to_callback()
 
-    def _deliver_batch(self) -> None:
+    def _pass_ready_connections_to_callback(self) -> None:
         self._is_delivering = bool(self._ready)
         for _ in range(min(MAX_DELIVERED_AT_ONCE, len(self._ready))):
             self._deliver(*self._ready.popleft())
         if self._is_delivering:
-            self._loop.call_later(self._pause_s, self._deliver_batch)
+            self._loop.call_later(self._pause_s, self._pass_ready_connections_to_callback)
 
-    def _drop_expired(self) -> None:
-        for connection in self._silent.expire(self._loop.time()):
-            self._drop(connection)
-        self._timer = self._loop.call_later(SWEEP_S, self._drop_expired)
+    def _close_timed_out_connections(self) -> None:
+        for connection in self._silent.pop_expired(self._loop.time()):
+            self._close_connection(connection)
+        self._timer = self._loop.call_later(SWEEP_INTERVAL_S, self._close_timed_out_connections)
 
-    def _drop(self, connection: socket.socket) -> None:
+    def _close_connection(self, connection: socket.socket) -> None:
         self._loop.remove_reader(connection.fileno())
         connection.close()
 
 
 async def wait_readable(connection: socket.socket) -> None:
-    """Return when the socket has data to read. No buffer is needed until then."""
+    """Wait until the socket has data to read, without allocating a receive buffer."""
     loop = asyncio.get_running_loop()
-    came: asyncio.Future[None] = loop.create_future()
-    loop.add_reader(connection.fileno(), _resolve_future, came)
+    readable: asyncio.Future[None] = loop.create_future()
+    loop.add_reader(connection.fileno(), _resolve_future, readable)
     try:
-        await came
+        await readable
     finally:
         loop.remove_reader(connection.fileno())
 
 
-def _resolve_future(waiting: asyncio.Future[None]) -> None:
-    if not waiting.done():
-        waiting.set_result(None)
+def _resolve_future(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
 
 
 def wildcard_address(*, ipv6: bool) -> str:
-    """Return the address that stands for all of this host: `::` with IPv4 included, or 0.0.0.0 without IPv6."""
+    """Return the wildcard bind address: `::` (dual stack) if IPv6 is requested and supported, else 0.0.0.0."""
     return "::" if ipv6 and socket.has_dualstack_ipv6() else "0.0.0.0"
 
 
 def open_listening_socket(address: str, port: int, backlog: int | None = None) -> socket.socket:
-    """Return a TCP socket that listens there; `::` takes IPv4 too. `OSError` when the port is taken."""
-    family, _, _, _, place = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)[0]
-    return socket.create_server(place, family=family, backlog=backlog, dualstack_ipv6=address == "::")
+    """Return a TCP socket that listens on the address and port; `::` also accepts IPv4.
+
+    Raises `OSError` if the port is in use.
+    """
+    family, _, _, _, socket_address = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)[0]
+    return socket.create_server(
+        socket_address, family=family, backlog=backlog, dualstack_ipv6=address == "::"
+    )

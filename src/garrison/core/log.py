@@ -1,4 +1,4 @@
-"""Log lines in the formats of stock managers, with escaped text of peers.
+"""Writes log lines in the formats of Wazuh managers, and escapes untrusted text from peers.
 
     2026/11/25 01:51:24 wazuh-remoted: INFO: text          logs/ossec.log
     2026/11/25 01:51:24 INFO: [Master] [Main] text          logs/cluster.log (see `ClusterFormatter`)
@@ -19,38 +19,39 @@ from typing import TextIO
 
 from garrison.core.log_file import LogFile
 
-_LEVEL_WORDS = {"WARN": "WARNING", "FATAL": "CRITICAL"}
+_LEVEL_NAMES = {"WARN": "WARNING", "FATAL": "CRITICAL"}
 _PRIORITIES = {logging.CRITICAL: 2, logging.ERROR: 3, logging.WARNING: 4, logging.DEBUG: 7}
 _NOT_PLAIN = re.compile(r"[^ -~]+")
 
 
 FOREIGN_BYTES = frozenset(map(chr, range(0xDC80, 0xDD00)))
-"""The bytes of another encoding in a text that was decoded with `surrogateescape`."""
+"""The surrogate characters that stand for undecodable bytes in text decoded with `surrogateescape`."""
 
 
-def printable(text: str | bytes, limit: int | None = 200, *, keeps: Container[str] = "") -> str:
-    """`text` on one line: control characters, terminal codes, changes of direction and foreign bytes are escaped.
+def printable(text: str | bytes, limit: int | None = 200, *, allowed_chars: Container[str] = "") -> str:
+    """Return `text` as one safe line: escape control characters, terminal codes, bidirectional overrides and
+    undecodable bytes.
 
-    Call it for every text of a peer before it reaches a log, a table or a file. The text is cut at `limit`, unless that
-    is None. Characters in `keeps` stay: line breaks and tabs for several lines, or FOREIGN_BYTES.
+    Use this function on all untrusted text before logging, printing or storing it. The text is truncated to `limit`
+    characters, unless `limit` is None. Characters in `allowed_chars`, such as line breaks, are not escaped.
     """
     if isinstance(text, bytes):
         text = text[: None if limit is None else limit * 4].decode("utf-8", "backslashreplace")
     if text.isprintable() and (limit is None or len(text) <= limit):
         return text
     if limit is None:
-        return _escape_text(text, keeps)
-    shown = _escape_text(text[: limit + 1], keeps)
+        return _escape_unprintable_chars(text, allowed_chars)
+    shown = _escape_unprintable_chars(text[: limit + 1], allowed_chars)
     return shown if len(text) <= limit else shown[:limit] + "..."
 
 
-def _escape_text(text: str, keeps: Container[str]) -> str:
-    def shown(run: re.Match[str]) -> str:
+def _escape_unprintable_chars(text: str, allowed_chars: Container[str]) -> str:
+    def escape_match(run: re.Match[str]) -> str:
         return "".join(
-            [char if char.isprintable() or char in keeps else _escape_char(char) for char in run[0]]
+            [char if char.isprintable() or char in allowed_chars else _escape_char(char) for char in run[0]]
         )
 
-    return _NOT_PLAIN.sub(shown, text)
+    return _NOT_PLAIN.sub(escape_match, text)
 
 
 def _escape_char(char: str) -> str:
@@ -61,24 +62,29 @@ def _escape_char(char: str) -> str:
 
 
 class OssecFormatter(logging.Formatter):
-    """`YYYY/MM/DD HH:MM:SS program: LEVEL: text`; the program is the record's `program` or `default`."""
+    """Formats log records as in ossec.log: `YYYY/MM/DD HH:MM:SS program: LEVEL: text`.
 
-    def __init__(self, default: str) -> None:
+    `default_program` is used for records without a `program`.
+    """
+
+    def __init__(self, default_program: str) -> None:
         super().__init__(datefmt="%Y/%m/%d %H:%M:%S")
-        self._default = default
+        self._default_program = default_program
 
     def format(self, record: logging.LogRecord) -> str:
-        program = getattr(record, "program", self._default)
-        level = _LEVEL_WORDS.get(record.levelname, record.levelname)
-        text = printable(record.getMessage(), None, keeps="\t")
+        program = getattr(record, "program", self._default_program)
+        level = _LEVEL_NAMES.get(record.levelname, record.levelname)
+        text = printable(record.getMessage(), None, allowed_chars="\t")
         line = f"{self.formatTime(record, self.datefmt)} {program}: {level}: {text}"
         if record.exc_info and record.exc_info[0] is not None:
-            line += "\n" + printable(self.formatException(record.exc_info), None, keeps="\n\t")
+            line += "\n" + printable(self.formatException(record.exc_info), None, allowed_chars="\n\t")
         return line
 
 
 class ClusterFormatter(logging.Formatter):
-    """`YYYY/MM/DD HH:MM:SS LEVEL: [tag] [subtag] text`; tags from the record's `tag` and `subtag`."""
+    """Formats log records as in cluster.log: `YYYY/MM/DD HH:MM:SS LEVEL: [tag] [subtag] text`, with the record's `tag`
+    and `subtag`.
+    """
 
     def __init__(self) -> None:
         super().__init__(datefmt="%Y/%m/%d %H:%M:%S")
@@ -86,12 +92,15 @@ class ClusterFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         tag = getattr(record, "tag", "Cluster")
         subtag = getattr(record, "subtag", "Main")
-        text = printable(record.getMessage(), None, keeps="\t")
+        text = printable(record.getMessage(), None, allowed_chars="\t")
         return f"{self.formatTime(record, self.datefmt)} {record.levelname}: [{tag}] [{subtag}] {text}"
 
 
 class ProgramAdapter(logging.LoggerAdapter[logging.Logger]):
-    """A logger whose lines have the name of a stock daemon, such as `wazuh-remoted`, because operators search for it."""
+    """A logger that labels its lines with the name of a Wazuh daemon, such as `wazuh-remoted`.
+
+    Operators search the logs for these names.
+    """
 
     def __init__(self, name: str, program: str) -> None:
         super().__init__(logging.getLogger(name), {"program": program})
@@ -105,15 +114,15 @@ class ClusterAdapter(logging.LoggerAdapter[logging.Logger]):
 
 
 def add_file_handler(logger: logging.Logger, path: Path, formatter: logging.Formatter) -> None:
-    """Let `logger` append to `path`, whose folder is created."""
+    """Add a handler that appends the logger's lines to `path`, and create the file's folder."""
     path.parent.mkdir(parents=True, exist_ok=True)
     handler = LogFile(path)
     handler.setFormatter(formatter)
     logger.addHandler(handler)
 
 
-def lost_log_lines() -> int:
-    """The lines that the log files of this process could not take since its start."""
+def count_lost_log_lines() -> int:
+    """Return the number of lines that this process failed to write to its log files since it started."""
     handlers = [
         handler
         for name in ("", ".clusterlog", ".api")
@@ -123,7 +132,10 @@ def lost_log_lines() -> int:
 
 
 class JournaldStream(logging.StreamHandler[TextIO]):
-    """Begins each line with its priority, so that `journalctl --priority` works. Source: sd-daemon(3)."""
+    """A log handler that prefixes each line with its syslog priority, so that `journalctl --priority` can filter it.
+
+    Source: sd-daemon(3).
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         prefix = f"<{_PRIORITIES.get(record.levelno, 6)}>"
@@ -131,7 +143,11 @@ class JournaldStream(logging.StreamHandler[TextIO]):
 
 
 def _is_stderr_the_journal() -> bool:
-    """The variable alone proves nothing, because a child with another standard error inherits it."""
+    """Return True if standard error is connected to journald.
+
+    The variable JOURNAL_STREAM is compared with the actual stream, because a child process inherits the variable even
+    if its standard error is redirected.
+    """
     if not (journal := os.environ.get("JOURNAL_STREAM")):
         return False
     stderr_stat = os.fstat(2)
@@ -139,7 +155,7 @@ def _is_stderr_the_journal() -> bool:
 
 
 def add_stderr_handler(logger: logging.Logger, formatter: logging.Formatter) -> None:
-    """Let `logger` write to standard error."""
+    """Add a handler that writes the logger's lines to standard error."""
     handler = JournaldStream(sys.stderr) if _is_stderr_the_journal() else logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)
     logger.addHandler(handler)
@@ -153,5 +169,5 @@ class LevelCounter(logging.Handler):
         self.counts: Counter[str] = Counter()
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Count one line."""
+        """Increment the counter for the record's log level."""
         self.counts[record.levelname.lower()] += 1

@@ -18,13 +18,17 @@ MAX_WAIT_S = 0.25
 """Time for which a caller waits until its line is in the file."""
 
 MAX_WAITING_LINES = 10_000
-"""Lines that wait while the disk hangs."""
+"""Maximum number of log lines that are queued while the disk hangs."""
 
 FILE_MODE = 0o644
 
 
 class LogFile(logging.Handler):
-    """Appends each record to `path` with one write. Raises `OSError` when the file cannot be opened."""
+    """A log handler that appends each record to `path` from a background thread, so that a hanging disk does not block
+    the process.
+
+    The constructor raises `OSError` if the file cannot be opened.
+    """
 
     def __init__(self, path: Path) -> None:
         super().__init__()
@@ -34,15 +38,17 @@ class LogFile(logging.Handler):
         self._is_behind = False
         self._lost = 0
         self.lost_lines = 0
-        """Lines since the start that are not in the file."""
-        self._thread = threading.Thread(target=self._write_lines, name=f"log {path.name}", daemon=True)
+        """Number of lines since the start that could not be written to the file."""
+        self._thread = threading.Thread(
+            target=self._write_queued_lines_until_closed, name=f"log {path.name}", daemon=True
+        )
         self._thread.start()
 
     def _open(self) -> int:
         return os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, FILE_MODE)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Give the line to the thread. When too many lines wait, the line is lost and counted."""
+        """Queue the record for the writer thread. If the queue is full, the line is dropped and counted."""
         try:
             line = self.format(record).encode("utf-8", "backslashreplace") + b"\n"
         except Exception:  # noqa: BLE001  a faulty log call must not stop its caller
@@ -58,7 +64,7 @@ class LogFile(logging.Handler):
         if not self._is_behind:
             self._is_behind = not written.wait(MAX_WAIT_S)
 
-    def _write_lines(self) -> None:
+    def _write_queued_lines_until_closed(self) -> None:
         while (queued := self._waiting.get()) is not None:
             line, written = queued
             lost, self._lost = self._lost, 0
@@ -72,7 +78,10 @@ class LogFile(logging.Handler):
             written.set()
 
     def _write(self, line: bytes) -> bool:
-        """True when the line was written. After a failure the file is opened again, because its disk may be replaced."""
+        """Append the line to the file, and return True on success.
+
+        After a failure the file is reopened, because its disk may have been replaced.
+        """
         try:
             if self._descriptor < 0:
                 self._descriptor = self._open()
@@ -85,7 +94,10 @@ class LogFile(logging.Handler):
         return True
 
     def close(self) -> None:
-        """End the thread after it wrote all lines, unless the disk hangs."""
+        """Stop the writer thread after it has written all queued lines.
+
+        Wait at most MAX_WAIT_S, because the disk may hang.
+        """
         if self._thread.is_alive():
             try:
                 self._waiting.put_nowait(None)

@@ -1,10 +1,10 @@
-r"""OS_Regex, the expression language of decoders, rules and assessment policies. Pure.
+r"""Parses and matches OS_Regex, Wazuh's regular expression dialect for decoders, rules and SCA policies. Pure.
 
     ^user=(\w+) from (\d+.\d+.\d+.\d+)|^user (\S+)$
 
-The language has no backtracking. `walk` goes forward over the subject and leaves a repeated class as soon as the next
-item matches. At most four saved points allow it to resume a repetition. The module `osregex_translation` finds regular
-expressions that give the same answers faster.
+The language has no backtracking. `match_alternative` goes forward over the subject and leaves a repeated class as soon
+as the next item matches. At most four saved points allow it to resume a repetition. The module `osregex_translation`
+finds regular expressions that give the same results faster.
 
 The subject is converted to lower case first. This is safe because literals ignore case, and all classes treat both
 cases alike. Source: docs/protocol/decoding.md 3.2, 3.3.
@@ -16,11 +16,14 @@ from dataclasses import dataclass, field
 from typing import Final
 
 MAX_REREAD_BYTES: Final = 400_000
-"""Bytes that one OS_Regex search may read again."""
+"""Maximum number of bytes that one OS_Regex search may scan again before it is aborted."""
 
-MAX_BYTES = 20_480
+MAX_PATTERN_BYTES = 20_480
 MAX_RESUME_POINTS: Final = 4
-"""OS_Regex fixes both limits. Other values would accept other patterns and match other logs."""
+"""Maximum number of saved backtracking points.
+
+Wazuh's OS_Regex fixes this limit and MAX_PATTERN_BYTES; other values would accept other patterns and match other logs.
+"""
 
 LITERAL: Final = 0
 PAREN: Final = 1
@@ -47,7 +50,7 @@ _SINGLE = {ord("t"): 9, **{byte: byte for byte in b"\\()$|<"}}
 
 
 class SearchGivenUp(Exception):
-    """A search was given up."""
+    """A regex search was aborted because it exceeded its work limit."""
 
 
 class BadOsRegex(ValueError):
@@ -56,7 +59,9 @@ class BadOsRegex(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class OsRegexItem:
-    """One item of an alternative: LITERAL, PAREN, or a class that matches ONE, PLUS or STAR times.
+    """One element of a parsed OS_Regex pattern: a literal byte, a parenthesis, or a character class.
+
+    For a class, `kind` gives the repetition: ONE, PLUS or STAR.
 
     `members` holds the matching bytes in lower case. `index` is the number of a PAREN.
     """
@@ -68,20 +73,23 @@ class OsRegexItem:
 
 @dataclass(frozen=True, slots=True)
 class OsRegexAlternative:
-    """The items between two bars, with the anchors."""
+    """One `|`-separated branch of an OS_Regex: its items and its `^` and `$` anchors."""
 
     items: tuple[OsRegexItem, ...]
     at_start: bool
     at_end: bool
     groups: int = field(init=False)
-    """The number of captures."""
+    """The number of capture groups in this alternative."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "groups", sum(item.kind == PAREN for item in self.items) // 2)
 
 
 class OsRegexMatch:
-    """A match. `last` is the index of its last byte, as the language counts it (-1 for none)."""
+    """The result of an OS_Regex match.
+
+    `last` is the index of the last matched byte, as OS_Regex counts it (-1 for none).
+    """
 
     __slots__ = ("captures", "last")
 
@@ -96,27 +104,29 @@ class OsRegexMatch:
         return hash((self.last, self.captures))
 
     def __repr__(self) -> str:
-        return f"Found({self.last}, {self.captures})"
+        return f"OsRegexMatch({self.last}, {self.captures})"
 
 
 def parse(source: bytes) -> tuple[OsRegexAlternative, ...]:
-    """Return the alternatives of `source`. Raises `BadOsRegex`."""
-    if len(source) > MAX_BYTES:
-        raise BadOsRegex(f"longer than {MAX_BYTES} bytes")
+    """Parse an OS_Regex pattern into its `|`-separated alternatives. Raises `BadOsRegex` if it is invalid."""
+    if len(source) > MAX_PATTERN_BYTES:
+        raise BadOsRegex(f"longer than {MAX_PATTERN_BYTES} bytes")
     return tuple(_parse_alternative(text) for text in _split_alternatives(source))
 
 
 def _split_alternatives(source: bytes) -> list[bytes]:
-    """Return the texts between unescaped bars, after checks of escapes and parentheses."""
+    """Split the pattern at each unescaped `|`, and validate its escapes and parentheses."""
     texts: list[bytes] = []
-    start = at = 0
+    start = position = 0
     is_open = False
-    while at < len(source):
-        byte = source[at]
+    while position < len(source):
+        byte = source[position]
         if byte == ord("\\"):
-            at += 1
-            if at == len(source) or (source[at] not in CLASSES and source[at] not in _SINGLE):
-                shown = source[at - 1 : at + 1].decode("latin-1")
+            position += 1
+            if position == len(source) or (
+                source[position] not in CLASSES and source[position] not in _SINGLE
+            ):
+                shown = source[position - 1 : position + 1].decode("latin-1")
                 raise BadOsRegex(f"{shown!r} is not an escape of OS_Regex")
         elif byte == ord("("):
             if is_open:
@@ -129,9 +139,9 @@ def _split_alternatives(source: bytes) -> list[bytes]:
         elif byte == ord("|"):
             if is_open:
                 raise BadOsRegex("'|' inside parentheses")
-            texts.append(source[start:at])
-            start = at + 1
-        at += 1
+            texts.append(source[start:position])
+            start = position + 1
+        position += 1
     if is_open:
         raise BadOsRegex("'(' without ')'")
     return [*texts, source[start:]]
@@ -139,56 +149,58 @@ def _split_alternatives(source: bytes) -> list[bytes]:
 
 def _parse_alternative(text: bytes) -> OsRegexAlternative:
     at_start = text.startswith(b"^")
-    at = 1 if at_start else 0
+    position = 1 if at_start else 0
     items: list[OsRegexItem] = []
     at_end = False
     parens = 0
-    while at < len(text):
-        byte = text[at]
+    while position < len(text):
+        byte = text[position]
         if byte == ord("\\"):
-            members = CLASSES.get(text[at + 1]) or frozenset({_SINGLE.get(text[at + 1], 0)})
-            at += 2
-            kind = {ord("+"): PLUS, ord("*"): STAR}.get(text[at] if at < len(text) else 0, ONE)
-            at += kind != ONE
+            members = CLASSES.get(text[position + 1]) or frozenset({_SINGLE.get(text[position + 1], 0)})
+            position += 2
+            kind = {ord("+"): PLUS, ord("*"): STAR}.get(text[position] if position < len(text) else 0, ONE)
+            position += kind != ONE
             items.append(OsRegexItem(kind, _lowercase_bytes(members)))
             continue
         if byte in b"()":
             items.append(OsRegexItem(PAREN, frozenset(b"("), parens))
             parens += 1
-        elif byte == ord("$") and at == len(text) - 1:
+        elif byte == ord("$") and position == len(text) - 1:
             at_end = True
         else:
             items.append(OsRegexItem(LITERAL, frozenset(bytes([byte]).lower())))
-        at += 1
+        position += 1
     return OsRegexAlternative(tuple(items), at_start, at_end)
 
 
-def _lowercase_bytes(members: frozenset[int]) -> frozenset[int]:
-    return frozenset(bytes(members).lower()) if any(65 <= m <= 90 for m in members) else members
+def _lowercase_bytes(byte_values: frozenset[int]) -> frozenset[int]:
+    return frozenset(bytes(byte_values).lower()) if any(65 <= m <= 90 for m in byte_values) else byte_values
 
 
 def match_alternative(
-    alternative: OsRegexAlternative, low: bytes, *, captures: bool
+    alternative: OsRegexAlternative, lowercase_subject: bytes, *, captures: bool
 ) -> tuple[int, list[int]] | None:
-    """Return (last, marks) if `alternative` matches `low`, a subject in lower case.
+    """Match one `|`-separated branch of an OS_Regex pattern against lowercase text.
 
-    `marks` holds the position of each passed parenthesis, -1 for the others. `captures` tells whether the caller needs
-    them; this changes the result at the very end of the subject. Raises `SearchGivenUp` if the walk has to go back too
-    often.
+    Return the index of the last matched byte and a list of group positions, or None if the branch does not match.
+
+    The list has the text offset of each parenthesis, or -1 if the match did not reach it. Set `captures` if you need
+    the groups, because it changes the result at the very end of the text. Raises `SearchGivenUp` if the matcher
+    backtracks too often.
     """
-    again = 0
+    reread_bytes = 0
     items = alternative.items
     count = len(items)
     at_end = alternative.at_end
     marks = [-1] * count
-    length = len(low)
+    length = len(lowercase_subject)
     resume: list[tuple[int, int]] = []
     p = s = 0
     last: int | None = 0
     seen = False
     restart = -1
     while s < length:
-        byte = low[s]
+        byte = lowercase_subject[s]
         item = items[p] if p < count else None
         if item is None:
             if not at_end:
@@ -273,18 +285,18 @@ def match_alternative(
             s += 1
             continue
         if resume:
-            at = s
+            failed_position = s
             p, s = resume.pop()
             s += 1
-            again += at - s
-            if again > MAX_REREAD_BYTES:
+            reread_bytes += failed_position - s
+            if reread_bytes > MAX_REREAD_BYTES:
                 raise SearchGivenUp
             continue
         if alternative.at_start:
             return None
         if restart >= 0:
-            again += s - restart
-            if again > MAX_REREAD_BYTES:
+            reread_bytes += s - restart
+            if reread_bytes > MAX_REREAD_BYTES:
                 raise SearchGivenUp
             s = restart
             restart = -1
@@ -296,37 +308,42 @@ def match_alternative(
             p += 1
         if p < count and items[p].kind == PAREN:
             marks[items[p].index] = s
-    if last is None or not _matches_at_end(items, p, seen):
+    if last is None or not _can_pattern_finish_at_end_of_text(items, p, seen):
         return None
     return last, marks
 
 
-def _matches_at_end(items: tuple[OsRegexItem, ...], p: int, seen: bool) -> bool:
-    """Return True if the subject matches although it ended while the walk was at item `p`."""
+def _can_pattern_finish_at_end_of_text(
+    items: tuple[OsRegexItem, ...], item_index: int, has_repeated: bool
+) -> bool:
+    """Return True if the rest of an OS_Regex pattern, from `item_index` on, can match at the end of the text.
+
+    `has_repeated` says whether the current repeated class has already matched a byte.
+    """
     count = len(items)
-    p = _skip_paren(items, p)
-    if p == count:
+    item_index = _skip_paren(items, item_index)
+    if item_index == count:
         return True
-    if seen and _item_kind(items, p) >= ONE:
-        if _item_kind(items, p) == ONE:
-            p += 1
+    if has_repeated and _item_kind(items, item_index) >= ONE:
+        if _item_kind(items, item_index) == ONE:
+            item_index += 1
         else:
-            p = _skip_paren(items, p + 1)
-            if p == count:
+            item_index = _skip_paren(items, item_index + 1)
+            if item_index == count:
                 return True
-            if _item_kind(items, p) == PLUS:
+            if _item_kind(items, item_index) == PLUS:
                 return False
-            if _item_kind(items, p) == STAR:
-                p = _skip_paren(items, p + 1)
-                if p == count:
+            if _item_kind(items, item_index) == STAR:
+                item_index = _skip_paren(items, item_index + 1)
+                if item_index == count:
                     return True
-            elif _item_kind(items, p) == ONE:
-                p += 1
-    return _item_kind(items, p) == STAR and _skip_paren(items, p + 1) == count
+            elif _item_kind(items, item_index) == ONE:
+                item_index += 1
+    return _item_kind(items, item_index) == STAR and _skip_paren(items, item_index + 1) == count
 
 
 def _item_kind(items: tuple[OsRegexItem, ...], index: int) -> int:
-    """Return the kind of an item; -1 after the last one."""
+    """Return the kind of the pattern item at `index`, or -1 past the last item."""
     return items[index].kind if index < len(items) else -1
 
 
@@ -334,16 +351,23 @@ def _skip_paren(items: tuple[OsRegexItem, ...], index: int) -> int:
     return index + 1 if _item_kind(items, index) == PAREN else index
 
 
-def extract_captures(subject: bytes, marks: list[int]) -> tuple[bytes, ...]:
-    """Return the captured texts. Marks form pairs up to the first missing one; a reversed pair is empty."""
+def extract_captures(subject: bytes, group_positions: list[int]) -> tuple[bytes, ...]:
+    """Return the substrings of `subject` that an OS_Regex match captured.
+
+    `group_positions` holds the start and end offset of each group.
+
+    Extraction stops at the first group that lacks an offset. A group that ends before it starts gives an empty capture.
+    """
     captures: list[bytes] = []
-    for first in range(0, len(marks) - 1, 2):
-        if marks[first] < 0 or marks[first + 1] < 0:
+    for first in range(0, len(group_positions) - 1, 2):
+        if group_positions[first] < 0 or group_positions[first + 1] < 0:
             break
-        captures.append(subject[marks[first] : max(marks[first], marks[first + 1])])
+        captures.append(
+            subject[group_positions[first] : max(group_positions[first], group_positions[first + 1])]
+        )
     return tuple(captures)
 
 
-def alternative_has_groups(alternatives: tuple[OsRegexAlternative, ...]) -> bool:
-    """Return True if the pattern contains a parenthesis."""
+def has_capture_groups(alternatives: tuple[OsRegexAlternative, ...]) -> bool:
+    """Return True if any alternative of the pattern has a capture group."""
     return any(alternative.groups for alternative in alternatives)

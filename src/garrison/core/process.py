@@ -1,4 +1,4 @@
-"""Python child processes: their start, their priority, their end, and the channel to them.
+"""Starts, reprioritizes and stops Python child processes, and exchanges messages with them.
 
     parent: spawn ─▶ ChildProcess.channel ◀══ frames ══▶ child: begin_child ─▶ ParentChannel
 
@@ -19,13 +19,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
 from garrison.core.errors import PeerError
-from garrison.core.frames import HEADER_BYTES, MAX_FRAME_BYTES, content_length, encode_frame
+from garrison.core.frames import HEADER_BYTES, MAX_FRAME_BYTES, encode_frame, read_payload_length
 
 MAX_MESSAGE_BYTES = 512 << 20
-"""One message on any channel. A longer one fails its request, with both sizes in the reason."""
+"""Maximum size of one message between processes. A longer message fails its request, and the error states both sizes."""
 
 BACKGROUND_NICENESS = 10
-"""A child with this niceness gets a tenth of a core that the node needs."""
+"""Niceness of background children. Such a child gets a tenth of a core when it competes with the node."""
 
 _PR_SET_PDEATHSIG = 1
 
@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 
 
 class Channel:
-    """One end of a stream of frames, for an event loop."""
+    """The asyncio end of a socket that carries length-prefixed messages between processes."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, max_bytes: int) -> None:
         self._reader = reader
@@ -43,11 +43,19 @@ class Channel:
 
     @classmethod
     async def open(cls, connection: socket.socket, max_bytes: int = MAX_MESSAGE_BYTES) -> Channel:
-        """Return the channel that owns `connection`. `max_bytes` limits each received message."""
+        """Create a message channel that takes ownership of the socket `connection`.
+
+        `max_bytes` limits the size of each received message.
+        """
         return cls(*await asyncio.open_connection(sock=connection), max_bytes)
 
     def send(self, message: bytes) -> None:
-        """Queue a message; the next `receive` reports an ended peer. Raises `PeerError` if it is too long."""
+        """Queue a message for sending to the other process.
+
+        If that process has closed the channel, the next `receive` raises the error.
+
+        Raises `PeerError` if the message is too long.
+        """
         if not self._writer.is_closing():  # uvloop raises RuntimeError otherwise
             self._writer.write(encode_frame(message, MAX_MESSAGE_BYTES))
 
@@ -58,7 +66,9 @@ class Channel:
         """
         try:
             if self._length is None:
-                self._length = content_length(await self._reader.readexactly(HEADER_BYTES), self._max_bytes)
+                self._length = read_payload_length(
+                    await self._reader.readexactly(HEADER_BYTES), self._max_bytes
+                )
             message = await self._reader.readexactly(self._length)
         except ConnectionError as error:
             raise EOFError from error
@@ -71,7 +81,7 @@ class Channel:
 
 
 class ChildProcess:
-    """A child from `spawn`. Its owner calls `end`, also after the child has exited."""
+    """A child process started by `spawn`. Its owner must call `shut_down`, even after the child has exited."""
 
     def __init__(self, name: str, process: asyncio.subprocess.Process, channel: Channel) -> None:
         self._name = name
@@ -85,22 +95,28 @@ class ChildProcess:
         return self._process.returncode is not None
 
     async def receive(self) -> bytes:
-        """Return the child's next message. Ends the child and raises `ChildProcessError` if none can come."""
+        """Return the child's next message.
+
+        If the channel is closed or broken, shut the child down and raise `ChildProcessError`.
+        """
         try:
             return await self.channel.receive()
         except EOFError as error:
-            raise ChildProcessError(describe_exit_code(await self.end(within_s=5.0))) from error
+            raise ChildProcessError(describe_exit_code(await self.shut_down(timeout_s=5.0))) from error
         except PeerError as error:
-            await self.end()
+            await self.shut_down()
             raise ChildProcessError(error.reason) from error
 
-    def send_signal(self, number: signal.Signals) -> None:
+    def send_signal(self, signal_number: signal.Signals) -> None:
         """Send a signal, unless the child has exited."""
         with suppress(ProcessLookupError):
-            self._process.send_signal(number)
+            self._process.send_signal(signal_number)
 
     async def wait(self, kill_after_s: float | None = None) -> int:
-        """Return the child's return code. With `kill_after_s`, the child is killed after that time or on cancellation."""
+        """Wait for the child process to exit, and return its exit code.
+
+        If `kill_after_s` is set, kill the child after that many seconds, or when the wait is canceled.
+        """
         if kill_after_s is not None:
             try:
                 await asyncio.wait_for(self._process.wait(), kill_after_s)
@@ -116,10 +132,10 @@ class ChildProcess:
                 self.send_signal(signal.SIGKILL)
         return await self._process.wait()
 
-    async def end(self, within_s: float = 0.0) -> int:
-        """Close the channel, kill the child unless it exits in time, and return its return code."""
+    async def shut_down(self, timeout_s: float = 0.0) -> int:
+        """Close the channel, kill the child unless it exits within `timeout_s`, and return its exit code."""
         self.channel.close()
-        return await self.wait(within_s)
+        return await self.wait(timeout_s)
 
 
 async def spawn(
@@ -131,16 +147,19 @@ async def spawn(
     outlives_parent: bool = False,
     is_quiet: bool = False,
 ) -> ChildProcess:
-    """Start `python -P -m MODULE ARGUMENTS`, and return the child. The module calls `begin_child`. Raises `OSError`.
+    """Start `python -P -m MODULE ARGUMENTS`, and return the child.
 
-    The child inherits `sockets`, whose descriptors follow its arguments. `niceness` adds to that of the parent. The
-    kernel kills the child with its parent, unless it `outlives_parent`. A quiet child's output is dropped.
+    The module must call `begin_child`. Raises `OSError` on failure.
+
+    The child inherits `sockets`, and their descriptor numbers are appended to its arguments. `niceness` is added to the
+    parent's niceness. The child is killed when the parent dies, unless `outlives_parent` is set. `is_quiet` discards
+    the child's output.
     """
     descriptors = [connection.fileno() for connection in sockets]
     bind_to_parent = None if outlives_parent else die_with_parent(signal.SIGKILL)
     output = asyncio.subprocess.DEVNULL if is_quiet else None
 
-    def prepare() -> None:
+    def set_niceness_and_death_signal() -> None:
         os.nice(niceness)
         if bind_to_parent is not None:
             bind_to_parent()
@@ -155,7 +174,7 @@ async def spawn(
                 stdout=output,
                 stderr=output,
                 pass_fds=descriptors,
-                preexec_fn=prepare,
+                preexec_fn=set_niceness_and_death_signal,
             )
         except BaseException:
             channel.close()
@@ -164,7 +183,7 @@ async def spawn(
 
 
 class ParentChannel:
-    """The child's end of a channel. Blocking."""
+    """The child's blocking end of the message channel to its parent process."""
 
     def __init__(self, connection: socket.socket) -> None:
         self.connection = connection
@@ -176,10 +195,13 @@ class ParentChannel:
                 yield self.receive()
 
     def receive(self) -> bytes:
-        """Return the next message. Raises `EOFError` when the parent has closed the channel, also within a message."""
-        return self._read(content_length(self._read(HEADER_BYTES), MAX_MESSAGE_BYTES))
+        """Return the parent's next message.
 
-    def _read(self, size_bytes: int) -> bytes:
+        Raises `EOFError` if the parent has closed the channel, even in the middle of a message.
+        """
+        return self._read_exactly(read_payload_length(self._read_exactly(HEADER_BYTES), MAX_MESSAGE_BYTES))
+
+    def _read_exactly(self, size_bytes: int) -> bytes:
         parts = []
         try:
             while size_bytes:
@@ -192,7 +214,7 @@ class ParentChannel:
         return b"".join(parts)
 
     def send(self, message: bytes) -> None:
-        """Send a message. Raises `SystemExit` when the parent has closed the channel, because nobody waits any more."""
+        """Send a message to the parent. Raises `SystemExit` if the parent has closed the channel."""
         try:
             self.connection.sendall(encode_frame(message, MAX_MESSAGE_BYTES))
         except ConnectionError:
@@ -200,9 +222,10 @@ class ParentChannel:
 
 
 def begin_child(on_terminate: signal.Handlers = signal.SIG_IGN) -> ParentChannel:
-    """Return the channel to the parent, and ignore the signals that are meant for it.
+    """Set up a spawned child: ignore the signals that are meant for the parent, and return the channel to the parent.
 
-    A terminal or a service manager signals all processes of a node, but the node ends its children in order.
+    A terminal or a service manager sends its signals to all processes of a node. Children ignore them, so that the main
+    process can stop them in the right order.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -210,8 +233,8 @@ def begin_child(on_terminate: signal.Handlers = signal.SIG_IGN) -> ParentChannel
     return ParentChannel(socket.socket(fileno=os.dup(sys.stdin.fileno())))
 
 
-def lower_priority_after(cpu_s: float) -> None:
-    """Let this process give way to the node once it has used this CPU time, so that short requests stay fast."""
+def lower_priority_after_cpu_time(cpu_s: float) -> None:
+    """Lower this process's priority once it has used `cpu_s` seconds of CPU time, so that short requests stay fast."""
     signal.signal(signal.SIGPROF, lambda *_: os.nice(BACKGROUND_NICENESS))
     signal.setitimer(signal.ITIMER_PROF, cpu_s)
 
@@ -219,27 +242,31 @@ def lower_priority_after(cpu_s: float) -> None:
 def python_command(module: str, *arguments: str) -> tuple[str, ...]:
     """Return the command that runs a module in a new interpreter.
 
-    `-P` keeps the current folder out of the module path, because anybody may have written files there. The variable
-    PYTHONSAFEPATH would also reach a site's scripts, which import their neighbors.
+    `-P` keeps the current folder out of the module path, because anybody may have written files there. PYTHONSAFEPATH
+    is not used instead, because the operator's own scripts would inherit it and could no longer import modules from
+    their folder.
     """
     return (sys.executable, "-P", "-m", module, *arguments)
 
 
-def die_with_parent(by: signal.Signals = signal.SIGTERM) -> Callable[[], None] | None:
-    """A `preexec_fn` that lets the kernel end the child when its parent is killed; None outside of Linux."""
+def die_with_parent(death_signal: signal.Signals = signal.SIGTERM) -> Callable[[], None] | None:
+    """Return a `preexec_fn` that makes the kernel signal the child when its parent dies.
+
+    Return None on systems other than Linux.
+    """
     if sys.platform != "linux":
         return None
     prctl = ctypes.CDLL(None).prctl
     parent = os.getpid()
 
-    def in_child() -> None:
-        prctl(_PR_SET_PDEATHSIG, by, 0, 0, 0)
+    def set_parent_death_signal() -> None:
+        prctl(_PR_SET_PDEATHSIG, death_signal, 0, 0, 0)
         if os.getppid() != parent:
             os._exit(1)
 
-    return in_child
+    return set_parent_death_signal
 
 
 def describe_exit_code(code: int) -> str:
-    """Description of a child's return code."""
+    """Return a readable description of a child's exit code or fatal signal."""
     return f"killed by signal {-code}" if code < 0 else f"ended with status {code}"

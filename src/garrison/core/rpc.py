@@ -1,11 +1,12 @@
-"""Typed questions between tools, nodes and the API, and the one table of them all. Pure.
+"""Typed RPC requests between command-line tools, nodes and the API, and the registry of all request types. Pure.
 
-    @rpc("drain", Via.MASTER)                          the name on the wire, and the way that the question takes
-    class DrainNode(Question[DrainOutcome], ...):      the type of the answer
-        node: Annotated[str, text_limit(128)]          the members with their limits
+    @rpc("drain", Via.MASTER)                          the name on the wire, and the route of the request
+    class DrainNode(Request[DrainOutcome], ...):      the type of the response
+        node: Annotated[str, text_limit(128)]          the fields with their limits
 
-Both directions are JSON. A member of another type or size is refused. Unknown members are ignored, so that two
-releases work together. Most rows stand in `garrison.cluster.rpc`. Source: docs/decisions/026-typed-questions.md.
+Both directions are JSON. A field of another type or size is refused. Unknown fields are ignored, so that two
+releases work together. Most request types are defined in `garrison.cluster.rpc`. Source:
+docs/decisions/026-typed-questions.md.
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ from msgspec import Meta, Struct
 from garrison.core.errors import PeerError, Refused
 from garrison.core.log import printable
 
-PACKED = b"\0"
-"""The first byte of an answer in MessagePack. No JSON text begins with it."""
+MSGPACK_PREFIX = b"\0"
+"""The first byte of a response that is encoded as MessagePack. No JSON text begins with this byte."""
 
-ANSWER_WITHIN_S = 5.0
-"""Usual time for another node's answer."""
+DEFAULT_RPC_TIMEOUT_S = 5.0
+"""Default timeout for another node's response."""
 
 A = TypeVar("A")
 A_co = TypeVar("A_co", covariant=True)
@@ -34,28 +35,28 @@ Q = TypeVar("Q", bound="Request[Any]")
 
 Count = Annotated[int, Meta(ge=0, le=(1 << 63) - 1)]
 Document = dict[str, Any]
-"""A JSON object whose form belongs to somebody else, such as a user's alert or an item of the stock API."""
+"""A JSON object whose schema is defined elsewhere, such as a user's alert or an item of the Wazuh API."""
 
 
-def text_limit(max_length: int) -> Meta:
-    """Return the limits of a text: at most `max_length` characters, and no zero byte."""
+def max_length_constraint(max_length: int) -> Meta:
+    """Return the msgspec constraints for a string field: at most `max_length` characters, and no NUL byte."""
     return Meta(max_length=max_length, pattern=r"\A[^\0]*\Z")
 
 
-Name = Annotated[str, text_limit(128)]
+Name = Annotated[str, max_length_constraint(128)]
 """The name of a node or an account."""
 PlainNames = Sequence[Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_.-]{1,128}\Z")]]
 
 
 class Via(Flag):
-    """The ways on which a question reaches its handler. A node refuses it on every other way."""
+    """The routes by which a request may reach its handler. A node refuses the request on any other route."""
 
     SOCKET = auto()
     """From a tool on this host, through the control socket."""
     CALL = auto()
     """From another node."""
     API = auto()
-    """From the API of another node; only nodes with an API answer."""
+    """From the API of another node; only nodes with an API respond."""
     GATEWAY = auto()
     """From a restricted node to the gateway of a trusted one."""
     MASTER = SOCKET | CALL
@@ -63,34 +64,42 @@ class Via(Flag):
 
 
 Sha256 = Annotated[str, Meta(pattern=r"\A(?:[0-9a-f]{64})?\Z")]
-"""The checksum of large data in hex. It is empty from a node of 0.3.0."""
+"""The SHA-256 of large data in hex. A 0.3.0 node sends an empty string."""
 
 
 class Request(Struct, Generic[A_co], frozen=True):
-    """A question whose answer has the type in brackets."""
+    """Base class of RPC requests; the type parameter is the response type."""
 
 
 class SignedRequest(Request[A], frozen=True, kw_only=True):
-    """A question whose handler needs the caller's account. The asked node overwrites any account that a tool sends."""
+    """Base class of RPC requests whose handler needs to know the calling user account.
+
+    The receiving node sets `asked_by` itself, and ignores any value that a tool sends.
+    """
 
     asked_by: Name = "?"
 
 
 class ChunkRequest(Request[A], frozen=True, kw_only=True):
-    """A question for `length` bytes of large data. Its answer travels as MessagePack, because Base64 adds a third.
+    """Base class of RPC requests for one chunk, `length` bytes long, of a large transfer.
 
-    A node of 0.3.0 sends no length and ignores one. It gets and gives chunks of a fixed size, as JSON.
+    The response is MessagePack instead of JSON, because Base64 would make it a third larger.
+
+    Nodes of version 0.3.0 do not support `length`. They exchange chunks of a fixed size as JSON.
     """
 
     length: Annotated[int, Meta(ge=0, le=512 << 10)] = 0
 
 
 class Acknowledged(Struct, frozen=True):
-    """The answer without members."""
+    """An empty response that only confirms success."""
 
 
 class RpcMethod(NamedTuple):
-    """One row of the table. `call_name` is the name between nodes, and `within_s` limits such a call."""
+    """The registry entry of one request type.
+
+    `call_name` is its name between nodes, and `within_s` is the timeout of such a call.
+    """
 
     name: str
     call_name: str
@@ -99,32 +108,32 @@ class RpcMethod(NamedTuple):
     within_s: float
 
 
-TABLE: dict[type[Request[Any]], RpcMethod] = {}
+RPC_METHODS: dict[type[Request[Any]], RpcMethod] = {}
 
 
 def rpc(
-    name: str, via: Via, within_s: float = ANSWER_WITHIN_S, *, call_name: str = ""
+    name: str, via: Via, timeout_s: float = DEFAULT_RPC_TIMEOUT_S, *, call_name: str = ""
 ) -> Callable[[type[Q]], type[Q]]:
-    """Return a class decorator that adds a question to TABLE."""
+    """Return a class decorator that registers a request type in RPC_METHODS."""
 
-    def add(kind: type[Q]) -> type[Q]:
-        (answer,) = get_args(kind.__orig_bases__[0])  # type: ignore[attr-defined]
-        TABLE[kind] = RpcMethod(name, call_name or name, via, answer, within_s)
-        return kind
+    def register(request_type: type[Q]) -> type[Q]:
+        (response_class,) = get_args(request_type.__orig_bases__[0])  # type: ignore[attr-defined]
+        RPC_METHODS[request_type] = RpcMethod(name, call_name or name, via, response_class, timeout_s)
+        return request_type
 
-    return add
+    return register
 
 
 def encode(value: object) -> bytes:
-    """Return a question or an answer as JSON; bytes become Base64."""
+    """Encode a request or a response as JSON; bytes become Base64."""
     try:
         return msgspec.json.encode(value)
     except UnicodeEncodeError:  # names of files that are not UTF-8 hold lone surrogates
         return json.dumps(msgspec.to_builtins(value), separators=(",", ":")).encode()
 
 
-def parse(data: bytes) -> Any:
-    """Return the plain values of a JSON text, with finite numbers only; `PeerError` for anything else."""
+def parse_json(data: bytes) -> Any:
+    """Parse JSON into plain Python values. Raises `PeerError` for invalid JSON or non-finite numbers."""
     try:
         try:
             return msgspec.json.decode(data)
@@ -135,58 +144,70 @@ def parse(data: bytes) -> Any:
 
 
 def to_json_values(value: object) -> Any:
-    """Return the dicts and lists that a reader of the value's JSON gets."""
-    return parse(encode(value))
+    """Convert a value to plain dicts and lists by encoding it as JSON and parsing the result."""
+    return parse_json(encode(value))
 
 
-def convert(values: object, kind: type[T]) -> T:
-    """Return plain values as `kind`; `PeerError` names the member that does not fit."""
+def validate_and_convert(values: object, target_type: type[T]) -> T:
+    """Validate plain values and convert them to `target_type`. Raises `PeerError` that names the invalid field."""
     try:
-        return msgspec.convert(values, kind, str_keys=True)
+        return msgspec.convert(values, target_type, str_keys=True)
     except (msgspec.ValidationError, ValueError, RecursionError) as error:
-        fault, _, place = str(error).replace("`", "").partition(" - at $")
-        raise PeerError(printable(f"'{place.lstrip('.')}': {fault}" if place else fault, 200)) from error
+        reason, _, field_path = str(error).replace("`", "").partition(" - at $")
+        raise PeerError(
+            printable(f"'{field_path.lstrip('.')}': {reason}" if field_path else reason, 200)
+        ) from error
 
 
-def decode(data: bytes, kind: type[T]) -> T:
-    """Return a JSON text as `kind`; `PeerError` for anything else."""
-    return convert(parse(data), kind)
+def decode(data: bytes, target_type: type[T]) -> T:
+    """Decode JSON into `target_type`. Raises `PeerError` if the data is invalid."""
+    return validate_and_convert(parse_json(data), target_type)
 
 
-def decode_request(given: bytes | Document, kind: type[T]) -> T:
-    """Return the question in a JSON text or in plain values; `Refused` names the argument that does not fit."""
+def decode_request(payload: bytes | Document, request_type: type[T]) -> T:
+    """Decode a request from JSON bytes or plain values. Raises `Refused` that names the invalid argument."""
     try:
-        return decode(given, kind) if isinstance(given, bytes) else convert(given, kind)
+        return (
+            decode(payload, request_type)
+            if isinstance(payload, bytes)
+            else validate_and_convert(payload, request_type)
+        )
     except PeerError as error:
         raise Refused(f"Invalid request: {error.reason}", 1000) from error
 
 
-def encode_answer(request: Request[A], answer: A) -> bytes:
-    """Return an answer for another node."""
+def encode_response(request: Request[A], response: A) -> bytes:
+    """Encode an RPC response for another node.
+
+    The format is MessagePack if `request` is a `ChunkRequest` with a nonzero `length`, and JSON otherwise.
+    """
     if isinstance(request, ChunkRequest) and request.length:
-        return PACKED + msgspec.msgpack.encode(answer)
-    return encode(answer)
+        return MSGPACK_PREFIX + msgspec.msgpack.encode(response)
+    return encode(response)
 
 
-def decode_answer(request: Request[A], data: bytes) -> A:
-    """Return the answer of another node; `PeerError` for anything else."""
-    kind = answer_type(request)
+def decode_response(request: Request[A], data: bytes) -> A:
+    """Decode another node's response to `request`. Raises `PeerError` if it is invalid."""
+    response_class = get_response_type(request)
     return (
-        unpack(data, kind)
-        if isinstance(request, ChunkRequest) and data.startswith(PACKED)
-        else decode(data, kind)
+        decode_msgpack_response(data, response_class)
+        if isinstance(request, ChunkRequest) and data.startswith(MSGPACK_PREFIX)
+        else decode(data, response_class)
     )
 
 
-def unpack(data: bytes, kind: type[T]) -> T:
-    """Return an answer that begins with PACKED as `kind`; `PeerError` for anything else."""
+def decode_msgpack_response(data: bytes, target_type: type[T]) -> T:
+    """Decode a MessagePack response, which begins with MSGPACK_PREFIX, into `target_type`.
+
+    Raises `PeerError` if it is invalid.
+    """
     try:
-        return msgspec.msgpack.decode(memoryview(data)[1:], type=kind)
+        return msgspec.msgpack.decode(memoryview(data)[1:], type=target_type)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise PeerError(printable(str(error), 200)) from error
 
 
-def answer_type(request: Request[A]) -> type[A]:
-    """Return the type of the question's answer."""
-    kind: type[A] = TABLE[type(request)].answer
-    return kind
+def get_response_type(request: Request[A]) -> type[A]:
+    """Return the response type that is registered for the request."""
+    response_class: type[A] = RPC_METHODS[type(request)].answer
+    return response_class

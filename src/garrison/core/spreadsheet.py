@@ -1,13 +1,19 @@
-"""Guards the cells of CSV files against spreadsheets, which run some texts as formulas. Pure."""
+"""Protects CSV cells against formula injection in spreadsheets. Pure."""
 
 from __future__ import annotations
 
 import re
 
 _FORMULA_START = re.compile(r'(?<![^;\t\r\n])(?=[ "]*[=+\-@])|\A(?=[\t\r\n])')
-"""A spreadsheet may trim blanks. In many countries it splits at semicolons, and then a cell can begin inside a text."""
+"""Matches each position where a spreadsheet could start a formula.
+
+Spreadsheets may trim leading blanks, and in many locales they also split cells at semicolons.
+"""
 
 
-def guard_cell(value: object) -> str:
-    """Return a value as text, with an apostrophe wherever a formula could begin. None becomes empty."""
+def escape_csv_formula(value: object) -> str:
+    """Convert a value to CSV cell text that a spreadsheet cannot run as a formula.
+
+    An apostrophe is inserted wherever a formula could begin. None becomes an empty string.
+    """
     return "" if value is None else _FORMULA_START.sub("'", str(value))

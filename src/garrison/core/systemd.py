@@ -18,12 +18,15 @@ from garrison.core.tasks import TaskSet
 
 log = logging.getLogger(__name__)
 
-REPORT_EVERY_S = 1.0
+REPORT_INTERVAL_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class UnitState:
-    """`systemctl start` returns when `is_ready` is true, and `systemctl status` shows `text`."""
+    """The service state reported to systemd.
+
+    `systemctl start` returns once `is_ready` is true, and `systemctl status` shows `text`.
+    """
 
     is_ready: bool
     text: str
@@ -31,26 +34,33 @@ class UnitState:
 
 @asynccontextmanager
 async def reporting_to_systemd(
-    clock: Clock, state: Callable[[], UnitState], environment: Mapping[str, str] = os.environ
+    clock: Clock, get_state: Callable[[], UnitState], environment: Mapping[str, str] = os.environ
 ) -> AsyncIterator[None]:
-    """Feed the watchdog from the event loop during the block, and report each change of `state()`."""
+    """Send systemd watchdog keepalives from the event loop during the `with` block.
+
+    Also report the service's status whenever the result of `get_state` changes.
+    """
     task_set = TaskSet("systemd")
     if address := environment.get("NOTIFY_SOCKET"):
-        task_set.start(_report_periodically(clock, state, address), name="report")
+        task_set.start(_send_watchdog_and_status_periodically(clock, get_state, address), name="report")
     try:
         yield
     finally:
-        await task_set.end()
+        await task_set.cancel_all()
 
 
-async def _report_periodically(clock: Clock, state: Callable[[], UnitState], address: str) -> None:
-    target = "\0" + address[1:] if address.startswith("@") else address
+async def _send_watchdog_and_status_periodically(
+    clock: Clock, get_state: Callable[[], UnitState], notify_socket_address: str
+) -> None:
+    target = (
+        "\0" + notify_socket_address[1:] if notify_socket_address.startswith("@") else notify_socket_address
+    )
     reported, has_failed = None, False
     # The socket stays open, so that a process without a free file descriptor can still report.
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as link:
         link.setblocking(False)
         while True:
-            current, lines = state(), ["WATCHDOG=1"]
+            current, lines = get_state(), ["WATCHDOG=1"]
             if current != reported:
                 lines.append(f"STATUS={printable(current.text)}")
                 if current.is_ready:
@@ -60,6 +70,6 @@ async def _report_periodically(clock: Clock, state: Callable[[], UnitState], add
                 reported, has_failed = current, False
             except OSError as error:
                 if not has_failed:
-                    log.warning("Cannot report to systemd at %s: %s", address, error)
+                    log.warning("Cannot report to systemd at %s: %s", notify_socket_address, error)
                 has_failed = True
-            await clock.sleep(REPORT_EVERY_S)
+            await clock.sleep(REPORT_INTERVAL_S)

@@ -1,8 +1,8 @@
 """Counts alerts since the start, by level and by the delay from the event to the written alert. Pure.
 
     tally = AlertTally()
-    tally.accept(level=5, at=event.at)          # an alert is accepted
-    tally.written(taken, at=now)                # the alerts of `tally.take()` are written
+    tally.record_accepted(5, event.at)          # an alert is accepted
+    tally.record_written(times, now)                # the alerts of `tally.pop_unwritten_event_times()` are written
 
 The counts of several processes can be added.
 """
@@ -14,17 +14,22 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 MAX_LEVEL = 16
-BOUNDS_S = (0.01, 0.02, 0.03, 0.04, 0.05, 0.075, 0.1, 0.15, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
-"""Upper bounds of the delays; longer ones are counted in the last place of `AlertCounts.waits`. Fewer bounds
-make percentiles coarser; more add series to the metrics."""
+DELAY_BUCKETS_S = (0.01, 0.02, 0.03, 0.04, 0.05, 0.075, 0.1, 0.15, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
+"""Upper bounds of the histogram buckets for alert delay.
+
+Longer delays go into the last bucket of `AlertCounts.waits`. Fewer buckets make percentiles coarser; more add series to
+the metrics.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class AlertCounts:
-    """`levels`: alerts by level, 0 to MAX_LEVEL. `waits`: written alerts by delay. `waited_s`: the sum of all delays."""
+    """Alert counters: `levels` counts alerts per level, `waits` is the histogram of write delays, and `waited_s` is the
+    sum of those delays.
+    """
 
     levels: tuple[int, ...] = (0,) * (MAX_LEVEL + 1)
-    waits: tuple[int, ...] = (0,) * (len(BOUNDS_S) + 1)
+    waits: tuple[int, ...] = (0,) * (len(DELAY_BUCKETS_S) + 1)
     waited_s: float = 0.0
 
     def __add__(self, other: AlertCounts) -> AlertCounts:
@@ -40,46 +45,50 @@ class AlertTally:
 
     def __init__(self) -> None:
         self._levels = [0] * (MAX_LEVEL + 1)
-        self._waits = [0] * (len(BOUNDS_S) + 1)
+        self._waits = [0] * (len(DELAY_BUCKETS_S) + 1)
         self._waited_s = 0.0
         self._unwritten: list[float] = []
 
-    def accept(self, level: int, at: float) -> None:
-        """Count an alert; its event arrived at `at`, in seconds since 1970."""
+    def record_accepted_alert(self, level: int, event_time: float) -> None:
+        """Count a new alert under its level.
+
+        Also store `event_time`, the Unix time at which its event arrived, to measure the delay until the alert is
+        written.
+        """
         self._levels[min(level, MAX_LEVEL)] += 1
-        self._unwritten.append(at)
+        self._unwritten.append(event_time)
 
-    def take(self) -> list[float]:
-        """Return the alerts that will now be written."""
-        taken, self._unwritten = self._unwritten, []
-        return taken
+    def pop_unwritten_event_times(self) -> list[float]:
+        """Remove and return the event arrival times of the alerts that are about to be written."""
+        event_times, self._unwritten = self._unwritten, []
+        return event_times
 
-    def put_back(self, taken: list[float]) -> None:
-        """Return alerts that could not be written."""
-        self._unwritten = taken + self._unwritten
+    def restore_unwritten_event_times(self, event_times: list[float]) -> None:
+        """Put back the event arrival times of alerts that could not be written."""
+        self._unwritten = event_times + self._unwritten
 
-    def written(self, taken: Sequence[float], at: float) -> None:
-        """Count the alerts that were written at `at`."""
-        for came in taken:
-            wait_s = max(0.0, at - came)
-            self._waits[bisect_left(BOUNDS_S, wait_s)] += 1
+    def record_alert_write_delays(self, event_times: Sequence[float], written_at: float) -> None:
+        """Add the delay between each event's arrival and `written_at` to the alert delay histogram."""
+        for event_time in event_times:
+            wait_s = max(0.0, written_at - event_time)
+            self._waits[bisect_left(DELAY_BUCKETS_S, wait_s)] += 1
             self._waited_s += wait_s
 
     def counts(self) -> AlertCounts:
-        """Return the counts so far."""
+        """Return a snapshot of the alert counters and the delay histogram."""
         return AlertCounts(tuple(self._levels), tuple(self._waits), self._waited_s)
 
 
-def median_s(waits: Sequence[int]) -> float | None:
-    """Return the median delay, interpolated between two bounds; None without alerts.
+def median_delay_s(bucket_counts: Sequence[int]) -> float | None:
+    """Return the median alert delay, interpolated from the histogram buckets, or None if there are no alerts.
 
     Delays above the last bound count as that bound.
     """
-    half, seen, low_s = sum(waits) / 2, 0, 0.0
+    half, seen, low_s = sum(bucket_counts) / 2, 0, 0.0
     if not half:
         return None
-    for count, high_s in zip(waits, BOUNDS_S, strict=False):
+    for count, high_s in zip(bucket_counts, DELAY_BUCKETS_S, strict=False):
         if count and seen + count >= half:
             return low_s + (high_s - low_s) * (half - seen) / count
         seen, low_s = seen + count, high_s
-    return BOUNDS_S[-1]
+    return DELAY_BUCKETS_S[-1]

@@ -1,4 +1,4 @@
-"""Tasks with an owner, periodic work, restarts after errors, and backoff.
+"""Asyncio helpers: owned tasks, periodic jobs, restarts after errors, and backoff.
 
 A signal handler only sets the `Stop`. Every loop checks it and ends by itself.
 """
@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, TypeVar
 
-from garrison.core.clock import Clock, finish_alarm
+from garrison.core.clock import Clock, resolve_timer
 from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError
 
@@ -18,51 +18,51 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-FIRST_AGAIN_S = 1.0
-MAX_AGAIN_S = 60.0
-"""Pause before a failed task starts again."""
+MIN_RESTART_DELAY_S = 1.0
+MAX_RESTART_DELAY_S = 60.0
+"""Longest delay before a failed task is restarted."""
 
-WATCH_AGAIN_S = 1.0
-"""Pause before a failed watch begins again."""
+WATCH_RETRY_DELAY_S = 1.0
+"""Delay before a failed watch is restarted."""
 
 
 class Stop:
-    """A request to end, which cannot be taken back."""
+    """A shutdown signal for tasks. Once set, it cannot be cleared."""
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
-        self.alarms: set[asyncio.Future[None]] = set()
-        """Futures that `set` finishes."""
+        self.waiters: set[asyncio.Future[None]] = set()
+        """Futures that are resolved when the stop signal is set."""
 
     def set(self) -> None:
-        """Request the end. Further calls change nothing."""
+        """Request shutdown and wake all waiters. Further calls have no effect."""
         self._event.set()
-        for alarm in self.alarms:
-            finish_alarm(alarm)
+        for alarm in self.waiters:
+            resolve_timer(alarm)
 
     def is_set(self) -> bool:
-        """True after an end was requested."""
+        """Return True if shutdown was requested."""
         return self._event.is_set()
 
     async def wait(self) -> None:
-        """Return when an end is requested."""
+        """Wait until shutdown is requested."""
         await self._event.wait()
 
 
-async def pause(clock: Clock, seconds: float, stop: Stop) -> bool:
-    """True after `seconds`; False when `stop` was set earlier.
+async def sleep_or_stop(clock: Clock, seconds: float, stop: Stop) -> bool:
+    """Sleep for `seconds` and return True, or return False as soon as `stop` is set.
 
-    This creates no task, because an idle node pauses a hundred times a second.
+    The function avoids the cost of creating a task, because even an idle node calls it a hundred times a second.
     """
     if stop.is_set():
         await asyncio.sleep(0)
         return False
-    alarm = clock.alarm(seconds)
-    stop.alarms.add(alarm)
+    timer = clock.start_timer(seconds)
+    stop.waiters.add(timer)
     try:
-        await alarm
+        await timer
     finally:
-        stop.alarms.discard(alarm)
+        stop.waiters.discard(timer)
     return not stop.is_set()
 
 
@@ -70,41 +70,41 @@ class Wakeup:
     """Wakes one task that waits for work."""
 
     def __init__(self) -> None:
-        self._alarm: asyncio.Future[None] | None = None
+        self._waiter: asyncio.Future[None] | None = None
         self._is_set = False
 
     def set(self) -> None:
         """Wake the task. If none waits, the next call of `wait` returns at once."""
         self._is_set = True
-        if self._alarm is not None:
-            finish_alarm(self._alarm)
+        if self._waiter is not None:
+            resolve_timer(self._waiter)
 
     def clear(self) -> None:
-        """Forget the last `set`, because its work is done."""
+        """Discard a pending wakeup, because its work is already done."""
         self._is_set = False
 
     async def wait(self, stop: Stop) -> bool:
-        """True after `set`; False when `stop` was set earlier."""
+        """Wait for a wakeup and return True, or return False as soon as `stop` is set."""
         if not (self._is_set or stop.is_set()):
-            self._alarm = alarm = asyncio.get_running_loop().create_future()
-            stop.alarms.add(alarm)
+            self._waiter = alarm = asyncio.get_running_loop().create_future()
+            stop.waiters.add(alarm)
             try:
                 await alarm
             finally:
-                self._alarm = None
-                stop.alarms.discard(alarm)
+                self._waiter = None
+                stop.waiters.discard(alarm)
         self._is_set = False
         return not stop.is_set()
 
 
-async def every(
+async def run_periodically(
     clock: Clock, interval_s: float, job: Callable[[], Awaitable[None]], stop: Stop, *, name: str
 ) -> None:
     """Run `job` every `interval_s` seconds, counted from the end of a run, until `stop` is set.
 
     A failure is logged, and the job runs again after the next interval.
     """
-    while await pause(clock, interval_s, stop):
+    while await sleep_or_stop(clock, interval_s, stop):
         try:
             await job()
         except asyncio.CancelledError:
@@ -113,53 +113,59 @@ async def every(
             log.exception("%s failed; next try in %s s", name, interval_s)
 
 
-async def follow(clock: Clock, watch: Callable[[Stop], Awaitable[None]], stop: Stop, *, name: str) -> None:
-    """Follow a table of the cluster until `stop`: run `watch(stop)` again after it ends or loses the engine."""
+async def keep_bucket_watch_running(
+    clock: Clock, watch: Callable[[Stop], Awaitable[None]], stop: Stop, *, name: str
+) -> None:
+    """Run `watch(stop)`, which follows a NATS key-value bucket, until `stop` is set.
+
+    If the watch returns or raises `CoordinationError`, restart it after a short delay.
+    """
     while not stop.is_set():
         try:
             await watch(stop)
         except CoordinationError as error:
             log.debug("%s not readable: %s", name, error)
-        await pause(clock, WATCH_AGAIN_S, stop)
+        await sleep_or_stop(clock, WATCH_RETRY_DELAY_S, stop)
 
 
-async def keep_running(
+async def run_with_restart_on_error(
     clock: Clock,
-    duty: Callable[[Stop], Awaitable[object]],
+    work: Callable[[Stop], Awaitable[object]],
     stop: Stop,
     *,
     name: str,
     on_failure: Callable[[str, Exception], None] | None = None,
 ) -> None:
-    """Run `duty(stop)` until it returns. A failure is logged, and the duty starts again after a growing pause.
+    """Run `work(stop)` until it returns. Log each failure, and restart the work with exponential backoff.
 
-    Endless loops run in this function, so that no error ends them silently. `on_failure` is called for each error.
+    Use this function for background loops, so that an error cannot end them silently. `on_failure` is called for each
+    error.
     """
-    again_s = FIRST_AGAIN_S
+    restart_delay_s = MIN_RESTART_DELAY_S
     while True:
         began = clock.monotonic()
         try:
-            await duty(stop)
+            await work(stop)
             return
         except Exception as error:
-            if clock.monotonic() - began > MAX_AGAIN_S:
-                again_s = FIRST_AGAIN_S
-            log.exception("%s failed and starts again in %d s", name, again_s)
+            if clock.monotonic() - began > MAX_RESTART_DELAY_S:
+                restart_delay_s = MIN_RESTART_DELAY_S
+            log.exception("%s failed and starts again in %d s", name, restart_delay_s)
             if on_failure is not None:
                 on_failure(name, error)
-        if not await pause(clock, again_s, stop):
+        if not await sleep_or_stop(clock, restart_delay_s, stop):
             return
-        again_s = min(again_s * 2, MAX_AGAIN_S)
+        restart_delay_s = min(restart_delay_s * 2, MAX_RESTART_DELAY_S)
 
 
-def start(work: Coroutine[Any, Any, Any], *, name: str) -> asyncio.Task[Any]:
-    """A running task. The caller owns it, so the caller must await or cancel it."""
+def start_task(work: Coroutine[Any, Any, Any], *, name: str) -> asyncio.Task[Any]:
+    """Start the coroutine as a named task and return it. The caller must await or cancel the task."""
     return asyncio.get_running_loop().create_task(work, name=name)
 
 
-async def run_all(*work: Coroutine[Any, Any, T], name: str) -> list[T]:
-    """The results of coroutines that run at the same time. The first failure cancels the others and is raised."""
-    tasks = [start(coroutine, name=name) for coroutine in work]
+async def run_concurrently(*work: Coroutine[Any, Any, T], name: str) -> list[T]:
+    """Run the coroutines concurrently and return their results. The first failure cancels the others and is raised."""
+    tasks = [start_task(coroutine, name=name) for coroutine in work]
     try:
         return list(await asyncio.gather(*tasks))
     finally:
@@ -168,26 +174,27 @@ async def run_all(*work: Coroutine[Any, Any, T], name: str) -> list[T]:
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def first_of(*waits: Coroutine[Any, Any, Any] | asyncio.Future[Any]) -> asyncio.Future[Any]:
-    """Return the wait that is done first, with its result or its error. Among several, the earliest argument wins.
+async def wait_for_first(*awaitables: Coroutine[Any, Any, Any] | asyncio.Future[Any]) -> asyncio.Future[Any]:
+    """Wait until one of the awaitables is done, and return its future. If several are done, the earliest argument wins.
 
-    The other coroutines are cancelled and awaited. Tasks and futures run on, because they belong to the caller.
+    The other coroutines are cancelled and awaited. Tasks and futures keep running, because they belong to the caller.
     """
     futures = [
-        future if isinstance(future, asyncio.Future) else start(future, name="wait") for future in waits
+        future if isinstance(future, asyncio.Future) else start_task(future, name="wait")
+        for future in awaitables
     ]
-    own = [future for future in futures if future not in waits]
+    created_tasks = [future for future in futures if future not in awaitables]
     try:
         await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
         return next(future for future in futures if future.done())
     finally:
-        for task in own:
+        for task in created_tasks:
             task.cancel()
-        await asyncio.gather(*own, return_exceptions=True)
+        await asyncio.gather(*created_tasks, return_exceptions=True)
 
 
 class TaskSet:
-    """Tasks of one owner, which end together. Failures are logged."""
+    """A group of tasks with one owner, which are canceled together. Failures are logged."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -197,18 +204,18 @@ class TaskSet:
         return len(self._tasks)
 
     def start(self, work: Coroutine[Any, Any, Any], *, name: str) -> asyncio.Task[Any]:
-        """Start `work`, which runs until it returns or `end` cancels it."""
-        task = start(work, name=f"{self._name}.{name}")
+        """Start `work` as a task, which runs until it returns or `cancel_all` cancels it."""
+        task = start_task(work, name=f"{self._name}.{name}")
         self._tasks.add(task)
-        task.add_done_callback(self._on_task_done)
+        task.add_done_callback(self._remove_task_and_log_failure)
         return task
 
-    def _on_task_done(self, task: asyncio.Task[Any]) -> None:
+    def _remove_task_and_log_failure(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (failure := task.exception()) is not None:
             log.error("task %s failed", task.get_name(), exc_info=failure)
 
-    async def end(self) -> None:
+    async def cancel_all(self) -> None:
         """Cancel all tasks and wait for them, even when the owner itself is cancelled meanwhile."""
         tasks = [task for task in self._tasks if task is not asyncio.current_task()]
         for task in tasks:
@@ -221,7 +228,7 @@ class TaskSet:
 
 
 class Backoff:
-    """Growing pauses between attempts, with jitter so that many clients do not return at the same time."""
+    """Exponential backoff with jitter, so that many clients do not retry at the same time."""
 
     def __init__(self, entropy: Entropy, *, first_s: float = 0.2, max_s: float = 10.0) -> None:
         self._entropy = entropy
@@ -229,12 +236,12 @@ class Backoff:
         self._max_s = max_s
         self._next_s = first_s
 
-    def next_s(self) -> float:
-        """The pause before the next attempt: a random part between half and all of a time that doubles up to `max_s`."""
+    def next_delay_s(self) -> float:
+        """Return the delay before the next attempt: a random 50 to 100 % of a base delay that doubles up to `max_s`."""
         span = self._next_s
         self._next_s = min(self._next_s * 2, self._max_s)
         return span / 2 + span / 2 * self._entropy.below(1000) / 1000
 
     def reset(self) -> None:
-        """Start with the first pause again, because an attempt succeeded."""
+        """Reset the delay to its initial value after a successful attempt."""
         self._next_s = self._first_s

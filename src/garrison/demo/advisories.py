@@ -1,4 +1,5 @@
-"""Writes the demonstration's small feed: five well-known vulnerabilities of Debian 12, in the formats of their sources.
+"""Writes the demo's small vulnerability feed: five well-known vulnerabilities of Debian 12, in the formats of their
+upstream sources.
 
 The fixed versions are public facts. Titles and urgencies are ours. The feed is too small for any real use.
 """
@@ -26,7 +27,7 @@ _VULNERABILITIES = (
 
 
 def write_advisories(folder: Path, today: date) -> None:
-    """Write the sources `debian` and `kev` into `folder`, as `garrison feeds build --from` reads them."""
+    """Write sample Debian and KEV advisories into `folder`, in the layout that `garrison feeds build --from` reads."""
     tracker, exploited = {}, []
     for cve, package, fixed_version, exploited_since, title in _VULNERABILITIES:
         state = {"status": "resolved", "fixed_version": fixed_version, "urgency": "high"}

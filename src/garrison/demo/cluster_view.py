@@ -11,26 +11,26 @@ from garrison.demo.stage import DemoStage
 
 @dataclass(frozen=True, slots=True)
 class DemoClusterView:
-    """Nodes, agents and alerts of the first cluster."""
+    """Reads the nodes, agents and alerts of the demo's main cluster."""
 
     stage: DemoStage
 
-    def _read_cluster_control_rows(self, *words: str) -> list[list[str]]:
+    def _read_cluster_control_rows(self, *arguments: str) -> list[list[str]]:
         output = self.stage.run(
-            self.stage.folder / "master/bin/cluster_control", *words, show=False, expect=None
+            self.stage.folder / "master/bin/cluster_control", *arguments, show=False, expected_status=None
         )
         return [line.split() for line in output.splitlines()[1:]]
 
-    def nodes(self) -> list[list[str]]:
-        """Return the words of each row in the list of nodes."""
+    def list_nodes(self) -> list[list[str]]:
+        """Return the rows of `cluster_control -l`, one for each node, split into columns."""
         return self._read_cluster_control_rows("-l")
 
-    def active(self) -> int:
+    def count_active_agents(self) -> int:
         """Return the number of active agents."""
         return sum(row[3] == "active" and row[0] != "000" for row in self._read_cluster_control_rows("-a"))
 
-    def node_of(self, agent: str) -> str:
-        """Return the node on which the agent is active; `unknown` without one."""
+    def find_agent_node(self, agent: str) -> str:
+        """Return the name of the node on which the agent is active, or `unknown` if there is none."""
         row = next(
             (row for row in self._read_cluster_control_rows("-a") if row[1] == agent and row[3] == "active"),
             None,
@@ -44,8 +44,8 @@ class DemoClusterView:
         whole = file.read_bytes().rpartition(b"\n")[0]
         return [json.loads(line.decode("utf-8", "surrogateescape")) for line in whole.split(b"\n") if line]
 
-    def archived(self, agent: str) -> list[str]:
-        """Return the agent's lines from the archives: those of worker-1, then the later ones of the others."""
+    def read_archived_lines(self, agent: str) -> list[str]:
+        """Return the agent's log lines from the event archives of worker-1, worker-2 and the master, in that order."""
         return [
             row["full_log"]
             for node in ("worker-1", "worker-2", "master")
@@ -53,7 +53,7 @@ class DemoClusterView:
             if row["agent"].get("name") == agent and row["location"].endswith(".log")
         ]
 
-    def alerts(self, node: str) -> list[dict[str, Any]]:
+    def read_alerts(self, node: str) -> list[dict[str, Any]]:
         """Return the alerts of the node, oldest first."""
         return self._read_json_lines(node, "logs/alerts/alerts.json")
 

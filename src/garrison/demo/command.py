@@ -42,25 +42,25 @@ def run(arguments: argparse.Namespace) -> int:
     folder = Path(arguments.folder).absolute()
     stage = DemoStage(folder, arguments.verbose)
     walkthrough = Walkthrough(stage, arguments.log, arguments.feeds, arguments.keep)
-    walkthrough.end()
+    walkthrough.stop_all()
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     began = time.monotonic()
     failure = None
     try:
-        walkthrough.play()
+        walkthrough.run_all_steps()
     except (DemoFailed, OSError, subprocess.TimeoutExpired) as error:
         failure = str(error)
     except KeyboardInterrupt:
         failure = "interrupted"
     finally:
         stage.end_step()
-        console = walkthrough.console()
+        console = walkthrough.describe_console_login()
         if not arguments.keep:
-            walkthrough.end()
-    stage.say("")
+            walkthrough.stop_all()
+    stage.print_text("")
     for title, seconds in stage.timings:
-        stage.detail(f"  {seconds:5.1f} s  {title}")
+        stage.print_verbose(f"  {seconds:5.1f} s  {title}")
     print(f"The demo took {time.monotonic() - began:.0f} s. Its logs and alerts stay in {arguments.folder}/.")
     if not arguments.verbose:
         print("make demo VERBOSE=1 prints every command and its output.")
@@ -72,12 +72,18 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"  for each in {folder}/*/bin/garrison-control; do $each stop; done")
         if (pid_file := folder / "balancer/nginx.pid").exists():
             print(f"  kill $(cat {pid_file})")
-    print(f"\nVerdict: {format_result(failure, stage.skipped)}")
+    print(f"\nVerdict: {format_demo_verdict(failure, stage.skipped)}")
     return 0 if failure is None else 1
 
 
-def format_result(failure: str | None, skipped: Sequence[str]) -> str:
-    """Return the result of the demonstration, with the skipped steps."""
+def format_demo_verdict(failure: str | None, skipped_steps: Sequence[str]) -> str:
+    """Return the demo's final verdict as one line: FAILED with the reason, INCOMPLETE with the skipped steps, or
+    PASSED.
+    """
     if failure is not None:
         return f"FAILED: {failure}"
-    return f"INCOMPLETE: skipped {' and '.join(skipped)}; the other steps passed" if skipped else "PASSED"
+    return (
+        f"INCOMPLETE: skipped {' and '.join(skipped_steps)}; the other steps passed"
+        if skipped_steps
+        else "PASSED"
+    )

@@ -1,4 +1,5 @@
-"""The steps about hosts: a package appears, the cluster alerts, shows the difference, and finds vulnerabilities.
+"""Demo steps about hosts: a package is installed, and the cluster alerts, shows the inventory difference and finds
+vulnerabilities.
 
 Each agent describes a small Debian 12 in a folder, so the demonstration changes no package of this computer.
 """
@@ -23,7 +24,7 @@ _PACKAGES = (
     (*_COMMON, "apache2 2.4.59-1~deb12u1 apache2"),
     (*_COMMON, "openssh-server 1:9.2p1-2+deb12u2 openssh"),
 )
-"""Name, version and source package on each host. Some versions lack security updates."""
+"""Name, version and source package of the packages on each demo host. Some versions lack security updates."""
 
 _FILES = {
     "etc/os-release": 'NAME="Debian GNU/Linux"\nID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n',
@@ -62,16 +63,16 @@ def _append_to_file(path: Path, text: str) -> None:
         file.write(text)
 
 
-def _install_package(root: Path, package: str) -> None:
+def _add_package_to_dpkg_status(root: Path, package: str) -> None:
     record = "Package: {}\nStatus: install ok installed\nArchitecture: amd64\nVersion: {}\nSource: {}\n\n"
     _append_to_file(root / "var/lib/dpkg/status", record.format(*package.split()))
 
 
 @dataclass(frozen=True, slots=True)
 class DemoHosts:
-    """The steps about hosts.
+    """Runs the demo steps about host inventory, file changes and vulnerabilities.
 
-    `feeds` is a folder of advisories; None for the demonstration's own. With `is_live`, agents also report this
+    `feeds` is a folder of advisories; None selects the built-in sample feed. With `is_live`, agents also report this
     computer's processes and settings.
     """
 
@@ -80,67 +81,71 @@ class DemoHosts:
     feeds: Path | None
     is_live: bool
 
-    def furnish(self, number: int, home: Path) -> None:
-        """Create the files of a host, and let the agent in `home` scan them."""
-        root = self.stage.folder / f"host-{number}"
-        for name, text in {**_FILES, "etc/hostname": f"agent-10{number}\n"}.items():
+    def create_host_files(self, host_number: int, home: Path) -> None:
+        """Create the files of a simulated host, and configure the agent in `home` to scan them."""
+        root = self.stage.folder / f"host-{host_number}"
+        for name, text in {**_FILES, "etc/hostname": f"agent-10{host_number}\n"}.items():
             _append_to_file(root / name, text)
-        for package in _PACKAGES[number]:
-            _install_package(root, package)
+        for package in _PACKAGES[host_number]:
+            _add_package_to_dpkg_status(root, package)
         _append_to_file(home / "ruleset/sca/demo.yml", _POLICY.format(root=root))
         _append_to_file(
             home / "etc/ossec.conf",
             _SECTIONS.format(root=escape(str(root)), live="yes" if self.is_live else "no"),
         )
 
-    def show_change(self) -> None:
-        """Change a host; show the alerts and the difference."""
+    def show_host_change(self) -> None:
+        """Change a file and install a package on a demo host, then show the alerts and the host's diff."""
         stage, root = self.stage, self.stage.folder / "host-0"
-        stage.step("A package appears on a host")
-        stage.say("Each agent watches a small Debian 12 in a folder. A check of its settings has failed:")
-        self._show_alert("sca", "SSH refuses passwords: failed")
-        self._show_command_output(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
+        stage.begin_step("A package appears on a host")
+        stage.print_text(
+            "Each agent watches a small Debian 12 in a folder. A check of its settings has failed:"
+        )
+        self._wait_for_alert_and_print_it("sca", "SSH refuses passwords: failed")
+        self._run_garrison_until_output_contains(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
         log = stage.folder / "agent-0/logs/ossec.log"
-        stage.wait("the first scan of files", lambda: "monitoring scan ended" in log.read_text())
+        stage.wait_until("the first scan of files", lambda: "monitoring scan ended" in log.read_text())
         before = datetime.now(UTC).isoformat()
-        stage.say(f"Now the host of {HOST} gets a new line in sshd_config, and the package libwebp7:")
+        stage.print_text(f"Now the host of {HOST} gets a new line in sshd_config, and the package libwebp7:")
         _append_to_file(root / "etc/ssh/sshd_config", "PermitRootLogin yes\n")
-        _install_package(root, NEW_PACKAGE)
-        self._show_alert("syscheck", "sshd_config")
-        self._show_alert("syscollector", "libwebp7")
-        self._show_command_output("libwebp7", "hosts", "diff", HOST, "--from", before)
+        _add_package_to_dpkg_status(root, NEW_PACKAGE)
+        self._wait_for_alert_and_print_it("syscheck", "sshd_config")
+        self._wait_for_alert_and_print_it("syscollector", "libwebp7")
+        self._run_garrison_until_output_contains("libwebp7", "hosts", "diff", HOST, "--from", before)
 
-    def show_findings(self) -> None:
-        """Import a feed; show the worst findings, and the reason of one."""
+    def show_vulnerabilities(self) -> None:
+        """Import a vulnerability feed, list the worst findings, and explain one finding."""
         stage, file = self.stage, self.stage.folder / "advisories.feed"
-        stage.step("The cluster finds vulnerable packages, and says why")
+        stage.begin_step("The cluster finds vulnerable packages, and says why")
         folder, sources = self.feeds, ["debian", "kev", "epss"]
         if folder is None:
             folder, sources = stage.folder / "advisories", ["debian", "kev"]
             write_advisories(folder, datetime.now(UTC).date())
-            stage.say("The cluster imports a signed sample feed with five advisories.")
+            stage.print_text("The cluster imports a signed sample feed with five advisories.")
         stage.run(
             *self.garrison, "feeds", "build", "--from", folder, *(f"--source={name}" for name in sources),
             "--key", stage.folder / "feeds.key", "--out", file,
         )  # fmt: skip
         home = "--home", stage.folder / "master"
         stage.run(*self.garrison, "feeds", "import", file, *home)
-        stage.run_until(CVE, *self.garrison, "vulnerabilities", "list", "--limit", "5", *home)
-        stage.feature(
+        stage.run_until_output_contains(CVE, *self.garrison, "vulnerabilities", "list", "--limit", "5", *home)
+        stage.run_and_show(
             *self.garrison, "vulnerabilities", "explain", HOST, CVE, *home, until="older than the fix"
         )
 
-    def _show_command_output(self, expected: str, *words: str) -> None:
-        self.stage.run_until(expected, *self.garrison, *words, "--home", self.stage.folder / "master")
+    def _run_garrison_until_output_contains(self, expected: str, *arguments: str) -> None:
+        self.stage.run_until_output_contains(
+            expected, *self.garrison, *arguments, "--home", self.stage.folder / "master"
+        )
 
-    def _show_alert(self, location: str, text: str) -> None:
-        def lines() -> list[str]:
+    def _wait_for_alert_and_print_it(self, location: str, text: str) -> None:
+        def find_alert_lines() -> list[str]:
             return [
                 format_alert_line(alert)
-                for alert in DemoClusterView(self.stage).alerts("worker-1")
+                for alert in DemoClusterView(self.stage).read_alerts("worker-1")
                 if (alert["location"], alert["agent"]["name"]) == (location, HOST)
                 and text in alert["rule"]["description"]
             ]
 
-        self.stage.wait(f"an alert about {text}", lambda: bool(lines()))
-        self.stage.say(lines()[0])
+        self.stage.wait_until(f"an alert about {text}", lambda: bool(find_alert_lines()))
+        self.stage.print_text(find_alert_lines()[0])

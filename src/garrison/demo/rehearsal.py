@@ -1,4 +1,4 @@
-"""The last step of the demonstration: a new rule is rehearsed on the events of the earlier steps."""
+"""The demo's last step: a rehearsal (rule backtest) of a new rule on the events of the earlier steps."""
 
 from __future__ import annotations
 
@@ -18,31 +18,47 @@ RULE = f"""<group name="local,sshd,">
   </rule>
 </group>
 """
-_SAME_BY_HAND = re.compile(r"sshd\[\d+\]: Invalid user (admin|moved)", re.IGNORECASE)
+_EQUIVALENT_REGEX = re.compile(r"sshd\[\d+\]: Invalid user (admin|moved)", re.IGNORECASE)
 
 
-def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequence[str]) -> None:
-    """Rehearse RULE, and compare its alerts with a plain search in the lines that the agents `sent`."""
+def run_rehearsal_step(
+    stage: DemoStage, garrison_command: Sequence[str], home: Path, sent_lines: Sequence[str]
+) -> None:
+    """Run the demo step that backtests the sample rule RULE on the stored events.
+
+    Check that its alert count equals the number of `sent_lines` that match an equivalent regex.
+    """
     path = stage.folder / "decoy_rules.xml"
     path.write_text(RULE)
-    stage.say("garrison rehearse replays stored events with a rule that is not installed yet.")
-    stage.detail(f"$ cat {path.name}\n{RULE}")
+    stage.print_text("garrison rehearse replays stored events with a rule that is not installed yet.")
+    stage.print_verbose(f"$ cat {path.name}\n{RULE}")
     limit = "--max-alerts-per-day", str(LIMIT)
-    stage.run(*garrison, "rehearse", "--home", home, "--rules", path, *limit, "--samples", "0", expect=1)
-    jobs = (*garrison, "jobs", "--json", "--home", str(home))
-    own = next(job["id"] for job in json.loads(stage.run(*jobs, show=False)) if path.name in job["about"])
-    rules = json.loads(stage.run(*jobs, own, show=False, expect=1))["result"]["rules"]
+    stage.run(
+        *garrison_command,
+        "rehearse",
+        "--home",
+        home,
+        "--rules",
+        path,
+        *limit,
+        "--samples",
+        "0",
+        expected_status=1,
+    )
+    jobs = (*garrison_command, "jobs", "--json", "--home", str(home))
+    job_id = next(job["id"] for job in json.loads(stage.run(*jobs, show=False)) if path.name in job["about"])
+    rules = json.loads(stage.run(*jobs, job_id, show=False, expected_status=1))["result"]["rules"]
     alert_count = sum(
         sum(rule_result["after"]) for rule_result in rules if rule_result["rule"]["id"] == RULE_ID
     )
-    expected = sum(bool(_SAME_BY_HAND.search(line)) for line in sent)
+    expected = sum(bool(_EQUIVALENT_REGEX.search(line)) for line in sent_lines)
     if alert_count != expected:
         raise DemoFailed(
             f"the rehearsal counted {alert_count} alerts of the new rule, but {expected} lines fit it"
         )
-    stage.say(
+    stage.print_text(
         f"The rule would have raised {alert_count} alerts; a plain search in the logs finds as many lines."
     )
-    stage.say(
+    stage.print_text(
         f"That is over the given limit of {LIMIT} a day, so the command fails and would stop a deployment."
     )

@@ -10,7 +10,7 @@ LINES = 600
 
 
 def generate_ssh_lines(count: int = LINES, seed: int = 7) -> Iterator[str]:
-    """Return `count` lines, always the same ones for a `seed`."""
+    """Yield `count` synthetic sshd log lines. The same `seed` always gives the same lines."""
     random_numbers = random.Random(seed)
     attackers = [f"203.0.113.{random_numbers.randrange(1, 255)}" for _ in range(5)]
     second = 0

@@ -14,31 +14,36 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from garrison.cluster.balance.proxy_conf import STREAM_MODULE
 from garrison.demo.cluster_view import DemoClusterView, format_alert_line
 from garrison.demo.hosts import DemoHosts
-from garrison.demo.rehearsal import rehearse
+from garrison.demo.rehearsal import run_rehearsal_step
 from garrison.demo.sample import generate_ssh_lines
 from garrison.demo.stage import DemoFailed, DemoStage
-from garrison.demo.three_candidates import ThreeCandidates
+from garrison.demo.three_candidates import MasterFailoverDemo
 from garrison.ruleset import FOLDER
 
 MASTER, WORKER_1, WORKER_2, BALANCER = "127.0.1.200", "127.0.1.210", "127.0.1.220", "127.0.1.120"
 AGENTS = ("127.0.1.100", "127.0.1.101", "127.0.1.102")
 PASSWORD = "secret"
 MAX_CONNECTIONS = 10
-"""Connections of the agent through the balancer, after which the demo fails if all reached the master."""
+"""Attempts to connect the agent to a worker through the load balancer.
+
+The demo fails if every attempt reaches the master.
+"""
 
 GARRISON = (str(Path(sys.executable).parent / "garrison"),)
 NGINX_ROOTS = (Path("/"), Path(sys.prefix, "nginx"))
-"""An installed nginx, or the one that scripts/unpack-nginx has put into the virtual environment."""
+"""Root folders searched for nginx: the system installation, and the copy that scripts/unpack-nginx puts into the
+virtual environment.
+"""
 
 
 @dataclass(slots=True)
 class Walkthrough:
-    """All steps. `log` is the file whose lines the first agent sends; None for generated lines."""
+    """Runs all steps of the demo. `log` is the file whose lines the first agent sends; None selects generated lines."""
 
     stage: DemoStage
     log: Path | None = None
@@ -46,53 +51,55 @@ class Walkthrough:
     is_kept: bool = False
 
     hosts: DemoHosts = field(init=False)
-    candidates: ThreeCandidates = field(init=False)
+    candidates: MasterFailoverDemo = field(init=False)
     view: DemoClusterView = field(init=False)
 
     def __post_init__(self) -> None:
         self.hosts = DemoHosts(self.stage, GARRISON, self.feeds, is_live=self.is_kept)
         self.view = DemoClusterView(self.stage)
-        self.candidates = ThreeCandidates(self.stage, GARRISON, secrets.token_hex(16), PASSWORD)
+        self.candidates = MasterFailoverDemo(self.stage, GARRISON, secrets.token_hex(16), PASSWORD)
 
     def home(self, name: str) -> Path:
         """Return the home folder of a node or an agent."""
         return self.stage.folder / name
 
     @property
-    def nginx(self) -> tuple[Path, Path] | None:
-        """Return the paths of nginx and its stream module; None without them."""
+    def nginx_paths(self) -> tuple[Path, Path] | None:
+        """The paths of nginx and its stream module, or None if they are not installed."""
         for root in NGINX_ROOTS:
             program, module = root / "usr/sbin/nginx", root / STREAM_MODULE.removeprefix("/")
             if program.exists() and module.exists():
                 return program, module
         return None
 
-    def play(self) -> None:
-        """Run all steps."""
-        self.stage.say(
+    def run_all_steps(self) -> None:
+        """Run all steps of the demo in order."""
+        self.stage.print_text(
             "Garrison demo: real managers and agents, as processes on this computer's loopback addresses."
         )
-        self.stage.step("Three managers become one cluster")
-        self.lay_out()
+        self.stage.begin_step("Three managers become one cluster")
+        self.create_node_homes()
         self.start_nodes()
-        self.enroll()
-        self.ship()
-        self.share()
-        self.hosts.show_change()
-        self.hosts.show_findings()
-        self.lose_a_worker()
-        self.balance()
-        self.candidates.play()
-        self.stage.step("A new rule is rehearsed on the events of this demonstration")
-        rehearse(self.stage, GARRISON, self.home("master"), self.view.archived("agent-100"))
+        self.enroll_agents()
+        self.send_logs_and_check_alerts()
+        self.distribute_group_files()
+        self.hosts.show_host_change()
+        self.hosts.show_vulnerabilities()
+        self.show_worker_failover()
+        self.show_load_balancer()
+        self.candidates.run_failover_step()
+        self.stage.begin_step("A new rule is rehearsed on the events of this demonstration")
+        run_rehearsal_step(
+            self.stage, GARRISON, self.home("master"), self.view.read_archived_lines("agent-100")
+        )
         self.stage.end_step()
 
     # -- the steps ----------------------------------------------------------------------------------------------------
 
-    def lay_out(self) -> None:
-        """Create a key, and a home folder for each of three nodes."""
+    def create_node_homes(self) -> None:
+        """Create a cluster key, and a home folder for each of the three nodes."""
         stage = self.stage
-        stage.say("Each node gets a home folder, the cluster's key and the master's address.")
+        stage.print_text("Each node gets a home folder, the cluster's key and the master's address.")
         openssl = shutil.which("openssl")
         key = stage.run(openssl, "rand", "-hex", "16").strip() if openssl else secrets.token_hex(16)
         for name, node, kind, address in (
@@ -109,83 +116,96 @@ class Walkthrough:
         """Start the nodes and show the cluster."""
         stage = self.stage
         stage.run(self._control_tool_path("master"), "start")
-        stage.run_together([(self._control_tool_path(name), "start") for name in ("worker-1", "worker-2")])
-        stage.wait("three nodes in the list", lambda: len(self.view.nodes()) == 3)
-        stage.feature(self._tool_path("master", "cluster_control"), "-l")
+        stage.run_in_parallel([(self._control_tool_path(name), "start") for name in ("worker-1", "worker-2")])
+        stage.wait_until("three nodes in the list", lambda: len(self.view.list_nodes()) == 3)
+        stage.run_and_show(self._tool_path("master", "cluster_control"), "-l")
         stage.run(self._tool_path("worker-1", "cluster_control"), "-i")
-        stage.wait("the first users of the console", lambda: self.console() is not None)
-        stage.detail(f"The web console shows the same, on any node: {self.console()}")
+        stage.wait_until("the first users of the console", lambda: self.describe_console_login() is not None)
+        stage.print_verbose(f"The web console shows the same, on any node: {self.describe_console_login()}")
 
-    def console(self) -> str | None:
-        """Return the console's address and login; None before the cluster has its first users."""
+    def describe_console_login(self) -> str | None:
+        """Return the web console's URL, user and password as one line, or None if the master has not generated the
+        initial passwords yet.
+        """
         path = self.home("master") / "api/configuration/security/first-passwords.txt"
-        words = path.read_text().splitlines() if path.exists() else []
-        password = next((line.partition(": ")[2] for line in words if line.startswith("wazuh: ")), None)
+        lines = path.read_text().splitlines() if path.exists() else []
+        password = next((line.partition(": ")[2] for line in lines if line.startswith("wazuh: ")), None)
         return f"https://{MASTER}:8443  user wazuh  password {password}" if password else None
 
-    def enroll(self) -> None:
-        """Enroll three agents, one by hand and two automatically. A new key works at all nodes at once."""
+    def enroll_agents(self) -> None:
+        """Run the demo step that sets up three agents and enrolls them at the master.
+
+        The first agent enrolls with `agent-auth`, and the others enroll automatically when they start. If nginx is
+        installed, the third agent enrolls later, in the load balancer step.
+        """
         stage = self.stage
-        stage.step("Agents enroll at the master and connect to the workers")
-        for number, managers in enumerate(self._servers_per_agent()):
-            words = [word for manager in managers for word in ("--manager", manager)]
+        stage.begin_step("Agents enroll at the master and connect to the workers")
+        for number, managers in enumerate(self._iter_manager_addresses_per_agent()):
+            manager_options = [word for manager in managers for word in ("--manager", manager)]
             stage.run(
-                *GARRISON, "init", "agent", "--home", self.home(f"agent-{number}"), *words,
-                "--name", f"agent-10{number}", "--log", self._source(number), "--local-ip", AGENTS[number],
+                *GARRISON, "init", "agent", "--home", self.home(f"agent-{number}"), *manager_options,
+                "--name", f"agent-10{number}", "--log", self._agent_log_path(number), "--local-ip", AGENTS[number],
                 "--enroll-manager", MASTER, "--password", PASSWORD,
                 "--max-retries", "1", "--retry-interval", "1", "--notify-time", "2",
                 show=number == 0,
             )  # fmt: skip
-            self.hosts.furnish(number, self.home(f"agent-{number}"))
+            self.hosts.create_host_files(number, self.home(f"agent-{number}"))
         stage.run(self._tool_path("agent-0", "agent-auth"), "-m", MASTER, "-P", PASSWORD, "-A", "agent-100")
         stage.run(self._control_tool_path("agent-0"), "start")
-        stage.run_together(
+        stage.run_in_parallel(
             [
                 (self._control_tool_path(name), "start")
-                for name in ("agent-1", *self._third_agent_if_no_balancer())
+                for name in ("agent-1", *self._extra_agents_to_start_without_nginx())
             ]
         )
-        expected = 2 + len(self._third_agent_if_no_balancer())
-        stage.wait("all agents are active", lambda: self.view.active() == expected)
-        stage.feature(self._tool_path("master", "cluster_control"), "-a")
+        expected = 2 + len(self._extra_agents_to_start_without_nginx())
+        stage.wait_until("all agents are active", lambda: self.view.count_active_agents() == expected)
+        stage.run_and_show(self._tool_path("master", "cluster_control"), "-a")
         stage.run(self._tool_path("master", "agent_control"), "-l")
-        stage.detail("On a worker, the same tool names the master and ends with status 1:")
-        stage.run(self._tool_path("worker-1", "agent_control"), "-l", expect=1)
+        stage.print_verbose("On a worker, the same tool names the master and ends with status 1:")
+        stage.run(self._tool_path("worker-1", "agent_control"), "-l", expected_status=1)
 
-    def ship(self) -> None:
+    def send_logs_and_check_alerts(self) -> None:
         """Send log lines, and check that each arrives once and in order, with the expected alerts."""
         stage = self.stage
-        stage.step("Log lines become alerts")
+        stage.begin_step("Log lines become alerts")
         lines = self._load_log_lines()
-        stage.say(f"An SSH server under attack writes {len(lines)} lines into a log that agent-100 reads.")
-        with self._source(0).open("ab") as file:
-            file.writelines(line + b"\n" for line in lines)
-        took = stage.wait(
-            "every line is in the archives", lambda: len(self.view.archived("agent-100")) >= len(lines)
+        stage.print_text(
+            f"An SSH server under attack writes {len(lines)} lines into a log that agent-100 reads."
         )
-        received = [line.encode("utf-8", "surrogateescape") for line in self.view.archived("agent-100")]
+        with self._agent_log_path(0).open("ab") as file:
+            file.writelines(line + b"\n" for line in lines)
+        took = stage.wait_until(
+            "every line is in the archives",
+            lambda: len(self.view.read_archived_lines("agent-100")) >= len(lines),
+        )
+        received = [
+            line.encode("utf-8", "surrogateescape") for line in self.view.read_archived_lines("agent-100")
+        ]
         if received != [line.decode("utf-8", "replace").encode() for line in lines]:
             raise DemoFailed("the archives do not hold every line once and in order")
         alerts = [
             alert
-            for alert in self.view.alerts("worker-1")
-            if alert["location"].endswith(self._source(0).name)
+            for alert in self.view.read_alerts("worker-1")
+            if alert["location"].endswith(self._agent_log_path(0).name)
         ]
-        expected = expected_rules(lines)
+        expected = expected_rule_ids(lines)
         rule_ids = [int(alert["rule"]["id"]) for alert in alerts]
         if rule_ids != expected:
             raise DemoFailed(f"the node's {len(alerts)} alerts differ from the expected {len(expected)}")
         worst = max(alerts, key=lambda alert: alert["rule"]["level"])
-        stage.say(
+        stage.print_text(
             f"All arrived within {took:.1f} s, once and in order. They raised the {len(alerts)} expected alerts, such as:"
         )
-        stage.say(format_alert_line(worst))
-        stage.detail(json.dumps(worst, indent=2))
+        stage.print_text(format_alert_line(worst))
+        stage.print_verbose(json.dumps(worst, indent=2))
 
-    def share(self) -> None:
-        """Create a group on the master; its files reach the agent through its worker."""
+    def distribute_group_files(self) -> None:
+        """Run the demo step that creates an agent group on the master, and check that the group's `agent.conf` reaches
+        an agent through its worker node.
+        """
         stage = self.stage
-        stage.step("A group's files reach its agents through any node")
+        stage.begin_step("A group's files reach its agents through any node")
         stage.run(self._tool_path("master", "agent_groups"), "-a", "-g", "web", "-q")
         agent_conf = self.home("master") / "etc/shared/web/agent.conf"
         agent_conf.write_text(
@@ -193,55 +213,56 @@ class Walkthrough:
         )
         stage.run(self._tool_path("master", "agent_groups"), "-a", "-i", "001", "-g", "web", "-q")
         received = self.home("agent-0") / "etc/shared/agent.conf"
-        took = stage.wait(
+        took = stage.wait_until(
             "the agent has the group's file",
             lambda: received.exists() and b"tier" in received.read_bytes(),
         )
-        stage.say(
+        stage.print_text(
             f"The master put agent-100 into the new group web. The agent had the group's file {took:.1f} s later."
         )
         stage.run(self._tool_path("worker-2", "agent_groups"), "-s", "-i", "001")
         stage.run(self._tool_path("worker-2", "agent_groups"), "-l")
 
-    def lose_a_worker(self) -> None:
-        """Kill a worker; its agent moves to the other one and loses no event."""
+    def show_worker_failover(self) -> None:
+        """Kill a worker, and check that its agent moves to the other worker without losing an event."""
         stage = self.stage
-        stage.step("A worker dies, its agent moves on")
+        stage.begin_step("A worker dies, its agent moves on")
         pid = int((self.home("worker-1") / "var/run/garrison-node.pid").read_text())
-        stage.say(f"$ kill -9 {pid}        # worker-1")
+        stage.print_text(f"$ kill -9 {pid}        # worker-1")
         os.kill(pid, signal.SIGKILL)
-        before = len(self.view.archived("agent-100"))
+        before = len(self.view.read_archived_lines("agent-100"))
         lines = [
             f"Dec 10 12:00:{number:02d} gate sshd[9]: Invalid user moved{number} from 203.0.113.9"
             for number in range(20)
         ]
-        with self._source(0).open("a") as file:
+        with self._agent_log_path(0).open("a") as file:
             file.writelines(line + "\n" for line in lines)
-        took = stage.wait(
-            "agent-100 is active on worker-2", lambda: self.view.node_of("agent-100") == "worker-2"
+        took = stage.wait_until(
+            "agent-100 is active on worker-2", lambda: self.view.find_agent_node("agent-100") == "worker-2"
         )
-        stage.say(f"agent-100 was active on worker-2 {took:.1f} s later.")
+        stage.print_text(f"agent-100 was active on worker-2 {took:.1f} s later.")
         stage.run(self._tool_path("master", "cluster_control"), "-a")
-        stage.wait(
-            "the lines written meanwhile", lambda: len(self.view.archived("agent-100")) >= before + len(lines)
+        stage.wait_until(
+            "the lines written meanwhile",
+            lambda: len(self.view.read_archived_lines("agent-100")) >= before + len(lines),
         )
-        if self.view.archived("agent-100")[before:] != lines:
+        if self.view.read_archived_lines("agent-100")[before:] != lines:
             raise DemoFailed("lines written while the worker was down were lost or doubled")
-        stage.say(f"The {len(lines)} lines that its host logged meanwhile arrived, each once.")
+        stage.print_text(f"The {len(lines)} lines that its host logged meanwhile arrived, each once.")
         stage.run(self._control_tool_path("worker-1"), "start")
-        stage.wait("worker-1 is back", lambda: len(self.view.nodes()) == 3)
+        stage.wait_until("worker-1 is back", lambda: len(self.view.list_nodes()) == 3)
 
-    def balance(self) -> None:
-        """Connect an agent through nginx, and stop its node; the agent moves to another one."""
+    def show_load_balancer(self) -> None:
+        """Connect an agent through nginx, stop the agent's node, and check that the agent moves to another node."""
         stage = self.stage
-        stage.step("A load balancer in front")
-        if self.nginx is None:
-            stage.skip("it needs nginx with its stream module in /usr/sbin")
+        stage.begin_step("A load balancer in front")
+        if self.nginx_paths is None:
+            stage.skip_step("it needs nginx with its stream module in /usr/sbin")
             return
-        nginx, module = self.nginx
+        nginx, module = self.nginx_paths
         folder = self.home("balancer")
         folder.mkdir(exist_ok=True)
-        stage.say(
+        stage.print_text(
             "garrison balancer-config writes the configuration of nginx. agent-102 knows only nginx's address."
         )
         config = stage.run(
@@ -253,41 +274,54 @@ class Walkthrough:
             nginx, "-e", folder / "start.log", "-g", f'load_module "{module}";', "-c", folder / "nginx.conf"
         )
         stage.run(self._tool_path("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
-        node = self._connect_to_worker()
-        stage.say(f"It enrolled through nginx, and reached {node}. Now that node stops.")
+        node = self._restart_agent_until_on_worker()
+        stage.print_text(f"It enrolled through nginx, and reached {node}. Now that node stops.")
         stage.run(self._control_tool_path(node), "stop")
-        took = stage.wait(
-            "agent-102 is active elsewhere", lambda: self.view.node_of("agent-102") not in (node, "unknown")
+        took = stage.wait_until(
+            "agent-102 is active elsewhere",
+            lambda: self.view.find_agent_node("agent-102") not in (node, "unknown"),
         )
-        stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later.")
+        stage.print_text(
+            f"agent-102 was active on {self.view.find_agent_node('agent-102')} {took:.1f} s later."
+        )
         stage.run(self._tool_path("master", "cluster_control"), "-a")
         stage.run(self._control_tool_path(node), "start")
 
-    def _connect_to_worker(self) -> str:
-        """Start the agent behind the balancer until it reaches a worker, and return that. The only master must stay."""
+    def _restart_agent_until_on_worker(self) -> str:
+        """Restart the agent behind the load balancer until it reaches a worker, and return that worker's name.
+
+        The demo then stops the agent's node, which must not be the only master.
+        """
         stage = self.stage
         for _ in range(MAX_CONNECTIONS):
             stage.run(self._control_tool_path("agent-2"), "start")
-            stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
-            if (node := self.view.node_of("agent-102")) != "master-node":
+            stage.wait_until(
+                "agent-102 is active", lambda: self.view.find_agent_node("agent-102") != "unknown"
+            )
+            if (node := self.view.find_agent_node("agent-102")) != "master-node":
                 return node
-            stage.detail(
+            stage.print_verbose(
                 "nginx takes the nodes in turn, and began with the master. The agent connects again."
             )
             stage.run(self._control_tool_path("agent-2"), "stop", show=False)
-            stage.wait("agent-102 has left", lambda: self.view.node_of("agent-102") == "unknown")
+            stage.wait_until(
+                "agent-102 has left", lambda: self.view.find_agent_node("agent-102") == "unknown"
+            )
         raise DemoFailed("the balancer led every connection to the master")
 
     # -- paths and inputs ---------------------------------------------------------------------------------------------
 
-    def _servers_per_agent(self) -> Iterator[tuple[str, ...]]:
+    def _iter_manager_addresses_per_agent(self) -> Iterator[tuple[str, ...]]:
         yield (WORKER_1, WORKER_2)
         yield (WORKER_2, WORKER_1)
-        yield (BALANCER,) if self.nginx else (WORKER_1, WORKER_2)
+        yield (BALANCER,) if self.nginx_paths else (WORKER_1, WORKER_2)
 
-    def _third_agent_if_no_balancer(self) -> tuple[str, ...]:
-        """Return the third agent if it starts with the others because there is no balancer."""
-        return () if self.nginx else ("agent-2",)
+    def _extra_agents_to_start_without_nginx(self) -> tuple[str, ...]:
+        """Return the third demo agent's name if nginx is not installed, so that it starts with the other agents.
+
+        With nginx, return an empty tuple, because the load balancer step starts that agent.
+        """
+        return () if self.nginx_paths else ("agent-2",)
 
     def _tool_path(self, home: str, tool: str) -> Path:
         return self.home(home) / "bin" / tool
@@ -295,8 +329,8 @@ class Walkthrough:
     def _control_tool_path(self, home: str) -> Path:
         return self._tool_path(home, "garrison-control")
 
-    def _source(self, number: int) -> Path:
-        path = self.stage.folder / f"ssh-{number}.log"
+    def _agent_log_path(self, agent_number: int) -> Path:
+        path = self.stage.folder / f"ssh-{agent_number}.log"
         path.touch()
         return path
 
@@ -307,29 +341,29 @@ class Walkthrough:
 
     # -- the end ------------------------------------------------------------------------------------------------------
 
-    def end(self) -> None:
+    def stop_all(self) -> None:
         """Stop all processes of the demonstration."""
-        self.stop()
-        self.candidates.end()
+        self.stop_main_cluster()
+        self.candidates.stop_all()
 
-    def stop(self) -> None:
-        """Stop the first cluster, its agents and the balancer."""
+    def stop_main_cluster(self) -> None:
+        """Stop the demo's main cluster (the master and two workers), its agents and the load balancer."""
         pid_file = self.home("balancer") / "nginx.pid"
         if pid_file.exists():
-            with_id = pid_file.read_text().strip()
-            if with_id.isdigit():
+            pid_text = pid_file.read_text().strip()
+            if pid_text.isdigit():
                 try:
-                    os.kill(int(with_id), signal.SIGQUIT)
+                    os.kill(int(pid_text), signal.SIGQUIT)
                 except ProcessLookupError:
                     pass
         for name in ("agent-0", "agent-1", "agent-2", "worker-1", "worker-2", "master"):
             if self._control_tool_path(name).exists():
-                self.stage.run(self._control_tool_path(name), "stop", show=False, expect=None)
+                self.stage.run(self._control_tool_path(name), "stop", show=False, expected_status=None)
 
 
-def expected_rules(lines: list[bytes]) -> list[int]:
-    """Return the ids of the starter ruleset's alerts for these lines, in order."""
-    analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"demo")
+def expected_rule_ids(lines: list[bytes]) -> list[int]:
+    """Return the rule ids of the alerts that the starter ruleset raises for these log lines, in order."""
+    analyzer = Analyzer(compile_program(load_ruleset_from_folder(FOLDER)), host_name=b"demo")
     rule_ids = []
     for line in lines:
         location = b"[001] (agent-100) any->/demo/ssh.log"

@@ -1,1 +1,1 @@
-"""Port 1515: agents ask for their identity."""
+"""Agent enrollment on port 1515, where agents request their id and key."""

@@ -19,31 +19,38 @@ log = ProgramAdapter(__name__, "wazuh-authd")
 
 
 def generate_password() -> str:
-    """A new password of 128 random bits that needs no quotes in a shell."""
+    """Return a new password of 128 random bits that needs no quoting in a shell."""
     return secrets.token_hex(16)
 
 
-def is_made_password(content: bytes) -> bool:
-    """True for a file that has the form of one with a password of `generate_password`."""
+def is_generated_password(content: bytes) -> bool:
+    """Return True if the file content looks like a password from `generate_password`: 32 hex digits and a newline."""
     return re.fullmatch(rb"[0-9a-f]{32}\n", content) is not None
 
 
 class PasswordFile:
-    """Reads the file again when it changes. `may_make` is True on the master once it has the cluster's files."""
+    """The enrollment password file, which is read again when it changes.
 
-    def __init__(self, path: Path, may_make: Callable[[], bool] = lambda: True) -> None:
+    If the file is missing and `can_create()` is True, a random password is generated. That is the case only on the
+    master, once it has the cluster's shared files.
+    """
+
+    def __init__(self, path: Path, can_create: Callable[[], bool] = lambda: True) -> None:
         self._path = path
-        self._may_make = may_make
+        self._can_create = can_create
         self._stamp: tuple[int, int, int] | None = None
         self._password: str | None = None
 
-    def current(self) -> str | None:
-        """The password; None while the cluster has none. `ConfigError` for a file without a password."""
+    def get_password(self) -> str | None:
+        """Return the enrollment password, or None while the cluster has none.
+
+        Raises `ConfigError` if the file's first line is empty.
+        """
         try:
             status = self._path.stat()
         except FileNotFoundError:
             self._stamp = self._password = None
-            if not self._may_make() or not self._create_password():
+            if not self._can_create() or not self._create_password():
                 return None
             status = self._path.stat()
         stamp = (status.st_mtime_ns, status.st_ino, status.st_size)
@@ -57,17 +64,20 @@ class PasswordFile:
             self._password, self._stamp = text, stamp
         return self._password
 
-    def fault(self) -> str:
-        """The problem that keeps agents from enrolling, and its remedy; empty when there is a password."""
+    def describe_missing_password(self) -> str:
+        """Return a message for the operator if the enrollment password is missing, with the way to fix it.
+
+        Return an empty string if a password exists.
+        """
         try:
-            if self.current() is not None:
+            if self.get_password() is not None:
                 return ""
         except (ConfigError, OSError):
             return f"agents cannot enroll here, {self._path} has no password: write one into its first line"
         return "agents cannot enroll here, the cluster has no password: write one to etc/authd.pass on the master"
 
     def _create_password(self) -> bool:
-        """Writes a new password. False when the file cannot be written."""
+        """Write a new random password to the file. Return False if the file cannot be written."""
         try:
             self._path.parent.mkdir(parents=True, exist_ok=True)
             write_atomic(self._path, f"{generate_password()}\n".encode(), 0o640)

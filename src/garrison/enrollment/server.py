@@ -1,9 +1,10 @@
 """The enrollment server of port 1515. A client sends one line over TLS and gets one reply.
 
-A client that has sent its first byte (see `core.listener`) waits for one of `MAX_SERVED` slots. There it has a
-deadline for the TLS handshake and its line, and one for the reply. Waiting has no deadline: a fleet that enrolls at
-once waits here, so that the kernel's queue does not overflow. Sources take turns. The port also answers the health
-checks of balancers (`wire.health_check`). Source: docs/protocol/agent-channel.md 2; security classes T4, T6, T7.
+A client that has sent its first byte (see `core.listener`) waits for one of `MAX_CONCURRENT_ENROLLMENTS` slots. There
+it has a deadline for the TLS handshake and its line, and one for the reply. Waiting has no deadline: a fleet that
+enrolls at once waits here, so that the kernel's queue does not overflow. Source addresses are served round-robin. The
+port also answers the health checks of balancers (`wire.health_check`). Source: docs/protocol/agent-channel.md 2;
+security classes T4, T6, T7.
 """
 
 from __future__ import annotations
@@ -31,73 +32,84 @@ from garrison.core.limits.rate import RateLimit
 from garrison.core.limits.source_queue import SlotQueue
 from garrison.core.listener import PortListener, open_listening_socket, wait_readable, wildcard_address
 from garrison.core.log import ProgramAdapter, printable
-from garrison.core.tasks import Stop, TaskSet, first_of, pause
+from garrison.core.tasks import Stop, TaskSet, sleep_or_stop, wait_for_first
 from garrison.core.version import PROTOCOL
 from garrison.enrollment import policy, tls_store
 from garrison.enrollment.password_store import PasswordFile
 from garrison.registry.enrollment_store import DuplicateAgent, NewAgent
 from garrison.registry.model import Agent
 from garrison.wire import health_check
-from garrison.wire.address import normalize_source
+from garrison.wire.address import normalize_source_address
 from garrison.wire.enroll_line import (
     INVALID_PASSWORD,
     MAX_REQUEST_BYTES,
     EnrollRequest,
     decode_request,
     encode_refusal,
-    encode_success,
+    encode_success_reply,
 )
 from garrison.wire.names import EnrollRefusal
-from garrison.wire.proxy_header import PROXY_BEGINS, HeaderReader, is_trusted
+from garrison.wire.proxy_header import PROXY_BEGINS, HeaderReader, is_trusted_proxy
 
-MAX_SILENT = 8192
-"""Connections that have sent nothing yet."""
+MAX_SILENT_CONNECTIONS = 8192
+"""Maximum number of open connections that have sent nothing yet."""
 
 MAX_CLIENTS = 16_384
-"""Clients at a time, a few kB and one open file each."""
+"""Maximum number of concurrent clients. Each takes a few kB and one file descriptor."""
 
-MAX_SERVED = 64
-"""Enrollments that are served at the same time. More are not faster, because they wait for the engine."""
+MAX_CONCURRENT_ENROLLMENTS = 64
+"""Maximum number of enrollments processed at the same time.
+
+More would not be faster, because they wait for the cluster engine.
+"""
 
 BACKLOG = 4096
 """Connections that the kernel keeps until they are accepted."""
 
-WITHIN_S = 10.0
-"""Time for the handshake and the request line."""
+HANDSHAKE_TIMEOUT_S = 10.0
+"""Timeout for the TLS handshake and the request line."""
 
-CROWDED_S = 5.0
-"""The same while other clients wait."""
+BUSY_HANDSHAKE_TIMEOUT_S = 5.0
+"""Shorter timeout for the TLS handshake and the request line, used while other clients wait for a slot."""
 
-DELIVERED_WITHIN_S = 5.0
+CLIENT_CLOSE_TIMEOUT_S = 5.0
 """Time for the client to close after its reply."""
 
-CHECK_PASSWORD_EVERY_S = 5.0
+PASSWORD_CHECK_INTERVAL_S = 5.0
 """The master replaces a deleted password file within this time."""
 
-CUT_OFF_CLOSED_S = 65.0
-"""A node that is cut off closes the port for at most this time after a failed enrollment, so that a balancer passes the
-next attempt to another node. Agents wait at most 60 s between two attempts."""
+MAX_PORT_CLOSED_S = 65.0
+"""The longest time for which a node that is cut off from the cluster closes its enrollment port after a failed
+enrollment.
 
-CHECKED_WITHIN_S = 10.0
-"""The port stays open while health checks come within this time. Their balancer knows that the node is cut off, and it
-would take a closed port for a dead node."""
+A load balancer then sends the agent's next attempt to another node. Agents wait at most 60 s between two attempts.
+"""
 
-CHECK_CUT_OFF_EVERY_S = 0.25
+HEALTH_CHECK_WINDOW_S = 10.0
+"""A cut-off node keeps the port open if a health check arrived within this time.
+
+That balancer already knows that the node is cut off, and would mistake a closed port for a dead node.
+"""
+
+CUT_OFF_POLL_INTERVAL_S = 0.25
 
 log = ProgramAdapter(__name__, "wazuh-authd")
 
 
 class EnrollmentRegistry(Protocol):
-    """The registry's side of an enrollment."""
+    """The agent registry operations that the enrollment server needs."""
 
-    async def enroll(self, order: NewAgent) -> Agent: ...
+    async def enroll(self, new_agent: NewAgent) -> Agent: ...
 
-    async def confirm_delivery(self, identity: str) -> None: ...
+    async def confirm_key_delivery(self, agent_id: str) -> None: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrollmentDependencies:
-    """The parts of the node that the server uses. No agent may have the name `host_name`. Agents connect to `address`."""
+    """The node's services and settings that the enrollment server needs.
+
+    `host_name` is reserved, so no agent may enroll under it. `address` is the address that agents connect to.
+    """
 
     root: Path
     registry: EnrollmentRegistry
@@ -106,127 +118,142 @@ class EnrollmentDependencies:
     clock: Clock
     address: str = ""
     may_make_password: Callable[[], bool] = lambda: True
-    """True on the master, once it has the files that the cluster shares."""
+    """Returns True if this node may create a missing password: it is the master and has the cluster's shared files."""
     proxies: tuple[str, ...] = ()
     """Balancers that may send a client's address in a PROXY protocol header."""
     is_cut_off: Callable[[], bool] = lambda: False
-    """True while the node cannot reach the cluster's agents."""
+    """Returns True while the node cannot reach the cluster's agent registry."""
     takes_agents: Callable[[], bool] = lambda: True
-    """True while the agents' port is open."""
+    """Returns True while the node's port for agent connections is open."""
 
 
 class EnrollmentServer:
-    """Answers enrollments on the configured address and port."""
+    """Serves agent enrollment requests on the configured address and port."""
 
     def __init__(
         self,
         config: AuthConfig,
         deps: EnrollmentDependencies,
         *,
-        max_silent: int = MAX_SILENT,
+        max_silent: int = MAX_SILENT_CONNECTIONS,
         max_clients: int = MAX_CLIENTS,
-        within_s: float = WITHIN_S,
+        handshake_timeout_s: float = HANDSHAKE_TIMEOUT_S,
     ) -> None:
         self._config = config
         self._deps = deps
         self._max_silent = max_silent
         self._max_clients = max_clients
-        self._within_s = within_s
+        self._handshake_timeout_s = handshake_timeout_s
         self._password: PasswordFile | None = None
         if config.use_password:
             self._password = PasswordFile(deps.root / "etc/authd.pass", deps.may_make_password)
-        self._wrong_passwords = policy.WrongPasswords()
+        self._wrong_passwords = policy.PasswordThrottle()
         self._task_set = TaskSet("enrollment")
         self._clients: set[asyncio.Task[None]] = set()
-        self._has_left = asyncio.Event()
-        self._slots: SlotQueue[asyncio.Future[None]] = SlotQueue(MAX_SERVED)
+        self._client_left = asyncio.Event()
+        self._slots: SlotQueue[asyncio.Future[None]] = SlotQueue(MAX_CONCURRENT_ENROLLMENTS)
         self._handshakes: dict[asyncio.Timeout, float] = {}
         """The deadlines of handshakes in progress, and the time when each began."""
         self._peer_log_limit = RateLimit(burst=20, per_s=2)
-        self._checked_at: float | None = None
+        self._health_checked_at: float | None = None
         self._must_close = asyncio.Event()
         self.listening = asyncio.Event()
 
     async def run(self, stop: Stop) -> None:
-        """Serves until `stop`. Requests in progress are still answered within their deadlines."""
+        """Serve enrollments until `stop` is set. Requests in progress still get a response within their deadlines."""
         deps = self._deps
         names = (deps.address, deps.host_name)
-        self._context = tls_store.server_context(deps.root, self._config, deps.clock.now(), names)
+        self._context = tls_store.build_server_tls_context(deps.root, self._config, deps.clock.now(), names)
         if self._password is not None:
-            self._password.current()
+            self._password.get_password()
         listener = open_listener(self._config)
-        self._log_start()
+        self._log_accepting_connections()
         self.listening.set()
         self.clients = PortListener(
             listener,
             self._start_client_task,
             max_silent=self._max_silent,
-            silent_s=self._within_s,
-            room=self._wait_for_capacity,
+            silent_timeout_s=self._handshake_timeout_s,
+            wait_for_capacity=self._wait_for_capacity,
         )
         accepting = self._task_set.start(self._accept_clients(listener), name="accept")
         try:
-            while await pause(deps.clock, CHECK_PASSWORD_EVERY_S, stop):
-                self.fault()
+            while await sleep_or_stop(deps.clock, PASSWORD_CHECK_INTERVAL_S, stop):
+                self.describe_why_agents_cannot_enroll()
         finally:
             accepting.cancel()
             await asyncio.gather(accepting, return_exceptions=True)
             listener.close()  # last, because the accepting task removes its descriptor from the loop
-            await self._task_set.end()
+            await self._task_set.cancel_all()
 
     async def _accept_clients(self, listener: socket.socket) -> None:
-        """Accepts clients, and refuses them for a while after an enrollment that failed because the node is cut off."""
+        """Accept client connections.
+
+        If an enrollment fails because this node is cut off from the cluster, close the port temporarily, so that agents
+        enroll at another node.
+        """
         clock = self._deps.clock
         while True:
-            (await first_of(self.clients.run(), self._must_close.wait())).result()
+            (await wait_for_first(self.clients.run(), self._must_close.wait())).result()
             listener.shutdown(socket.SHUT_RD)  # refuses connections, and keeps the port for `listen`
             log.warning(
                 "Port %d is closed for up to %d s, so that agents enroll at another node: this node is cut off.",
                 self._config.port,
-                CUT_OFF_CLOSED_S,
+                MAX_PORT_CLOSED_S,
             )
-            until = clock.monotonic() + CUT_OFF_CLOSED_S
-            while self._deps.is_cut_off() and clock.monotonic() < until:
-                await clock.sleep(CHECK_CUT_OFF_EVERY_S)
+            deadline = clock.monotonic() + MAX_PORT_CLOSED_S
+            while self._deps.is_cut_off() and clock.monotonic() < deadline:
+                await clock.sleep(CUT_OFF_POLL_INTERVAL_S)
             self._must_close.clear()
             listener.listen(BACKLOG)
-            self._log_start()
+            self._log_accepting_connections()
 
-    def is_health_checked(self) -> bool:
-        """True while a balancer sends health checks to this port."""
-        checked_at = self._checked_at
-        return checked_at is not None and self._deps.clock.monotonic() - checked_at < CHECKED_WITHIN_S
+    def has_recent_health_check(self) -> bool:
+        """Return True if a load balancer recently sent a health check to this port."""
+        checked_at = self._health_checked_at
+        return checked_at is not None and self._deps.clock.monotonic() - checked_at < HEALTH_CHECK_WINDOW_S
 
-    def _close_if_cut_off(self) -> None:
-        if self._deps.is_cut_off() and not self.is_health_checked():
+    def _close_port_if_cut_off_from_cluster(self) -> None:
+        if self._deps.is_cut_off() and not self.has_recent_health_check():
             self._must_close.set()
 
     async def _answer_health_check(self, connection: socket.socket) -> None:
-        """Reads and answers one request of `wire.health_check`; `PeerError` for other data."""
+        """Read one load balancer health check and respond to it. Raises `PeerError` for any other data."""
         request = b""
-        async with asyncio.timeout(self._within_s):
-            while health_check.is_incomplete(request):
+        async with asyncio.timeout(self._handshake_timeout_s):
+            while health_check.is_incomplete_request(request):
                 await wait_readable(connection)
                 if not (data := connection.recv(max(map(len, health_check.REQUESTS)))):
                     break
                 request += data
         deps = self._deps
         if request == health_check.FRAMED_PING:
-            self._checked_at = deps.clock.monotonic()
+            self._health_checked_at = deps.clock.monotonic()
             connection.send(health_check.FRAMED_PONG)
         elif request == health_check.BACKUP_WEIGHT:
-            connection.send(health_check.encode_weight(is_wanted=deps.takes_agents()))
+            connection.send(health_check.encode_haproxy_weight(accepts_traffic=deps.takes_agents()))
         elif request in health_check.REQUESTS:
-            is_open = deps.takes_agents() if request == health_check.AGENTS_WEIGHT else not self.fault()
-            connection.send(health_check.encode_weight(is_wanted=is_open and not deps.is_cut_off()))
+            is_open = (
+                deps.takes_agents()
+                if request == health_check.AGENTS_WEIGHT
+                else not self.describe_why_agents_cannot_enroll()
+            )
+            connection.send(
+                health_check.encode_haproxy_weight(accepts_traffic=is_open and not deps.is_cut_off())
+            )
         else:
             raise PeerError("neither TLS nor a health check")
 
-    def fault(self) -> str:
-        """The problem that keeps agents from enrolling, and its remedy. Creates a missing password on the master."""
-        return self._password.fault() if self._password is not None else ""
+    def describe_why_agents_cannot_enroll(self) -> str:
+        """Return a message that says why agents cannot enroll and how to fix it.
 
-    def _log_start(self) -> None:
+        Return an empty string if they can enroll.
+
+        On the master, this also creates a missing password.
+        """
+        return self._password.describe_missing_password() if self._password is not None else ""
+
+    def _log_accepting_connections(self) -> None:
         start = f"Accepting connections on port {self._config.port}."
         if self._password is None:
             log.info("%s No password required.", start)
@@ -234,43 +261,43 @@ class EnrollmentServer:
             log.info("%s Using password specified on file: etc/authd.pass", start)
 
     def _start_client_task(self, connection: socket.socket, source: str) -> None:
-        """Starts a task for a client that has sent its first byte."""
-        source = normalize_source(source)
+        """Start a task that serves a client which has sent its first byte."""
+        source = normalize_source_address(source)
         task = self._task_set.start(self._serve_client(connection, source), name=source)
         self._clients.add(task)
-        task.add_done_callback(self._on_client_done)
+        task.add_done_callback(self._remove_finished_client_task)
 
-    def _on_client_done(self, task: asyncio.Task[None]) -> None:
+    def _remove_finished_client_task(self, task: asyncio.Task[None]) -> None:
         self._clients.discard(task)
-        self._has_left.set()
+        self._client_left.set()
 
     async def _wait_for_capacity(self) -> None:
-        """Returns when one more client may be accepted. The others wait in the kernel's queue."""
+        """Wait until one more client may be accepted. Further clients wait in the kernel's backlog."""
         while len(self._clients) >= self._max_clients:
-            self._has_left.clear()
-            await self._has_left.wait()
+            self._client_left.clear()
+            await self._client_left.wait()
 
     async def _serve_client(self, connection: socket.socket, source: str) -> None:
         writer: asyncio.StreamWriter | None = None
         try:
-            if is_trusted(source, self._deps.proxies):
+            if is_trusted_proxy(source, self._deps.proxies):
                 client = None
                 with contextlib.suppress(ConnectionResetError):
-                    async with asyncio.timeout(self._within_s):
+                    async with asyncio.timeout(self._handshake_timeout_s):
                         client = await read_proxy_header(connection, source)
                 if client is None:
                     return
                 source = client
-            if health_check.is_incomplete(connection.recv(1, socket.MSG_PEEK)):
+            if health_check.is_incomplete_request(connection.recv(1, socket.MSG_PEEK)):
                 await self._answer_health_check(connection)
                 return
             async with self._acquire_slot(source):
                 async with self._handshake_deadline():
-                    reader, writer = await open_tls(connection, self._context, self._within_s)
+                    reader, writer = await accept_tls(connection, self._context, self._handshake_timeout_s)
                     line = await reader.readuntil(b"\n")
-                if not self._is_verified(writer, source):
+                if not self._is_client_host_verified(writer, source):
                     return
-                agent = await self._send_reply(line, source, writer)
+                agent = await self._enroll_and_reply(line, source, writer)
             if agent is not None:
                 await self._confirm_key_delivery(agent, reader)
         except (
@@ -280,7 +307,7 @@ class EnrollmentServer:
             asyncio.IncompleteReadError,
             asyncio.LimitOverrunError,
         ) as error:
-            self._log_failure(source, error)
+            self._log_connection_without_request(source, error)
         finally:
             if writer is not None:
                 writer.transport.abort() if writer.is_closing() else writer.close()
@@ -289,34 +316,37 @@ class EnrollmentServer:
 
     @contextlib.asynccontextmanager
     async def _handshake_deadline(self) -> AsyncIterator[None]:
-        """Limits the time of a handshake. The limit becomes shorter when other clients wait."""
+        """Apply a timeout to the TLS handshake and the request line inside the block.
+
+        The timeout is shortened while other clients wait for an enrollment slot.
+        """
         began = asyncio.get_running_loop().time()
-        async with asyncio.timeout(self._within_s) as limit:
+        async with asyncio.timeout(self._handshake_timeout_s) as limit:
             self._handshakes[limit] = began
             if len(self._slots):
-                self._shorten_deadlines()
+                self._shorten_handshake_deadlines()
             try:
                 yield
             finally:
                 del self._handshakes[limit]
 
-    def _shorten_deadlines(self) -> None:
+    def _shorten_handshake_deadlines(self) -> None:
         for limit, began in self._handshakes.items():
-            if not limit.expired() and (limit.when() or 0.0) > began + CROWDED_S:
-                limit.reschedule(began + CROWDED_S)
+            if not limit.expired() and (limit.when() or 0.0) > began + BUSY_HANDSHAKE_TIMEOUT_S:
+                limit.reschedule(began + BUSY_HANDSHAKE_TIMEOUT_S)
 
     @contextlib.asynccontextmanager
     async def _acquire_slot(self, source: str) -> AsyncIterator[None]:
-        """Waits for a slot, and frees it afterwards."""
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        if not self._slots.take(turn, source):
-            self._shorten_deadlines()
+        """Wait for a free enrollment slot, and hold it during the block."""
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        if not self._slots.acquire_or_enqueue(waiter, source):
+            self._shorten_handshake_deadlines()
             try:
-                await turn
+                await waiter
             except asyncio.CancelledError:
-                if turn.done() and not turn.cancelled():
+                if waiter.done() and not waiter.cancelled():
                     self._release_slot()
-                self._slots.remove(turn)
+                self._slots.remove(waiter)
                 raise
         try:
             yield
@@ -324,12 +354,12 @@ class EnrollmentServer:
             self._release_slot()
 
     def _release_slot(self) -> None:
-        while (turn := self._slots.give_back()) is not None:
-            if not turn.done():
-                turn.set_result(None)
+        while (waiter := self._slots.release_slot()) is not None:
+            if not waiter.done():
+                waiter.set_result(None)
                 return
 
-    def _is_verified(self, writer: asyncio.StreamWriter, source: str) -> bool:
+    def _is_client_host_verified(self, writer: asyncio.StreamWriter, source: str) -> bool:
         if not (self._config.ssl_agent_ca and self._config.ssl_verify_host):
             return True
         if tls_store.certificate_matches_address(writer.get_extra_info("peercert"), source):
@@ -337,17 +367,20 @@ class EnrollmentServer:
         log.warning("Unable to verify client certificate of %s: it does not name that address.", source)
         return False
 
-    def _log_failure(self, source: str, error: BaseException) -> None:
-        if self._peer_log_limit.allows(source, self._deps.clock.monotonic()):
+    def _log_connection_without_request(self, source: str, error: BaseException) -> None:
+        if self._peer_log_limit.try_acquire(source, self._deps.clock.monotonic()):
             log.info(
                 "Connection of %s ended without a request: %s",
                 source,
                 printable(str(error) or "timeout", 100),
             )
 
-    async def _send_reply(self, line: bytes, source: str, writer: asyncio.StreamWriter) -> Agent | None:
-        """Sends the reply. Returns the enrolled agent, or None for a refusal."""
-        reply, agent = await self._decide(line, source)
+    async def _enroll_and_reply(self, line: bytes, source: str, writer: asyncio.StreamWriter) -> Agent | None:
+        """Process the enrollment request line and send the reply.
+
+        Return the enrolled agent, or None if the request was refused.
+        """
+        reply, agent = await self._enroll_agent_and_build_reply(line, source)
         writer.write(reply)
         await writer.drain()
         if agent is not None:
@@ -355,15 +388,15 @@ class EnrollmentServer:
         return agent
 
     async def _confirm_key_delivery(self, agent: Agent, reader: asyncio.StreamReader) -> None:
-        """Waits until the client closes the connection, and confirms that it has its key."""
-        async with asyncio.timeout(DELIVERED_WITHIN_S):
+        """Wait until the client closes the connection, then record in the registry that the agent received its key."""
+        async with asyncio.timeout(CLIENT_CLOSE_TIMEOUT_S):
             while await reader.read(4096):
                 pass
-        await self._deps.registry.confirm_delivery(agent.id)
+        await self._deps.registry.confirm_key_delivery(agent.id)
 
-    async def _decide(self, line: bytes, source: str) -> tuple[bytes, Agent | None]:
+    async def _enroll_agent_and_build_reply(self, line: bytes, source: str) -> tuple[bytes, Agent | None]:
         try:
-            request = self._parse_request(line, source)
+            request = self._parse_and_authenticate_request(line, source)
             agent = await self._deps.registry.enroll(self._build_new_agent(request, source))
         except EnrollRefusal as refusal:
             return encode_refusal(refusal.text), None
@@ -377,16 +410,16 @@ class EnrollmentServer:
             log.error(
                 "Enrollment of a new agent from %s failed: the cluster engine is away (%s)", source, error
             )
-            self._close_if_cut_off()
+            self._close_port_if_cut_off_from_cluster()
             return encode_refusal(policy.NO_MASTER), None
         except CoordinationError as error:
             log.error("Enrollment of a new agent from %s failed: %s", source, error)
             return encode_refusal("Internal manager error"), None
-        return encode_success(agent.entry), agent
+        return encode_success_reply(agent.entry), agent
 
-    def _parse_request(self, line: bytes, source: str) -> EnrollRequest:
+    def _parse_and_authenticate_request(self, line: bytes, source: str) -> EnrollRequest:
         now = self._deps.clock.monotonic()
-        password = self._required_password(source, now)
+        password = self._get_required_password(source, now)
         try:
             request = decode_request(
                 line,
@@ -396,38 +429,45 @@ class EnrollmentServer:
             )
         except EnrollRefusal as refusal:
             if refusal.text == INVALID_PASSWORD:
-                self._wrong_passwords.note(source, now)
-            if self._peer_log_limit.allows(source, now):
+                self._wrong_passwords.record_wrong_password(source, now)
+            if self._peer_log_limit.try_acquire(source, now):
                 if refusal.text == INVALID_PASSWORD:
                     log.warning("Invalid password provided by %s. Closing connection.", source)
                 else:
                     log.warning("Enrollment request of %s refused: %s", source, printable(refusal.text))
             raise
         log.info("Received request for a new agent (%s) from: %s", request.name, source)
-        policy.check_groups_exist(request, self._deps.group_exists)
+        policy.validate_requested_groups(request, self._deps.group_exists)
         return request
 
-    def _required_password(self, source: str, now: float) -> str | None:
-        """The required password; None where none is required. Refuses a source that sent too many wrong ones."""
+    def _get_required_password(self, source: str, now: float) -> str | None:
+        """Return the enrollment password, or None if no password is required.
+
+        Raises `EnrollRefusal` if the source sent too many wrong passwords.
+        """
         if self._password is None:
             return None
-        if not self._wrong_passwords.may_try(source, now):
-            if self._peer_log_limit.allows(source, now):
+        if not self._wrong_passwords.has_attempts_left(source, now):
+            if self._peer_log_limit.try_acquire(source, now):
                 log.warning(
                     "Enrollment of %s refused: it sent %d wrong passwords. It may try again in some seconds.",
                     source,
                     policy.MAX_WRONG_PASSWORDS,
                 )
-            raise EnrollRefusal(policy.TOO_MANY_WRONG)
+            raise EnrollRefusal(policy.TOO_MANY_WRONG_PASSWORDS)
         try:
-            password = self._password.current()
+            password = self._password.get_password()
         except ConfigError as error:
             log.error("%s", error)
             password = None
         if password is None:
-            if self._peer_log_limit.allows(source, now):
-                log.error("Enrollment of a new agent from %s failed: %s", source, self._password.fault())
-            self._close_if_cut_off()
+            if self._peer_log_limit.try_acquire(source, now):
+                log.error(
+                    "Enrollment of a new agent from %s failed: %s",
+                    source,
+                    self._password.describe_missing_password(),
+                )
+            self._close_port_if_cut_off_from_cluster()
             raise EnrollRefusal(policy.NO_MASTER)
         return password
 
@@ -444,7 +484,10 @@ class EnrollmentServer:
 
 
 def open_listener(config: AuthConfig) -> socket.socket:
-    """A listening socket on the configured address; `ConfigError` 1206 when the port is taken."""
+    """Return a listening socket on the configured enrollment address.
+
+    Raises `ConfigError` (code 1206) if the port cannot be bound.
+    """
     address = config.local_ip or wildcard_address(ipv6=config.ipv6)
     try:
         listener = open_listening_socket(address, config.port, BACKLOG)
@@ -458,9 +501,11 @@ def open_listener(config: AuthConfig) -> socket.socket:
 
 
 async def read_proxy_header(connection: socket.socket, source: str) -> str | None:
-    """The client's address from the balancer's header, or `source` without a header. None for a health check.
+    """Return the client's address from the PROXY protocol header, or `source` if there is no header.
 
-    Reads only the header, because TLS begins after it.
+    Return None for a health check that sends no data.
+
+    No byte after the header is consumed, because the TLS handshake follows it.
     """
     if connection.recv(1, socket.MSG_PEEK) not in PROXY_BEGINS:
         return source
@@ -474,14 +519,14 @@ async def read_proxy_header(connection: socket.socket, source: str) -> str | Non
     return parsed_header[0] if connection.recv(1, socket.MSG_PEEK) else None
 
 
-async def open_tls(
-    connection: socket.socket, context: ssl.SSLContext, within_s: float
+async def accept_tls(
+    connection: socket.socket, context: ssl.SSLContext, timeout_s: float
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Does the TLS handshake, and returns the client's streams."""
+    """Perform the server side of the TLS handshake, and return the connection's reader and writer."""
     loop = asyncio.get_running_loop()
     reader = asyncio.StreamReader(limit=MAX_REQUEST_BYTES, loop=loop)
     protocol = asyncio.StreamReaderProtocol(reader, loop=loop)
     transport, _ = await loop.connect_accepted_socket(
-        lambda: protocol, connection, ssl=context, ssl_handshake_timeout=within_s, ssl_shutdown_timeout=1.0
+        lambda: protocol, connection, ssl=context, ssl_handshake_timeout=timeout_s, ssl_shutdown_timeout=1.0
     )
     return reader, asyncio.StreamWriter(transport, protocol, reader, loop)

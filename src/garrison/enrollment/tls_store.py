@@ -1,8 +1,10 @@
-"""The enrollment server's certificate: the operator's own, or one that is created at the first start.
+"""Provides the enrollment server's TLS certificate: the operator's certificate, or one that is generated at the first
+start.
 
-The created one has the form of the reference: 365 days, subject C=US, ST=California, CN=Wazuh, self-signed, CA:TRUE.
-Its key uses the curve P-256 instead of RSA 2048, because a handshake then costs half as much, and every 4.x agent
-accepts it. It also contains the node's names and key identifiers, so that an agent can verify each node of a cluster.
+The generated certificate has the same form as Wazuh's: 365 days, subject C=US, ST=California, CN=Wazuh, self-signed,
+CA:TRUE. Its key uses the curve P-256 instead of RSA 2048, because a handshake then costs half as much, and every 4.x
+agent accepts it. It also contains the node's names and key identifiers, so that an agent can verify each node of a
+cluster.
 Source: docs/protocol/agent-channel.md 2.2.
 """
 
@@ -24,12 +26,15 @@ from garrison.config.model import AuthConfig
 from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.files import write_atomic
 
-DAYS = 365
+CERTIFICATE_VALIDITY_DAYS = 365
 _HOST = re.compile(r"[A-Za-z0-9.-]{1,250}")
 
 
-def make_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, bytes]:
-    """A self-signed certificate and its key as PEM, for these addresses and host names, valid for `DAYS` from `now`."""
+def make_self_signed_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, bytes]:
+    """Return a new self-signed certificate and its key as PEM, for these addresses and host names.
+
+    It is valid for one year from `now`.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name(
         [
@@ -46,7 +51,7 @@ def make_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, b
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=DAYS))
+        .not_valid_after(now + timedelta(days=CERTIFICATE_VALIDITY_DAYS))
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
         .add_extension(identifier, critical=False)
         .add_extension(
@@ -67,7 +72,7 @@ def make_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, b
 
 
 def _to_alternative_name(name: str) -> x509.GeneralName | None:
-    """The name as a certificate contains it; None for an invalid name."""
+    """Convert an IP address or host name to a subject alternative name, or return None if it is invalid."""
     try:
         return x509.IPAddress(ipaddress.ip_address(name))
     except ValueError:
@@ -77,20 +82,24 @@ def _to_alternative_name(name: str) -> x509.GeneralName | None:
 def ensure_certificate(
     root: Path, config: AuthConfig, now: datetime, names: Sequence[str] = ()
 ) -> tuple[Path, Path]:
-    """The paths of certificate and key. Both are created for `names` when neither exists."""
+    """Return the paths of the server certificate and its key. If neither file exists, generate both for `names`."""
     certificate, key = root / config.ssl_manager_cert, root / config.ssl_manager_key
     if not certificate.exists() and not key.exists():
-        certificate_pem, key_pem = make_certificate(now, names)
+        certificate_pem, key_pem = make_self_signed_certificate(now, names)
         key.parent.mkdir(parents=True, exist_ok=True)
         write_atomic(key, key_pem, 0o600)
         write_atomic(certificate, certificate_pem, 0o640)
     return certificate, key
 
 
-def server_context(
+def build_server_tls_context(
     root: Path, config: AuthConfig, now: datetime, names: Sequence[str] = ()
 ) -> ssl.SSLContext:
-    """The TLS context: version 1.2 or newer, the configured ciphers, and client certificates where a CA is configured."""
+    """Return the TLS context for the enrollment server.
+
+    It uses the configured ciphers, and TLS 1.2 or newer by default. If a CA is configured, clients must present a
+    certificate.
+    """
     certificate, key = ensure_certificate(root, config, now, names)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -113,11 +122,11 @@ def server_context(
     return context
 
 
-def certificate_matches_address(certificate: object, source: str) -> bool:
-    """True when a certificate, in the form of `getpeercert`, contains the address in its SAN or common name."""
+def certificate_matches_address(certificate: object, source_ip: str) -> bool:
+    """Return True if the certificate (a `getpeercert` dict) has the IP address in its SAN or common name."""
     if not isinstance(certificate, dict):
         return False
     names = [value for _, value in certificate.get("subjectAltName", ())]
     for relative in certificate.get("subject", ()):
         names += [value for name, value in relative if name == "commonName"]
-    return source in names
+    return source_ip in names

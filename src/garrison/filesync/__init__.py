@@ -1,1 +1,3 @@
-"""The files that every node holds alike: group folders, custom rules, decoders, lists, the enrollment password."""
+"""Synchronizes the files that are identical on every node: group folders, custom rules, decoders, lists and the
+enrollment password.
+"""

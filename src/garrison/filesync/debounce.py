@@ -2,7 +2,7 @@
 
 A person who copies 200 files into a group wants the agents to reload once. The master therefore publishes an edited
 folder after it did not change for `remoted.shared_reload` seconds. A folder that changes all the time is published
-after `MAX_QUIET_TIMES` of these periods.
+after `MAX_QUIET_PERIODS` of these periods.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from garrison.filesync.manifest import Tree
 
 GROUPS = "etc/shared/"
 
-MAX_QUIET_TIMES = 6
-"""Longest delay of an edited folder, in quiet periods."""
+MAX_QUIET_PERIODS = 6
+"""Longest delay before an edited group folder is published, as a multiple of the quiet period."""
 
 
-def group_of(path: str) -> str:
-    """The group of the file `path`; empty for a file of no group."""
+def group_of_path(path: str) -> str:
+    """Return the agent group whose folder contains `path`, or an empty string if there is none."""
     group, slash, _ = path.removeprefix(GROUPS).partition("/")
     return group if slash and path.startswith(GROUPS) else ""
 
 
 def digests_by_group(tree: Tree) -> dict[str, dict[str, str]]:
-    """Group -> path -> digest."""
+    """Return the file digests of the tree, keyed by agent group and then by path."""
     groups: dict[str, dict[str, str]] = {}
     for path, item in tree.items():
-        if group := group_of(path):
+        if group := group_of_path(path):
             groups.setdefault(group, {})[path] = item.digest
     return groups
 
@@ -40,15 +40,21 @@ class _PendingEdit:
 
 
 class EditDebouncer:
-    """The folders that are being edited. Times are monotonic."""
+    """Tracks the group folders that are being edited by hand, so that they are published after a quiet period.
+
+    Times are monotonic.
+    """
 
     def __init__(self, quiet_s: float) -> None:
         self.quiet_s = quiet_s
         self._seen: Mapping[str, Mapping[str, str]] | None = None
         self._edits: dict[str, _PendingEdit] = {}
 
-    def scan(self, tree: Tree, now: float) -> None:
-        """Compares the disk with the last scan. At the first scan no folder counts as edited."""
+    def detect_edits(self, tree: Tree, now: float) -> None:
+        """Compare the files with the previous scan, and mark the changed group folders as being edited.
+
+        The first scan only records the files and marks no folder.
+        """
         groups = digests_by_group(tree)
         before, self._seen = self._seen, groups
         if before is None:
@@ -57,19 +63,21 @@ class EditDebouncer:
             if before.get(group) != groups.get(group):
                 edit = self._edits.setdefault(group, _PendingEdit(now, now))
                 edit.last = now
-        self._edits = {group: edit for group, edit in self._edits.items() if not self._has_settled(edit, now)}
+        self._edits = {
+            group: edit for group, edit in self._edits.items() if not self._is_quiet_period_over(edit, now)
+        }
 
-    def wrote(self, tree: Tree) -> None:
-        """Notes the node's own writes, which are no edits by hand."""
+    def record_own_writes(self, tree: Tree) -> None:
+        """Record the files after the node's own writes, so that those writes do not count as manual edits."""
         self._seen = digests_by_group(tree)
 
-    def _has_settled(self, edit: _PendingEdit, now: float) -> bool:
-        return now - edit.last >= self.quiet_s or now - edit.first >= MAX_QUIET_TIMES * self.quiet_s
+    def _is_quiet_period_over(self, edit: _PendingEdit, now: float) -> bool:
+        return now - edit.last >= self.quiet_s or now - edit.first >= MAX_QUIET_PERIODS * self.quiet_s
 
-    def is_edited(self, group: str) -> bool:
-        """True while somebody edits the group's folder."""
+    def is_being_edited(self, group: str) -> bool:
+        """Return True while the group's folder is being edited and its quiet period has not passed."""
         return group in self._edits
 
-    def finish(self) -> None:
-        """Ends all delays."""
+    def clear_pending_edits(self) -> None:
+        """End the quiet period of all edited folders, so that they are published at once."""
         self._edits.clear()

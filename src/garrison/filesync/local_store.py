@@ -1,7 +1,9 @@
-"""The shared files on this node's disk. Files are written atomically, and never outside the home.
+"""Reads and writes the shared files on this node's disk.
+
+Files are written atomically, and never outside the home folder.
 
 Digests are cached while size, inode and times of a file stay the same. A round over an unchanged tree therefore costs
-one `stat` for each file. `left_out` names every file in a shared folder that cannot be shared.
+one `stat` for each file. `excluded_files` names every file in a shared folder that cannot be shared.
 """
 
 from __future__ import annotations
@@ -14,20 +16,20 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from garrison.core.errors import StoreError
-from garrison.core.files import make_folder, write_atomic, write_new
+from garrison.core.files import make_folder, write_atomic, write_if_absent
 from garrison.filesync.manifest import (
     FILES,
     FOLDERS,
     MAX_FILE_BYTES,
     SharedItem,
-    is_generated,
+    is_hidden_or_generated_file,
     shared_file_kind,
 )
 
 Signature = tuple[int, int, int, int, int]
 
-REPLACED = "queue/replaced"
-"""Copies of files that only this disk had, before the cluster's files replaced them."""
+BACKUP_FOLDER = "queue/replaced"
+"""Folder for backups of local-only files that the cluster's files replaced."""
 
 
 # Decides which symbolic links in the folders of shared files are followed.
@@ -45,7 +47,10 @@ SYSTEM_FILE_SYSTEMS = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkTarget:
-    """The target of a path: its real path, its mount, and if root or the manager's user placed every link on the way."""
+    """The resolved target of a symbolic link: its real path and its mount.
+
+    `is_by_operator` is True if root or the manager's user owns every link on the way.
+    """
 
     path: str
     mount: int
@@ -54,10 +59,11 @@ class LinkTarget:
     is_by_operator: bool
 
 
-def refusal_reason(target: LinkTarget, folder: str, host_mounts: frozenset[int]) -> str:
-    """The reason why the target is not shared; empty when it is shared.
+def find_reason_not_to_share_symlink(target: LinkTarget, folder: str, host_mounts: frozenset[int]) -> str:
+    """Return the reason why a symbolic link's target may not be shared, or an empty string if it may.
 
-    `folder` is the real path of the folder of shared files. `host_mounts` has the mounts of `/` and of the home.
+    `folder` is the real path of the folder of shared files. `host_mounts` holds the mount IDs of `/` and of the node's
+    home folder.
     """
     if target.path.startswith(folder + "/"):
         return ""
@@ -69,90 +75,105 @@ def refusal_reason(target: LinkTarget, folder: str, host_mounts: frozenset[int])
 
 
 def parse_mount_types(mountinfo: str) -> dict[int, str]:
-    """Mount id -> type of its file system, from the text of `/proc/self/mountinfo`.
+    """Parse the text of `/proc/self/mountinfo` into a map from mount id to file system type.
 
     36 35 98:0 /root /mount/point rw,noatime master:1 - ext3 /dev/root rw
     """
     kinds: dict[int, str] = {}
     for line in mountinfo.splitlines():
-        place, _, source = line.partition(" - ")
+        mount_fields, _, source = line.partition(" - ")
         if source:
-            kinds[int(place.split(" ", 1)[0])] = source.split(" ", 1)[0]
+            kinds[int(mount_fields.split(" ", 1)[0])] = source.split(" ", 1)[0]
     return kinds
 
 
 @dataclass(slots=True)
 class _Scan:
-    """One scan of the disk. `unread` are the paths of `left_out` that may be unchanged."""
+    """The result of one scan of the shared folders.
+
+    `found` holds the files that can be shared, and `left_out` maps each other path to the reason.
+
+    `unread` lists the paths that could not be read. Their content is unknown and may be unchanged.
+    """
 
     found: dict[str, SharedItem] = field(default_factory=dict)
     left_out: dict[str, str] = field(default_factory=dict)
     unread: set[str] = field(default_factory=set)
 
-    def fail(self, path: str, reason: str) -> None:
-        """Notes a path that could not be read. Its content is unknown."""
+    def record_unreadable(self, path: str, reason: str) -> None:
+        """Record a path that could not be read, so its content is unknown."""
         self.left_out[path] = reason
         self.unread.add(path)
 
 
 class LocalStore:
-    """The shared files below one home folder."""
+    """Reads, writes and scans the shared files below one node's home folder."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self._known: dict[str, tuple[Signature, SharedItem]] = {}
-        self._last = _Scan()
+        self._item_cache: dict[str, tuple[Signature, SharedItem]] = {}
+        self._last_scan = _Scan()
 
     @property
-    def left_out(self) -> dict[str, str]:
-        """Path -> the reason why it is not shared, as of the last `tree`. A folder stands for all files in it."""
-        return self._last.left_out
+    def excluded_files(self) -> dict[str, str]:
+        """The paths that the last scan excluded from sharing, each with the reason.
 
-    def is_unread(self, path: str) -> bool:
-        """True when the last `tree` found the file or a folder above it, but could not read it."""
+        A folder stands for all files in it.
+        """
+        return self._last_scan.left_out
+
+    def is_unreadable(self, path: str) -> bool:
+        """Return True if the last scan found the file, or one of its parent folders, but could not read it."""
         return any(
             path == unreadable_path or path.startswith(unreadable_path + "/")
-            for unreadable_path in self._last.unread
+            for unreadable_path in self._last_scan.unread
         )
 
-    def tree(self) -> dict[str, SharedItem]:
-        """All files on the disk that can be shared."""
+    def scan_files(self) -> dict[str, SharedItem]:
+        """Scan the disk, and return the digest and size of every file that can be shared, by path."""
         scan = _Scan()
         for folder in FOLDERS:
             self._scan_folder(folder, scan, ())
         for path in FILES:
             self._scan_file(path, scan)
-        self._known = {path: known for path, known in self._known.items() if path in scan.found}
-        self._last = scan
+        self._item_cache = {path: cached for path, cached in self._item_cache.items() if path in scan.found}
+        self._last_scan = scan
         return scan.found
 
-    def _scan_folder(self, folder: str, scan: _Scan, above: tuple[tuple[int, int], ...]) -> None:
-        """`above` has device and inode of the folders on the way, to detect a link that leads back to one of them."""
+    def _scan_folder(self, folder: str, scan: _Scan, ancestors: tuple[tuple[int, int], ...]) -> None:
+        """Add a folder's files to `scan`, recursively.
+
+        `ancestors` holds the device and inode of each parent folder, to detect symbolic link loops.
+        """
         try:
             status = os.stat(self._root / folder)
-            if (status.st_dev, status.st_ino) in above:
+            if (status.st_dev, status.st_ino) in ancestors:
                 scan.left_out[folder] = "it is a link to a folder that holds it"
                 return
-            if above and (self._root / folder).is_symlink() and (why := self._path_refusal_reason(folder)):
-                scan.left_out[folder] = why
+            if (
+                ancestors
+                and (self._root / folder).is_symlink()
+                and (reason := self._find_reason_not_to_share_path(folder))
+            ):
+                scan.left_out[folder] = reason
                 return
             with os.scandir(self._root / folder) as entries:
                 names = [(entry.name, _is_folder(entry)) for entry in entries]
         except FileNotFoundError:
             return
         except OSError as error:
-            scan.fail(folder, _describe_os_error(error))
+            scan.record_unreadable(folder, _describe_os_error(error))
             return
         for name, is_folder in names:
             path = f"{folder}/{name}"
             if not is_folder:
                 self._scan_file(path, scan)
             elif not name.startswith("."):
-                self._scan_folder(path, scan, (*above, (status.st_dev, status.st_ino)))
+                self._scan_folder(path, scan, (*ancestors, (status.st_dev, status.st_ino)))
 
     def _scan_file(self, path: str, scan: _Scan) -> None:
         if shared_file_kind(path) is None:
-            if not is_generated(path):
+            if not is_hidden_or_generated_file(path):
                 scan.left_out[path] = "the name is too long or has a character that shared files cannot have"
             return
         try:
@@ -161,54 +182,61 @@ class LocalStore:
                 scan.left_out[path] = "it is not a regular file"
             elif status.st_size > MAX_FILE_BYTES:
                 scan.left_out[path] = f"it is larger than {MAX_FILE_BYTES >> 20} MiB"
-            elif why := self._path_refusal_reason(path) if (self._root / path).is_symlink() else "":
-                scan.left_out[path] = why
+            elif (
+                reason := self._find_reason_not_to_share_path(path)
+                if (self._root / path).is_symlink()
+                else ""
+            ):
+                scan.left_out[path] = reason
             else:
-                scan.found[path] = self._get_cached_item(path, status)
+                scan.found[path] = self._get_cached_digest_and_size(path, status)
         except FileNotFoundError:
             if os.path.lexists(self._root / path):
-                scan.fail(path, "it is a link to a file that is not there")
+                scan.record_unreadable(path, "it is a link to a file that is not there")
         except OSError as error:
-            scan.fail(path, _describe_os_error(error))
+            scan.record_unreadable(path, _describe_os_error(error))
         except StoreError as error:
             if os.path.lexists(self._root / path):
-                scan.fail(path, error.reason)
+                scan.record_unreadable(path, error.reason)
 
-    def _get_cached_item(self, path: str, status: os.stat_result) -> SharedItem:
+    def _get_cached_digest_and_size(self, path: str, file_stat: os.stat_result) -> SharedItem:
         signature = (
-            status.st_dev,
-            status.st_ino,
-            status.st_size,
-            status.st_mtime_ns,
-            status.st_ctime_ns,
+            file_stat.st_dev,
+            file_stat.st_ino,
+            file_stat.st_size,
+            file_stat.st_mtime_ns,
+            file_stat.st_ctime_ns,
         )
-        known = self._known.get(path)
-        if known is None or known[0] != signature:
-            known = self._known[path] = (signature, to_shared_item(self.read(path)))
-        return known[1]
+        cached = self._item_cache.get(path)
+        if cached is None or cached[0] != signature:
+            cached = self._item_cache[path] = (signature, compute_digest_and_size(self.read(path)))
+        return cached[1]
 
     def read(self, path: str) -> bytes:
-        """The content of one shared file. `StoreError` for a link that leads out of the shared folder."""
+        """Return the content of a shared file.
+
+        Raises `StoreError` if it cannot be read, or is a forbidden link out of the shared folder.
+        """
         try:
             descriptor = os.open(self._root / path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
             with os.fdopen(descriptor, "rb") as file:
-                if why := self._open_file_refusal_reason(path, descriptor):
-                    raise StoreError(str(self._root / path), why)
+                if reason := self._find_reason_not_to_share_open_file(path, descriptor):
+                    raise StoreError(str(self._root / path), reason)
                 return file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
             raise StoreError(str(self._root / path), _describe_os_error(error)) from error
 
-    def _path_refusal_reason(self, path: str) -> str:
+    def _find_reason_not_to_share_path(self, path: str) -> str:
         descriptor = os.open(self._root / path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         try:
-            return self._open_file_refusal_reason(path, descriptor)
+            return self._find_reason_not_to_share_open_file(path, descriptor)
         finally:
             os.close(descriptor)
 
-    def _open_file_refusal_reason(self, path: str, descriptor: int) -> str:
-        """The reason why the open file may not be shared; empty when it may.
+    def _find_reason_not_to_share_open_file(self, path: str, descriptor: int) -> str:
+        """Return the reason why the open file may not be shared, or an empty string if it may.
 
-        It checks the open file itself, so that nobody can exchange a link between the check and the reading.
+        The check uses the file descriptor, so that nobody can swap a symbolic link between the check and the read.
         """
         folder = next(
             (shared_folder for shared_folder in FOLDERS if path.startswith(shared_folder + "/")), ""
@@ -224,54 +252,62 @@ class LocalStore:
             mount=mount,
             kind=kinds.get(mount, "proc"),
             is_by_operator=all(
-                link.lstat().st_uid in (0, os.geteuid()) for link in self._links_on_the_way(path)
+                link.lstat().st_uid in (0, os.geteuid()) for link in self._iter_symlinks_in_path(path)
             ),
         )
-        return refusal_reason(
-            target, real_folder, frozenset(_mount_of_path(host_path) for host_path in (Path("/"), self._root))
+        return find_reason_not_to_share_symlink(
+            target,
+            real_folder,
+            frozenset(_read_mount_id_of_path(host_path) for host_path in (Path("/"), self._root)),
         )
 
-    def _links_on_the_way(self, path: str) -> Iterator[Path]:
-        place = self._root
+    def _iter_symlinks_in_path(self, path: str) -> Iterator[Path]:
+        prefix = self._root
         for part in path.split("/"):
-            place = place / part
-            if place.is_symlink():
-                yield place
+            prefix = prefix / part
+            if prefix.is_symlink():
+                yield prefix
 
-    def digest_of(self, path: str) -> str | None:
-        """SHA-256 in hex of the file's content; None when there is no file."""
-        return to_shared_item(self.read(path)).digest if os.path.lexists(self._root / path) else None
+    def read_digest(self, path: str) -> str | None:
+        """Return the SHA-256 of the file's content in hex, or None if the file does not exist."""
+        return compute_digest_and_size(self.read(path)).digest if os.path.lexists(self._root / path) else None
 
     def write(self, path: str, content: bytes) -> None:
-        """Writes `content` to `path` atomically. `StoreError` for a path outside the catalogue, and for links."""
-        target = self._validate_path(path)
-        make_folder(target.parent, 0o770)
-        write_atomic(target, content, _file_mode(path))
+        """Write `content` to `path` atomically.
 
-    def back_up_file(self, path: str, shared: SharedItem | None) -> bool:
-        """True after copying the file to REPLACED; False when it is absent or has the content `shared`.
-
-        An earlier copy of the same path is replaced. `StoreError` when the copy fails.
+        Raises `StoreError` for a path that may not be shared, or that contains a symbolic link.
         """
-        if not self._validate_path(path).is_file():
+        target = self._require_writable_shared_path(path)
+        make_folder(target.parent, 0o770)
+        write_atomic(target, content, _permissions_for_shared_file(path))
+
+    def back_up_file(self, path: str, synced_item: SharedItem | None) -> bool:
+        """Back up a local shared file to BACKUP_FOLDER before it is overwritten or deleted, and return True.
+
+        Return False without a backup if the file is missing, or if it still matches `synced_item`, its last
+        synchronized digest and size.
+
+        An earlier copy of the same path is replaced. Raises `StoreError` if the copy fails.
+        """
+        if not self._require_writable_shared_path(path).is_file():
             return False
         content = self.read(path)
-        copy = self._root / REPLACED / path
-        if to_shared_item(content) == shared:
+        copy = self._root / BACKUP_FOLDER / path
+        if compute_digest_and_size(content) == synced_item:
             return False
         make_folder(copy.parent, 0o770)
-        write_atomic(copy, content, _file_mode(path))
+        write_atomic(copy, content, _permissions_for_shared_file(path))
         return True
 
-    def create(self, path: str, content: bytes) -> bool:
-        """Creates the file and returns True; False when something exists there already."""
-        target = self._validate_path(path, is_new=True)
+    def create_if_absent(self, path: str, content: bytes) -> bool:
+        """Create the file and return True, or return False if the path already exists."""
+        target = self._require_writable_shared_path(path, is_new=True)
         make_folder(target.parent, 0o770)
-        return write_new(target, content, _file_mode(path))
+        return write_if_absent(target, content, _permissions_for_shared_file(path))
 
     def delete(self, path: str) -> None:
-        """Deletes the file, and folders below its group that are empty afterwards."""
-        target = self._validate_path(path)
+        """Delete a shared file, and its parent folders inside the shared folder that become empty."""
+        target = self._require_writable_shared_path(path)
         try:
             target.unlink(missing_ok=True)
             folder = target.parent
@@ -283,18 +319,21 @@ class LocalStore:
             if not isinstance(error, FileNotFoundError) and os.path.lexists(target):
                 raise StoreError(str(target), _describe_os_error(error)) from error
 
-    def _validate_path(self, path: str, *, is_new: bool = False) -> Path:
-        """The absolute path of a file. Links belong to the operator: they are neither replaced nor followed for
-        writing."""
+    def _require_writable_shared_path(self, path: str, *, is_new: bool = False) -> Path:
+        """Return the absolute path of a shared file for writing.
+
+        Raises `StoreError` if the path may not be shared. A path through a symbolic link is refused too, because only
+        the operator may change links.
+        """
         if shared_file_kind(path) is None:
             raise StoreError(path, "not a path that may be shared")
-        link = next(self._links_on_the_way(path), None)
+        link = next(self._iter_symlinks_in_path(path), None)
         if link is not None and not (is_new and link == self._root / path):
             raise StoreError(str(link), "is a link, which only an operator changes")
         return self._root / path
 
-    def groups(self) -> list[str]:
-        """The names of all group folders, sorted, including folders that cannot be read."""
+    def list_groups(self) -> list[str]:
+        """Return the sorted names of all group folders, including folders that cannot be read."""
         try:
             with os.scandir(self._root / "etc/shared") as entries:
                 return sorted(
@@ -310,8 +349,8 @@ class LocalStore:
         return (self._root / "etc/shared" / name).is_dir()
 
 
-def to_shared_item(content: bytes) -> SharedItem:
-    """Digest and size of a content."""
+def compute_digest_and_size(content: bytes) -> SharedItem:
+    """Return the SHA-256 digest and the size of the content."""
     return SharedItem(digest=hashlib.sha256(content).hexdigest(), size=len(content))
 
 
@@ -322,7 +361,7 @@ def _is_folder(entry: os.DirEntry[str]) -> bool:
         return False
 
 
-def _file_mode(path: str) -> int:
+def _permissions_for_shared_file(path: str) -> int:
     return 0o640 if path in FILES else 0o660
 
 
@@ -331,7 +370,7 @@ def _describe_os_error(error: OSError) -> str:
 
 
 def _read_mount_id(descriptor: int) -> int:
-    """The kernel's number of the mount that holds the open file."""
+    """Return the kernel's id of the mount that holds the open file."""
     for line in Path(f"/proc/self/fdinfo/{descriptor}").read_text("ascii").splitlines():
         name, _, value = line.partition(":")
         if name == "mnt_id":
@@ -339,7 +378,7 @@ def _read_mount_id(descriptor: int) -> int:
     raise OSError("the kernel does not name the mount of an open file")
 
 
-def _mount_of_path(path: Path) -> int:
+def _read_mount_id_of_path(path: Path) -> int:
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         return _read_mount_id(descriptor)

@@ -1,17 +1,17 @@
-"""The manifest of shared files, and the plan for the differences between it and a disk. Pure.
+"""Defines the manifest of shared files, and plans the steps that resolve its differences from a node's disk. Pure.
 
 The manifest in the engine maps each path to the SHA-256 of its content. Each node compares three states for every
 path:
 
     base     the last state that disk and manifest had in common (kept over restarts)
     local    the present state of its disk
-    truth    the present state of the manifest
+    remote   the present state of the manifest
 
 If the master's local file differs from the base, somebody edited it there, and the master publishes it. In all other
 cases the node writes the manifest's file to its disk. An engine that lost its data has an empty manifest. That never
 means "delete": the master publishes all its files, and the other nodes wait for them.
 
-Both sides check each path against the catalogue, so that no other file is ever read or written (security class T3).
+Both sides check each path against the allowed paths, so that no other file is ever read or written (security class T3).
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ FOLDERS = {
     "etc/lists": "lists",
     "etc/vulnerabilities": "vulnerabilities",
 }
-"""Folder below the home -> the kind of change that listeners receive."""
+"""Maps each shared folder, relative to the home folder, to the kind of change that listeners receive."""
 
 FILES = {"etc/authd.pass": "password"}
 
 FEED = "etc/vulnerabilities/feed.json"
-"""Names the parts of the vulnerability feed."""
+"""Path of the file that lists the parts of the vulnerability feed."""
 
 COMPLETE = "complete"
-"""The key of the table's id. It exists once a master has published all its files."""
+"""The manifest key that holds the table id. It exists once a master has published all its files."""
 
 _TABLE, _ORIGIN = "table", "origin"
-"""Members of the base on disk: the table's id, and the whole `TableCopy`. They are no valid paths, so earlier versions
+"""Extra keys in the stored base: the table's id, and the whole `TableCopy`. They are no valid paths, so earlier versions
 ignore them."""
 
 MAX_PATH_BYTES = 400
@@ -54,7 +54,7 @@ MAX_PART_BYTES = 200
 """Length of one folder or file name. The disk allows 255, and a file that is being written has a longer name."""
 
 MAX_FILE_BYTES = 32 * 1024 * 1024
-"""A larger file is not shared, and the status names it."""
+"""Maximum size of a shared file. A larger file is not shared, and the node status lists it."""
 
 _PART = re.compile(
     r"[A-Za-z0-9_@+=,:;!()\[\]{}~#%$&'^ \u0080-\U0010ffff-]"
@@ -65,7 +65,7 @@ _GENERATED = re.compile(r"merged\.mg.*|.*\.(swp|swx|tmp|cdb)|.*~")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SharedItem:
-    """One shared file as content: SHA-256 in hex and size in bytes."""
+    """Identifies the content of a shared file by its SHA-256 in hex and its size in bytes."""
 
     digest: Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
     size: Annotated[int, Meta(ge=0, le=MAX_FILE_BYTES)]
@@ -73,21 +73,24 @@ class SharedItem:
 
 @dataclass(frozen=True, slots=True)
 class PublishFile:
-    """Publishes a newer file of the master's disk."""
+    """Sync step that publishes a new or changed file from the master's disk to the cluster."""
 
     path: str
 
 
 @dataclass(frozen=True, slots=True)
 class WithdrawFile:
-    """Deletes a file from the manifest, because it is gone from the master's disk."""
+    """Sync step that removes a file from the cluster's manifest, because the file was deleted on the master's disk."""
 
     path: str
 
 
 @dataclass(frozen=True, slots=True)
 class WriteFile:
-    """Writes the manifest's file to this disk. `edited` is true when this replaces an edit on this disk."""
+    """Sync step that writes the cluster's version of a file to this node's disk.
+
+    `edited` is True if that overwrites a local edit.
+    """
 
     path: str
     item: SharedItem
@@ -96,7 +99,10 @@ class WriteFile:
 
 @dataclass(frozen=True, slots=True)
 class DeleteFile:
-    """Deletes a file from this disk that is not in the manifest. `edited` is true when it was created here."""
+    """Sync step that deletes a local file which is not in the cluster's manifest.
+
+    `edited` is True if the file was created or changed on this node.
+    """
 
     path: str
     edited: bool
@@ -107,10 +113,10 @@ Tree = Mapping[str, SharedItem]
 
 
 def shared_file_kind(path: str) -> str | None:
-    """The kind in FOLDERS or FILES for a path that may be shared; None for any other.
+    """Return the category of a shared file, such as `groups` or `rules`, or None if the path may not be shared.
 
-    Such a path is relative, below a folder of the catalogue, and has printable parts that do not begin with a dot.
-    Generated bundles and temporary files of editors are not shared.
+    A shared path is relative and lies below a folder in FOLDERS. Its components are printable and do not begin with a
+    dot. Generated bundles and temporary files of editors are not shared.
     """
     if path in FILES:
         return FILES[path]
@@ -120,94 +126,123 @@ def shared_file_kind(path: str) -> str | None:
     return None
 
 
-def _is_valid_relative_path(rest: str) -> bool:
-    if len(rest.encode("utf-8", "surrogatepass")) > MAX_PATH_BYTES:
+def _is_valid_relative_path(relative_path: str) -> bool:
+    if len(relative_path.encode("utf-8", "surrogatepass")) > MAX_PATH_BYTES:
         return False
-    parts = rest.split("/")
-    is_named_well = rest.isprintable() and all(
+    parts = relative_path.split("/")
+    is_named_well = relative_path.isprintable() and all(
         _PART.fullmatch(part) and len(part.encode()) <= MAX_PART_BYTES for part in parts
     )
     return is_named_well and not _GENERATED.fullmatch(parts[-1])
 
 
 def is_feed_part(path: str) -> bool:
-    """True for a part of the vulnerability feed. Parts are large and change daily, so they have no versions."""
+    """Return True if the path is a `.part` file of the vulnerability feed.
+
+    These files are large and change daily, so they have no version history.
+    """
     return shared_file_kind(path) == "vulnerabilities" and path.endswith(".part")
 
 
-def is_generated(path: str) -> bool:
-    """True for a hidden file, a bundle, or a temporary file: other nodes do not need it."""
+def is_hidden_or_generated_file(path: str) -> bool:
+    """Return True for a hidden file, a generated bundle or a temporary file, which other nodes do not need."""
     parts = path.split("/")
     return any(part.startswith(".") for part in parts) or _GENERATED.fullmatch(parts[-1]) is not None
 
 
 def plan_sync_steps(
-    base: Tree, local: Tree, truth: Tree, *, is_master: bool, is_complete: bool
+    last_synced_files: Tree, local_files: Tree, manifest_files: Tree, *, is_master: bool, is_complete: bool
 ) -> list[Step]:
-    """The steps that make disk and manifest equal, sorted by path.
+    """Return the steps that make the local disk and the cluster's manifest equal, sorted by path.
 
-    `is_complete` is False before a master has published all its files. Until then a master publishes all it has, and
-    no node deletes anything.
+    `is_complete` is False until a master has published all its files for the first time. In that phase the master
+    publishes its local files, and no node deletes any file.
     """
     steps: list[Step] = []
-    for path in sorted({*local, *truth, *base}):
-        here, there = local.get(path), truth.get(path)
-        if here != there:
-            choose = _plan_step if is_complete else _plan_initial_step
-            step = choose(path, base.get(path), here, there, is_master)
+    for path in sorted({*local_files, *manifest_files, *last_synced_files}):
+        local_item, remote_item = local_files.get(path), manifest_files.get(path)
+        if local_item != remote_item:
+            choose = _choose_sync_step_for_path if is_complete else _choose_step_before_first_publish
+            step = choose(path, last_synced_files.get(path), local_item, remote_item, is_master)
             if step is not None:
                 steps.append(step)
     return steps
 
 
-def _plan_step(
-    path: str, base: SharedItem | None, here: SharedItem | None, there: SharedItem | None, is_master: bool
+def _choose_sync_step_for_path(
+    path: str,
+    base_item: SharedItem | None,
+    local_item: SharedItem | None,
+    remote_item: SharedItem | None,
+    is_master: bool,
 ) -> Step | None:
-    edited_here = here != base
-    if is_master and edited_here and (base is not None or there is None):
-        return PublishFile(path) if here is not None else WithdrawFile(path)
-    if there is not None:
-        return WriteFile(path, there, edited=base is not None and edited_here)
+    edited_here = local_item != base_item
+    if is_master and edited_here and (base_item is not None or remote_item is None):
+        return PublishFile(path) if local_item is not None else WithdrawFile(path)
+    if remote_item is not None:
+        return WriteFile(path, remote_item, edited=base_item is not None and edited_here)
     return DeleteFile(path, edited=edited_here)
 
 
-def _plan_initial_step(
-    path: str, base: SharedItem | None, here: SharedItem | None, there: SharedItem | None, is_master: bool
+def _choose_step_before_first_publish(
+    path: str,
+    base_item: SharedItem | None,
+    local_item: SharedItem | None,
+    remote_item: SharedItem | None,
+    is_master: bool,
 ) -> Step | None:
-    """The step while the manifest is not complete: files are only added or published."""
-    if is_master and here is not None and (base is not None or there is None):
+    """Return the sync step for one path while the manifest is incomplete.
+
+    Files are only written or published, never deleted.
+    """
+    if is_master and local_item is not None and (base_item is not None or remote_item is None):
         return PublishFile(path)
-    return WriteFile(path, there, edited=False) if there is not None else None
+    return WriteFile(path, remote_item, edited=False) if remote_item is not None else None
 
 
-def only_adds(steps: Iterable[Step], local: Container[str]) -> bool:
-    """True when no step deletes or replaces one of the `local` paths, or a file of the truth."""
+def does_plan_only_add_files(sync_steps: Iterable[Step], local_paths: Container[str]) -> bool:
+    """Return True if every step either publishes a file or writes a file that is not in `local_paths`."""
     return all(
-        isinstance(step, PublishFile) or (isinstance(step, WriteFile) and step.path not in local)
-        for step in steps
+        isinstance(step, PublishFile) or (isinstance(step, WriteFile) and step.path not in local_paths)
+        for step in sync_steps
     )
 
 
-def find_identical_files(local: Tree, truth: Tree) -> dict[str, SharedItem]:
-    """The files that are equal on disk and in the manifest: the next base."""
-    return {path: item for path, item in truth.items() if local.get(path) == item}
+def find_identical_files(local_files: Tree, manifest_files: Tree) -> dict[str, SharedItem]:
+    """Return the files that are identical on disk and in the manifest. The next sync round uses them as the last
+    synchronized state.
+    """
+    return {path: item for path, item in manifest_files.items() if local_files.get(path) == item}
 
 
-def decode_item(value: bytes) -> SharedItem:
-    """The item of a manifest entry; `PeerError` for anything else."""
+def decode_manifest_entry(value: bytes) -> SharedItem:
+    """Decode a manifest entry into the file's digest and size. Raises `PeerError` if it is invalid."""
     return decode_record(value, SharedItem)
 
 
-def encode_base(tree: Tree, copy: TableCopy) -> bytes:
-    """The base and its origin, as text for this node's disk."""
-    rows: dict[str, list[str | int]] = {path: [item.digest, item.size] for path, item in sorted(tree.items())}
-    if copy.table.id:
-        rows |= {_TABLE: [copy.table.id, 0], _ORIGIN: [encode_table_id(copy.table).decode(), copy.position]}
+def encode_last_synced_state(synced_files: Tree, manifest_position: TableCopy) -> bytes:
+    """Encode the last synchronized state of the shared files as JSON, for storage on disk.
+
+    The result holds each file's digest and size, and the ID and revision of the manifest.
+    """
+    rows: dict[str, list[str | int]] = {
+        path: [item.digest, item.size] for path, item in sorted(synced_files.items())
+    }
+    if manifest_position.table.id:
+        rows |= {
+            _TABLE: [manifest_position.table.id, 0],
+            _ORIGIN: [encode_table_id(manifest_position.table).decode(), manifest_position.position],
+        }
     return json.dumps(rows).encode()
 
 
-def decode_base(text: bytes) -> tuple[dict[str, SharedItem], TableCopy]:
-    """The base and its origin; empty for a damaged text, after which the node compares all files again."""
+def decode_last_synced_state(text: bytes) -> tuple[dict[str, SharedItem], TableCopy]:
+    """Decode the stored last synchronized state.
+
+    Return each shared file's digest and size, and the ID and revision of the manifest that they came from.
+
+    Damaged data gives an empty state, so the node compares all files again.
+    """
     try:
         fields: Any = json.loads(text)
         tree = {

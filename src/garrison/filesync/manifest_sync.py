@@ -1,4 +1,4 @@
-"""Follows the manifest: the list of all shared files in the cluster engine, with the content of each by its SHA-256.
+"""Maintains a local copy of the manifest, the cluster engine's list of all shared files and their SHA-256 digests.
 
 The master writes the key `COMPLETE` after the last file of a version. The other nodes wait for it, so that agents never
 get half of a version.
@@ -11,25 +11,36 @@ import logging
 from dataclasses import replace
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, FileStore
-from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id, table_id_from_copy
+from garrison.coordination.table_id import (
+    TableId,
+    decode_table_id,
+    encode_table_id,
+    new_id_for_table_restored_from_copy,
+)
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 from garrison.core.log import ClusterAdapter, printable
-from garrison.core.tasks import Stop, follow
+from garrison.core.tasks import Stop, keep_bucket_watch_running
 from garrison.filesync import manifest
 from garrison.filesync.manifest import SharedItem
 from garrison.filesync.planner import SharedPlanner
 
-WHOLE_WITHIN_S = 10.0
-"""Time to wait for the rest of a version after its last file. A master that ended while it published, or one of an
-older release, never writes the end."""
+VERSION_COMPLETE_TIMEOUT_S = 10.0
+"""How long a node waits for the master's end marker after the last manifest change, before it applies the changes
+anyway.
+
+A master that died while publishing, or that runs an older release, never writes the marker.
+"""
 
 log = logging.getLogger(__name__)
 
 
 class ManifestSync:
-    """The manifest as this node knows it. `wake` is set when there is something new to compare."""
+    """This node's live copy of the manifest of shared files.
+
+    The `wake` event is set when the manifest has changed, to trigger a sync round.
+    """
 
     def __init__(
         self,
@@ -50,7 +61,7 @@ class ManifestSync:
         self.table: TableId | None = None
         """The manifest's id; None before a master has published all its files."""
         self.revisions: dict[str, int] = {}
-        """The last known revision of each present entry."""
+        """The last known revision of each existing manifest entry."""
         self.position = 0
         """The last revision that this node has read, including deletions."""
         self.removed: set[str] = set()
@@ -58,38 +69,43 @@ class ManifestSync:
         self.is_caught_up = False
         self.has_open_version = False
         """True while this master has published files and not yet written the end of their version."""
-        self.part_heard_at: float | None = None
-        """Monotonic time of the last file of a version whose end did not arrive yet."""
+        self.last_entry_received_at: float | None = None
+        """Monotonic time when the latest entry of an unfinished manifest version arrived; None if no version is
+        unfinished.
+        """
         self._bucket: Bucket | None = None
         self._store: FileStore | None = None
 
     async def run(self, stop: Stop) -> None:
-        """Follows the manifest until `stop`."""
-        await follow(self._clock, self._watch_table, stop, name="manifest")
+        """Watch the manifest and update the local copy until `stop` is set."""
+        await keep_bucket_watch_running(self._clock, self._open_and_watch, stop, name="manifest")
 
-    async def _watch_table(self, stop: Stop) -> None:
-        self._bucket = await self._link.bucket("manifest")
-        self._store = await self._link.files("shared")
+    async def _open_and_watch(self, stop: Stop) -> None:
+        self._bucket = await self._link.open_bucket("manifest")
+        self._store = await self._link.open_file_store("shared")
         await self._watch_bucket(self._bucket, stop)
 
     async def _watch_bucket(self, bucket: Bucket, stop: Stop) -> None:
         fresh: dict[str, SharedItem] | None = {}
         table: TableId | None = None
 
-        async def begins() -> bool:
-            """Reads the whole manifest after each new connection, because it may lead to another engine."""
+        async def reset_state_on_new_connection() -> bool:
+            """Reset the local state, so that the whole manifest is read again.
+
+            A new connection may reach a cluster engine with different data.
+            """
             nonlocal fresh, table
             fresh, table, self.is_caught_up = {}, None, False
             self.revisions.clear()
             self.position = 0
             return True
 
-        async for change in bucket.watch(stop, 0, list(self._planner.base), begins):
+        async for change in bucket.watch(stop, 0, list(self._planner.base), reset_state_on_new_connection):
             if isinstance(change, CaughtUp):
                 if fresh is not None:
                     self.files, self.table, fresh = fresh, table, None
                 self.is_caught_up = True
-                self.part_heard_at = None
+                self.last_entry_received_at = None
                 self._wake.set()
                 continue
             self.position = max(self.position, change.revision)
@@ -97,12 +113,12 @@ class ManifestSync:
             if isinstance(change, BucketEntry) and change.key == manifest.COMPLETE:
                 table = self._read_table_id(change)
                 self.table = table if fresh is None else self.table
-                self.part_heard_at = None
+                self.last_entry_received_at = None
                 self._wake.set()
                 continue
-            self.part_heard_at = self._clock.monotonic()
+            self.last_entry_received_at = self._clock.monotonic()
             if isinstance(change, BucketEntry):
-                self._apply_entry(target, change)
+                self._decode_entry_into_file_map(target, change)
                 self.removed.discard(change.key)
             else:
                 target.pop(change.key, None)
@@ -118,49 +134,64 @@ class ManifestSync:
             self._log.warning("The id of the manifest is ignored: %s", error.reason)
             return TableId()
 
-    def _apply_entry(self, target: dict[str, SharedItem], entry: BucketEntry) -> None:
+    def _decode_entry_into_file_map(self, files_by_path: dict[str, SharedItem], entry: BucketEntry) -> None:
         if manifest.shared_file_kind(entry.key) is None:
             self._log.warning("Path outside the catalogue in the manifest ignored: %s", printable(entry.key))
             return
         self.revisions[entry.key] = entry.revision
         try:
-            target[entry.key] = manifest.decode_item(entry.value)
+            files_by_path[entry.key] = manifest.decode_manifest_entry(entry.value)
         except PeerError as error:
             self._log.warning("Manifest entry of %s ignored: %s", printable(entry.key), error.reason)
 
-    def is_whole(self) -> bool:
-        """False while the rest of a version is still to arrive."""
-        heard_at = self.part_heard_at
-        return heard_at is None or self._clock.monotonic() - heard_at >= WHOLE_WITHIN_S
+    def is_version_complete(self) -> bool:
+        """Return True if the master has finished publishing its current set of file changes.
 
-    def bucket(self) -> Bucket:
-        """The manifest's bucket; `ClusterUnavailable` before the first connection."""
+        Also return True if no change has arrived for VERSION_COMPLETE_TIMEOUT_S.
+        """
+        received_at = self.last_entry_received_at
+        return received_at is None or self._clock.monotonic() - received_at >= VERSION_COMPLETE_TIMEOUT_S
+
+    def get_bucket(self) -> Bucket:
+        """Return the manifest's key-value bucket. Raises `ClusterUnavailable` before the first connection."""
         if self._bucket is None:
             raise ClusterUnavailable("the manifest has not been opened yet")
         return self._bucket
 
-    def store(self) -> FileStore:
-        """The store of all contents; `ClusterUnavailable` before the first connection."""
+    def get_content_store(self) -> FileStore:
+        """Return the store that holds the contents of the shared files.
+
+        Raises `ClusterUnavailable` before the first connection.
+        """
         if self._store is None:
             raise ClusterUnavailable("the shared files have not been opened yet")
         return self._store
 
-    async def write(self, key: str, value: bytes, revision: int) -> None:
-        """Writes an entry in place of the one with `revision`; 0 when there must be none."""
-        if revision:
-            self.revisions[key] = await self.bucket().update(key, value, revision)
-        else:
-            self.revisions[key] = await self.bucket().create(key, value)
+    async def write_entry(self, key: str, value: bytes, revision: int) -> None:
+        """Write a manifest entry with compare-and-set against `revision`.
 
-    async def end_version(self) -> TableId | None:
-        """Tells the other nodes that the published files are one version. Returns the manifest's id."""
+        A revision of 0 requires that the entry does not exist.
+        """
+        if revision:
+            self.revisions[key] = await self.get_bucket().update(key, value, revision)
+        else:
+            self.revisions[key] = await self.get_bucket().create(key, value)
+
+    async def commit_version(self) -> TableId | None:
+        """Write the end marker, which signals other nodes that the published files form a complete version.
+
+        Return the manifest's ID, or None if it has none yet.
+        """
         table = self.table
         if table is None or not table.id:
             last_revision = max(self.revisions.values(), default=0)
-            table = replace(table_id_from_copy(self._planner.copy, self._entropy), restored_at=last_revision)
+            table = replace(
+                new_id_for_table_restored_from_copy(self._planner.copy, self._entropy),
+                restored_at=last_revision,
+            )
         try:
             key = manifest.COMPLETE
-            await self.write(key, encode_table_id(table), self.revisions.get(key, 0))
+            await self.write_entry(key, encode_table_id(table), self.revisions.get(key, 0))
         except CoordinationError as error:
             log.debug("the end of a version is not written yet: %s", error)
         else:

@@ -18,38 +18,41 @@ DEFAULT_GROUP = "default"
 _GROUP_NAME = re.compile(r"[A-Za-z0-9_.-]{1,128}")
 
 Folder = Mapping[str, bytes]
-"""One group's files: path relative to the group's folder -> content."""
+"""The files of one group: maps each path, relative to the group's folder, to its content."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileBundle:
-    """The files for agents of one group or list of groups. Agents report the hex sum `md5` back."""
+    """The `merged.mg` bundle for the agents of one group or list of groups. Agents report its hex `md5` back."""
 
     data: bytes
     md5: str
 
     async def read(self) -> bytes:
-        """The data. It is a coroutine because other kinds of bundles fetch their data first."""
+        """Return the bundle's bytes. This is a coroutine because other kinds of bundles must fetch their data first."""
         return self.data
 
 
 def is_group_name(name: str) -> bool:
-    """True for 1 to 128 letters, digits, `_`, `.`, `-`, other than `.`, `..` and names that begin with a dot."""
+    """Return True for a valid group name: 1 to 128 letters, digits, `_`, `.` or `-`, not beginning with a dot."""
     return bool(_GROUP_NAME.fullmatch(name)) and not name.startswith(".")
 
 
 def make_bundle(
     groups: tuple[str, ...], folders: Mapping[str, Folder], ar_conf: bytes | None
 ) -> FileBundle | None:
-    """The bundle of one group, or of several in their order; None when none of them has a folder."""
-    known = [group for group in groups if group in folders]
-    if not known:
+    """Build the `merged.mg` bundle of one group, or of several groups in order.
+
+    Return None if none of the groups has a folder.
+    """
+    existing_groups = [group for group in groups if group in folders]
+    if not existing_groups:
         return None
     if len(groups) == 1:
         tag, files = groups[0], dict(folders[groups[0]])
     else:
         tag = merged.group_hash(",".join(groups))
-        files = dict(merged.merge_groups([(group, folders[group]) for group in known]))
+        files = dict(merged.merge_group_files([(group, folders[group]) for group in existing_groups]))
     ordered = [] if ar_conf is None else [("ar.conf", ar_conf)]
     ordered += sorted(files.items(), key=lambda pair: pair[0].encode())
     data = merged.encode_bundle(tag, ordered)

@@ -1,7 +1,7 @@
-"""Plans one round of a node's shared files, and stops mass deletions that only a fault explains. Pure.
+"""Plans one sync round of a node's shared files, and blocks mass deletions that look like data loss. Pure.
 
-`manifest.plan_sync_steps` compares disk and truth path by path. This module remembers what both last had in common (the
-base), and recognizes a manifest that lost its files.
+`manifest.plan_sync_steps` compares disk and manifest path by path. This module remembers what both last had in common
+(the base), and recognizes a manifest that lost its files.
 """
 
 from __future__ import annotations
@@ -10,113 +10,150 @@ from collections.abc import Sequence
 
 from garrison.coordination.table_id import TableCopy, TableId, is_mass_removal
 from garrison.filesync import manifest
-from garrison.filesync.debounce import group_of
+from garrison.filesync.debounce import group_of_path
 from garrison.filesync.group_store import AR_CONF
 from garrison.filesync.manifest import DeleteFile, PublishFile, SharedItem, Step, Tree, WithdrawFile
 
-RECOVER = "run garrison cluster recover --dry-run, then garrison cluster recover"
+RECOVERY_HINT = "run garrison cluster recover --dry-run, then garrison cluster recover"
 
 MAX_DELETED_BY_HAND = 10
-"""Files that an operator may always delete together on the master's disk."""
+"""Number of files that an operator may always delete at once on the master's disk."""
 
 
-def find_blocked_paths(steps: Sequence[Step], moving: set[str]) -> set[str]:
-    """Return the paths of the steps that wait while the contents of `moving` are under way, including those.
+def find_paths_waiting_for_transfers(sync_steps: Sequence[Step], transferring_paths: set[str]) -> set[str]:
+    """Return `transferring_paths`, plus the paths of the sync steps that must wait for those transfers to finish.
 
-    The master publishes a group's files together. A deletion waits for its group or kind, because it may be half of a
-    renaming. The description of a feed waits for its parts.
+    Three kinds of steps wait for transfers in the same agent group or file category. Publishing a group file waits, so
+    that the group's files appear together. A deletion waits, because it may be part of a rename. The vulnerability
+    feed's index waits for the feed's parts.
     """
 
-    def area(path: str) -> tuple[str | None, str]:
-        return manifest.shared_file_kind(path), group_of(path)
+    def get_kind_and_group(path: str) -> tuple[str | None, str]:
+        return manifest.shared_file_kind(path), group_of_path(path)
 
-    def waits(step: Step) -> bool:
-        if isinstance(step, DeleteFile | WithdrawFile) or step.path == manifest.FEED:
+    def must_wait_for_related_transfers(sync_step: Step) -> bool:
+        if isinstance(sync_step, DeleteFile | WithdrawFile) or sync_step.path == manifest.FEED:
             return True
-        return isinstance(step, PublishFile) and bool(group_of(step.path))
+        return isinstance(sync_step, PublishFile) and bool(group_of_path(sync_step.path))
 
-    areas = set(map(area, moving))
-    return moving | {step.path for step in steps if area(step.path) in areas and waits(step)}
+    areas = set(map(get_kind_and_group, transferring_paths))
+    return transferring_paths | {
+        sync_step.path
+        for sync_step in sync_steps
+        if get_kind_and_group(sync_step.path) in areas and must_wait_for_related_transfers(sync_step)
+    }
 
 
 class SharedPlanner:
-    """The base of one node, and the alarm while its files and the cluster's contradict each other."""
+    """Plans which shared files a node must publish, write or delete.
+
+    It compares the disk and the cluster's manifest with the last synchronized state (`base`). If the differences look
+    like data loss, it sets `alarm`.
+    """
 
     def __init__(self) -> None:
         self.base: dict[str, SharedItem] = {}
         self.copy = TableCopy()
-        """The manifest that `base` comes from, and its last revision on this disk; empty when it is unknown."""
+        """The id and revision of the manifest that `base` was synchronized with; empty if unknown."""
         self.former: TableCopy | None = None
-        """The copy that this node had of a lost manifest, if the new one has all its files and so needed no alarm."""
-        self.alarm = ""
-        """The reason why this node does not follow the cluster's files, and the remedy; empty while it does."""
+        """The ID and revision of this node's copy of a lost manifest.
 
-    def plan(
-        self, local: Tree, truth: Tree, table: TableId | None, ordered: set[str], *, is_master: bool
-    ) -> list[Step]:
-        """The steps of this round, without those that only a lost engine or disk explains; these set `alarm`.
-
-        `table` is the manifest's id, None before a master has published all its files. `ordered` are the paths that
-        somebody deleted on purpose.
+        It is set if a new manifest replaced the lost one without a data loss alarm.
         """
         self.alarm = ""
-        if table is None:
+        """A message that says why this node stopped synchronizing its shared files and how to fix it; empty normally."""
+
+    def plan_steps(
+        self,
+        local_files: Tree,
+        manifest_files: Tree,
+        manifest_id: TableId | None,
+        intended_deletions: set[str],
+        *,
+        is_master: bool,
+    ) -> list[Step]:
+        """Return the sync steps for this round.
+
+        If the differences suggest that the cluster engine or the disk lost data, the dangerous steps are left out and
+        `alarm` is set.
+
+        `manifest_id` is the manifest's id, None before a master has published all its files. `intended_deletions` are the
+        paths that somebody deleted on purpose.
+        """
+        self.alarm = ""
+        if manifest_id is None:
             may_act = is_master or not self.base
-            steps = manifest.plan_sync_steps(self.base, local, truth, is_master=is_master, is_complete=False)
+            steps = manifest.plan_sync_steps(
+                self.base, local_files, manifest_files, is_master=is_master, is_complete=False
+            )
             return steps if may_act else []
-        if self.copy.table.id in ("", table.id):
-            steps = manifest.plan_sync_steps(self.base, local, truth, is_master=is_master, is_complete=True)
+        if self.copy.table.id in ("", manifest_id.id):
+            steps = manifest.plan_sync_steps(
+                self.base, local_files, manifest_files, is_master=is_master, is_complete=True
+            )
             removals = {
                 step.path
                 for step in steps
-                if isinstance(step, DeleteFile | WithdrawFile) and step.path not in ordered
+                if isinstance(step, DeleteFile | WithdrawFile) and step.path not in intended_deletions
             }
-            if not self._looks_like_data_loss(removals, local, truth):
+            if not self._looks_like_data_loss(removals, local_files, manifest_files):
                 return steps
-            what = "are gone from its disk" if is_master else "are not in the cluster any more"
+            description = "are gone from its disk" if is_master else "are not in the cluster any more"
             self.alarm = (
-                f"{len(removals)} shared files {what}, and nothing was deleted: run garrison cluster recover, or "
+                f"{len(removals)} shared files {description}, and nothing was deleted: run garrison cluster recover, or "
                 "with --accept-loss when they were deleted on purpose"
             )
             return [step for step in steps if step.path not in removals]
-        if table.is_continuation_of(self.copy):  # the cluster was recovered: its files replace the local ones
-            return manifest.plan_sync_steps({}, local, truth, is_master=False, is_complete=True)
-        steps = manifest.plan_sync_steps({}, local, truth, is_master=is_master, is_complete=True)
-        if table.is_behind(self.copy):  # a file that this node lacks was deleted on purpose
+        if manifest_id.is_continuation_of(
+            self.copy
+        ):  # the cluster was recovered: its files replace the local ones
+            return manifest.plan_sync_steps(
+                {}, local_files, manifest_files, is_master=False, is_complete=True
+            )
+        steps = manifest.plan_sync_steps(
+            {}, local_files, manifest_files, is_master=is_master, is_complete=True
+        )
+        if manifest_id.is_behind(self.copy):  # a file that this node lacks was deleted on purpose
             if all(step.path == AR_CONF for step in steps):
                 return steps
-            self.alarm = (
-                f"the cluster engine has older shared files than this node, which keeps its own: {RECOVER}"
-            )
+            self.alarm = f"the cluster engine has older shared files than this node, which keeps its own: {RECOVERY_HINT}"
             return []
-        if manifest.only_adds(steps, local.keys() - {AR_CONF}):
+        if manifest.does_plan_only_add_files(steps, local_files.keys() - {AR_CONF}):
             return steps
         self.alarm = (
-            f"the cluster engine lost the shared files, and this node keeps its {len(local)}: {RECOVER}"
+            "the cluster engine lost the shared files, "
+            f"and this node keeps its {len(local_files)}: {RECOVERY_HINT}"
         )
         return []
 
-    def _looks_like_data_loss(self, removals: set[str], local: Tree, truth: Tree) -> bool:
-        """True when a fault explains these removals. Nobody edits the engine by hand, so few files count there."""
-        lost_by_engine = (removals & self.base.keys()) - truth.keys()
-        counted = removals if len(removals) > MAX_DELETED_BY_HAND else lost_by_engine
-        return is_mass_removal(len(counted), max(len(local), len(truth)))
+    def _looks_like_data_loss(self, removed_paths: set[str], local_files: Tree, manifest_files: Tree) -> bool:
+        """Return True if these file removals look like data loss.
 
-    def learn(self, local: Tree, truth: Tree, table: TableId | None, position: int) -> bool:
-        """True when the base changed. Files that disk and truth have alike join it.
+        The threshold is lower for files missing from the cluster engine, which nobody edits by hand.
+        """
+        lost_by_engine = (removed_paths & self.base.keys()) - manifest_files.keys()
+        counted = removed_paths if len(removed_paths) > MAX_DELETED_BY_HAND else lost_by_engine
+        return is_mass_removal(len(counted), max(len(local_files), len(manifest_files)))
 
-        `position` is the manifest's revision at the start of the round. `table` is None after an incomplete round: the
-        base then keeps its origin.
+    def update_last_synced_state(
+        self, local_files: Tree, manifest_files: Tree, manifest_id: TableId | None, manifest_revision: int
+    ) -> bool:
+        """Record the files that are now identical on disk and in the manifest as the last synchronized state.
+
+        Return True if that state changed and must be saved.
+
+        `manifest_revision` is the manifest's revision at the start of the round. `manifest_id` is None after an
+        incomplete round. The stored manifest ID and revision then stay unchanged.
         """
         before = (self.copy, dict(self.base))
         if self.alarm:
             return False
-        if table is not None and table.id != self.copy.table.id:
-            self.base = {path: item for path, item in self.base.items() if path in truth}
-            if not table.is_continuation_of(self.copy):
+        if manifest_id is not None and manifest_id.id != self.copy.table.id:
+            self.base = {path: item for path, item in self.base.items() if path in manifest_files}
+            if not manifest_id.is_continuation_of(self.copy):
                 self.former = self.copy
-            self.copy = TableCopy(table, position)
-        elif table is not None:
-            self.copy = TableCopy(table, max(position, self.copy.position))
-        self.base |= manifest.find_identical_files(local, truth)
+            self.copy = TableCopy(manifest_id, manifest_revision)
+        elif manifest_id is not None:
+            self.copy = TableCopy(manifest_id, max(manifest_revision, self.copy.position))
+        self.base |= manifest.find_identical_files(local_files, manifest_files)
         return before != (self.copy, self.base)

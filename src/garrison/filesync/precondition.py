@@ -1,4 +1,4 @@
-"""Conditions for a change of a file, so that nobody overwrites a change that he has not seen. Pure.
+"""HTTP preconditions for file changes, so that a client cannot overwrite a change that it has not seen. Pure.
 
     If-Match: "6b86b2…"        only while the file has this content (SHA-256 in hex)
     If-Match: *                only when the file exists
@@ -13,22 +13,23 @@ import re
 from collections.abc import Mapping, Sequence
 
 PRESENT, ABSENT = "present", "absent"
-CHANGED = 412
-"""The error code of a refused change."""
+PRECONDITION_FAILED = 412
+"""The error code for a file change whose precondition is not met."""
 
 _DIGEST = re.compile(r"(?<!\w)[0-9a-f]{64}(?!\w)")
-_NONE = "-"
-"""Stands for tags that match no file."""
+_NEVER_MATCHES = "-"
+"""Placeholder for a precondition that no file can meet."""
 MAX_TAGS = 16
-"""Entity tags of one conditional request."""
+"""Maximum number of entity tags that are read from one conditional request."""
 
 
 def parse_precondition(headers: Mapping[str, str]) -> tuple[str, ...]:
-    """Digests, `PRESENT` or `ABSENT`, one of which must match; empty without a condition. `ValueError` for an invalid
-    one.
+    """Parse the If-Match and If-None-Match headers into the accepted file states: digests, `PRESENT` or `ABSENT`.
 
-    Names of `headers` are in lower case. A proxy that compresses marks a tag as weak (`W/"..."`). The digest in it
-    still identifies the content.
+    The result is empty without a condition. Raises `ValueError` for an unsupported header.
+
+    The keys of `headers` must be in lower case. Weak entity tags (`W/"..."`) are accepted too, because compressing
+    proxies mark tags as weak.
     """
     match, none_match = headers.get("if-match"), headers.get("if-none-match")
     if none_match is not None and none_match.strip() != "*":
@@ -36,14 +37,17 @@ def parse_precondition(headers: Mapping[str, str]) -> tuple[str, ...]:
     if match is None:
         return () if none_match is None else (ABSENT,)
     if none_match is not None:
-        return (_NONE,)  # no file exists and does not exist
+        return (_NEVER_MATCHES,)  # no file exists and does not exist
     if match.strip() == "*":
         return (PRESENT,)
-    return tuple(_DIGEST.findall(match)[:MAX_TAGS]) or (_NONE,)
+    return tuple(_DIGEST.findall(match)[:MAX_TAGS]) or (_NEVER_MATCHES,)
 
 
-def is_met(wanted: Sequence[str], digest: str | None) -> bool:
-    """True when the file may be changed. `digest` is that of its content, None when there is no file."""
-    if not wanted:
+def is_precondition_met(preconditions: Sequence[str], digest: str | None) -> bool:
+    """Return True if there are no preconditions or the file meets one of them.
+
+    `digest` is the file's SHA-256, or None if it does not exist.
+    """
+    if not preconditions:
         return True
-    return ABSENT in wanted if digest is None else PRESENT in wanted or digest in wanted
+    return ABSENT in preconditions if digest is None else PRESENT in preconditions or digest in preconditions

@@ -1,4 +1,4 @@
-"""Carries out the steps of a plan: publishes files of the master's disk, and updates the disks of other nodes."""
+"""Applies the steps of a sync plan: publishes files from the master's disk, and updates the disks of the other nodes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from garrison.core.errors import CoordinationError, KeyTaken, PeerError, StoreEr
 from garrison.core.log import ClusterAdapter, printable
 from garrison.filesync import manifest
 from garrison.filesync.content_sync import ContentSync
-from garrison.filesync.local_store import REPLACED, LocalStore, to_shared_item
+from garrison.filesync.local_store import BACKUP_FOLDER, LocalStore, compute_digest_and_size
 from garrison.filesync.manifest import DeleteFile, PublishFile, SharedItem, Step, WithdrawFile, WriteFile
 from garrison.filesync.manifest_sync import ManifestSync
 from garrison.filesync.planner import SharedPlanner
@@ -20,25 +20,29 @@ from garrison.filesync.version_store import VersionStore
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
 
 
-class WriteFaults:
-    """Files that this node cannot write: path -> reason."""
+class WriteErrors:
+    """Tracks the shared files that this node failed to write, with the reason for each."""
 
     def __init__(self, sync_log: ClusterAdapter) -> None:
         self._log = sync_log
-        self.last: dict[str, str] = {}
-        """The faults of the last complete round."""
-        self.present: dict[str, str] = {}
-        """The faults of the round that is under way."""
+        self.last_round: dict[str, str] = {}
+        """The write errors of the last complete sync round, by path."""
+        self.current_round: dict[str, str] = {}
+        """The write errors of the current sync round, by path."""
 
-    def note(self, path: str, error: StoreError) -> None:
-        """Adds a fault. The log names each fault once, the status names it while it lasts."""
-        if self.last.get(path) != error.reason:
+    def record_error(self, path: str, error: StoreError) -> None:
+        """Record a write error for the path. It is logged once, and appears in the node status while it lasts."""
+        if self.last_round.get(path) != error.reason:
             self._log.error("Error synchronizing %s, which is tried again: %s", printable(path), error)
-        self.present[path] = error.reason
+        self.current_round[path] = error.reason
 
 
 class StepStore:
-    """The effects of the steps on disk, manifest and base."""
+    """Executes the steps of a file sync plan.
+
+    It writes or deletes local files, publishes the master's changes to the cluster's manifest, and updates the last
+    synchronized state.
+    """
 
     def __init__(
         self,
@@ -46,7 +50,7 @@ class StepStore:
         disk: LocalStore,
         manifest_sync: ManifestSync,
         planner: SharedPlanner,
-        faults: WriteFaults,
+        write_errors: WriteErrors,
         clock: Clock,
         is_master: Callable[[], bool],
         sync_log: ClusterAdapter,
@@ -55,57 +59,66 @@ class StepStore:
         self._disk = disk
         self._manifest = manifest_sync
         self._planner = planner
-        self._faults = faults
+        self._write_errors = write_errors
         self._clock = clock
         self._is_master = is_master
         self._log = sync_log
         self.versions = VersionStore(link)
         self.authors: dict[str, tuple[str, str]] = {}
-        """Path -> digest and author of a change by a tool, until it is published."""
+        """Maps each path that a tool changed to the new digest and the author, until the change is published."""
 
-    async def carry_out(self, step: Step, revision: int, contents: ContentSync) -> bool:
-        """True when the step is done. A failure is logged, and the next round tries again.
+    async def try_apply_step(
+        self, sync_step: Step, expected_revision: int, content_sync: ContentSync
+    ) -> bool:
+        """Apply one step of the sync plan, and return True if it succeeded.
 
-        A node that lost the lease during a round publishes nothing more. Its last write fails in the engine, because it
-        replaces only the revision that the plan was made for.
+        A failure is logged and retried in the next round.
+
+        If this node loses the master lease during a round, it publishes no further files. Manifest writes use
+        compare-and-set on `expected_revision`, so they cannot overwrite a newer change.
         """
-        is_publishing = isinstance(step, PublishFile | WithdrawFile)
+        is_publishing = isinstance(sync_step, PublishFile | WithdrawFile)
         if is_publishing and not self._is_master():
             return False
         try:
-            await self.do(step, revision, contents.result(step))
+            await self.apply_step(
+                sync_step, expected_revision, content_sync.get_downloaded_content(sync_step)
+            )
         except (KeyTaken, WrongRevision):
-            self._log.info("%s was changed meanwhile: comparing again", printable(step.path))
+            self._log.info("%s was changed meanwhile: comparing again", printable(sync_step.path))
             return False
         except StoreError as error:
-            self._faults.note(step.path, error)
+            self._write_errors.record_error(sync_step.path, error)
             return False
         except (CoordinationError, PeerError) as error:
-            self._log.error("Error synchronizing %s: %s", printable(step.path), error)
+            self._log.error("Error synchronizing %s: %s", printable(sync_step.path), error)
             return False
         if is_publishing:
             self._manifest.has_open_version = True
         return True
 
-    async def do(self, step: Step, revision: int, content: bytes | None = None) -> None:
-        """Carries out one step and raises its errors.
+    async def apply_step(self, sync_step: Step, expected_revision: int, content: bytes | None = None) -> None:
+        """Execute one step of the file sync plan: publish, withdraw, write or delete a shared file.
 
-        `revision` is that of the manifest's entry, 0 for none. `content` is the fetched content of a `WriteFile`.
+        Errors are raised to the caller.
+
+        `expected_revision` is the revision of the file's manifest entry, or 0 if there is no entry. `content` is the
+        fetched content of a `WriteFile`.
         """
-        path, base = step.path, self._planner.base
-        match step:
+        path, base = sync_step.path, self._planner.base
+        match sync_step:
             case PublishFile():
                 content = await asyncio.to_thread(self._disk.read, path)
-                item = to_shared_item(content)
-                await self._manifest.store().put(content)
-                former = await self._manifest.bucket().get(path) if revision else None
+                item = compute_digest_and_size(content)
+                await self._manifest.get_content_store().put(content)
+                former = await self._manifest.get_bucket().get(path) if expected_revision else None
                 entry = encode_version(FileVersion(item=item, stamp=self._make_change_stamp(path, item)))
-                await self._manifest.write(path, entry, revision)
+                await self._manifest.write_entry(path, entry, expected_revision)
                 self._manifest.files[path] = base[path] = item
                 await self._save_previous_version(path, former)
             case WithdrawFile():
-                former = await self._manifest.bucket().get(path)
-                await self._manifest.bucket().delete(path, revision or None)
+                former = await self._manifest.get_bucket().get(path)
+                await self._manifest.get_bucket().delete(path, expected_revision or None)
                 self._manifest.revisions.pop(path, None)
                 self._manifest.files.pop(path, None)
                 base.pop(path, None)
@@ -116,30 +129,37 @@ class StepStore:
                 await self._back_up_local_content(path)
                 await asyncio.to_thread(self._disk.write, path, content)
                 base[path] = item
-                self._warn_of_edit(path, edited)
+                self._warn_if_local_edit_was_reverted(path, edited)
             case DeleteFile(edited=edited):
                 await self._back_up_local_content(path)
                 await asyncio.to_thread(self._disk.delete, path)
                 base.pop(path, None)
-                self._warn_of_edit(path, edited)
+                self._warn_if_local_edit_was_reverted(path, edited)
 
-    def _make_change_stamp(self, path: str, item: SharedItem) -> ChangeStamp:
-        """The author is empty when the file was edited on this disk."""
-        digest, who = self.authors.pop(path, ("", ""))
-        at = round(self._clock.now().timestamp(), 3)
-        return ChangeStamp(at=at, who=who if digest == item.digest else "", node=self._node_name)
+    def _make_change_stamp(self, path: str, published_file: SharedItem) -> ChangeStamp:
+        """Return the time, author and node of a file change.
 
-    async def _save_previous_version(self, path: str, former: BucketEntry | None) -> None:
-        """Keeps the former content as a version, unless the file is a secret."""
-        if former is not None and path not in manifest.FILES:
-            await self.versions.keep(path, former.value, self._manifest.files, self._manifest.store())
+        The author is empty if the file was edited directly on disk.
+        """
+        digest, author = self.authors.pop(path, ("", ""))
+        timestamp = round(self._clock.now().timestamp(), 3)
+        return ChangeStamp(
+            at=timestamp, who=author if digest == published_file.digest else "", node=self._node_name
+        )
+
+    async def _save_previous_version(self, path: str, former_entry: BucketEntry | None) -> None:
+        """Add the file's former manifest entry to its version history, unless the file is a secret."""
+        if former_entry is not None and path not in manifest.FILES:
+            await self.versions.save_former_version(
+                path, former_entry.value, self._manifest.files, self._manifest.get_content_store()
+            )
 
     async def _back_up_local_content(self, path: str) -> None:
-        """Keeps a content that did not come from the cluster, because this disk may have the only copy."""
+        """Back up a local file whose content did not come from the cluster, because this disk may have the only copy."""
         if await asyncio.to_thread(self._disk.back_up_file, path, self._planner.base.get(path)):
-            self._log.info("This node's own %s is kept in %s", printable(path), REPLACED)
+            self._log.info("This node's own %s is kept in %s", printable(path), BACKUP_FOLDER)
 
-    def _warn_of_edit(self, path: str, is_edited: bool) -> None:
+    def _warn_if_local_edit_was_reverted(self, path: str, is_edited: bool) -> None:
         if is_edited:
             self._log.warning(
                 "%s was changed on this node and is put back: shared files are edited on the master",

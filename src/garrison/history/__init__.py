@@ -4,6 +4,7 @@
                    ▼        ▼        ▼
                segment  segment  segment                    logs/history/KIND/DAY/NAME.parquet
 
-A segment is a function of a byte range of one log file, and its name says which. No other state exists. A reader
-takes the segments and the bytes that no segment covers, so it sees each record once, at any moment and after any crash.
+A segment is derived from a byte range of one log file, and its name identifies that range. No other state exists. A
+reader takes the segments and the bytes that no segment covers, so it sees each record once, at any moment and after any
+crash.
 """

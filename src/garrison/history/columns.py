@@ -1,4 +1,6 @@
-"""The columns of the history, and the SQL that makes them of JSON lines. Pure. docs/history.md describes them.
+"""Defines the columns of the Parquet history, and the SQL that extracts them from JSON lines.
+
+Pure. docs/history.md describes the columns.
 
 Names follow the Elastic Common Schema (ECS) where it has one. Every type is named here and never guessed from data, so no
 field of a log can add a column or change a type. A value of another type becomes its JSON text, or NULL.
@@ -14,18 +16,21 @@ from garrison.history.segments import MAX_MS, Kind
 
 TEXT, TEXTS = "VARCHAR", "VARCHAR[]"
 MAX_OBJECT_BYTES = 16 << 20
-"""DuckDB's buffer for one line."""
+"""Maximum size of one JSON line that DuckDB reads."""
 
 
 class CopiedColumn(NamedTuple):
-    """A column that holds one member: `member` of an alert, or `spooled` of a line of the spool."""
+    """A column that copies one JSON field.
+
+    `member` is the field's path in an alert, and `spooled` is its path in a line of the event spool.
+    """
 
     type: str
     member: str
     spooled: str
 
 
-COPIED = {
+COPIED_COLUMNS = {
     "agent.id": CopiedColumn(TEXT, "agent.id", "a.i"),
     "agent.name": CopiedColumn(TEXT, "agent.name", "a.n"),
     "log.file.path": CopiedColumn(TEXT, "location", "a.l"),
@@ -41,7 +46,7 @@ COPIED = {
 }
 
 _WINDOWS = "data.win.eventdata"
-CHOSEN = {
+COALESCED_COLUMNS = {
     name: tuple(members.split())
     for name, members in {
         "source.ip": f"data.srcip data.src_ip {_WINDOWS}.ipAddress {_WINDOWS}.sourceIp data.aws.sourceIPAddress",
@@ -51,14 +56,14 @@ CHOSEN = {
         "file.path": f"syscheck.path data.file data.audit.file.name {_WINDOWS}.targetFilename",
     }.items()
 }
-"""Columns that hold the first of these members that a record has."""
+"""Maps each column to its candidate JSON fields. The column holds the first field that a record has."""
 HASHES = ("syscheck.md5_after", "syscheck.sha1_after", "syscheck.sha256_after", f"{_WINDOWS}.hashes")
-"""The members whose hashes are in `related.hash`."""
+"""The JSON fields whose hashes are collected in the column `related.hash`."""
 RELATED = {"related.ip": ("source.ip", "destination.ip"), "related.user": ("source.user.name", "user.name")}
-"""Lists that readers compute; the files do not hold them."""
+"""List columns that are computed at query time from two stored columns."""
 
 _SPOOLED = {"event.queue": "q", "event.origin": "a.o", "event.original": "m"}
-_DECODED = (*(member for members in CHOSEN.values() for member in members), *HASHES)
+_DECODED = (*(member for members in COALESCED_COLUMNS.values() for member in members), *HASHES)
 _EVENT_RECORD = """left(json_merge_patch('{}', to_json({
     'timestamp': strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%g+0000'),
     'rule': CASE WHEN "rule.id" IS NOT NULL THEN {'level': "rule.level", 'description': "rule.description",
@@ -72,10 +77,10 @@ _EVENT_RECORD = """left(json_merge_patch('{}', to_json({
     'location': "log.file.path"}))::VARCHAR, -1) || coalesce(',"data":' || fields, '') || '}'"""
 
 
-def _nest_types(types: dict[str, str]) -> dict[str, Any]:
-    """Return the types of dotted members as nested objects."""
+def _nest_dotted_field_types(sql_type_by_path: dict[str, str]) -> dict[str, Any]:
+    """Convert a map from dotted field paths to SQL types into nested dicts."""
     shape: dict[str, Any] = {}
-    for path, type in types.items():
+    for path, type in sql_type_by_path.items():
         *parents, name = path.split(".")
         inner = shape
         for parent in parents:
@@ -84,50 +89,59 @@ def _nest_types(types: dict[str, str]) -> dict[str, Any]:
     return shape
 
 
-def _member_sql(path: str) -> str:
+def _json_field_sql(path: str) -> str:
     return "j" + "".join(f"['{name}']" for name in path.split("."))
 
 
 @cache
-def build_parse_sql(kind: Kind, path: str) -> str:
-    """Return a SELECT of the stored columns from the JSON lines in `path`. Lines without a valid time are left out."""
+def build_json_lines_select_sql(record_kind: Kind, path: str) -> str:
+    """Return a SELECT statement that extracts the history's Parquet columns from the JSON lines file at `path`.
+
+    It skips lines without a valid timestamp.
+    """
     source = (
         f"read_ndjson_objects('{path}', ignore_errors = true, compression = 'none', "
         f"maximum_object_size = {MAX_OBJECT_BYTES})"
     )
-    members = {name: column.member if kind == "alerts" else column.spooled for name, column in COPIED.items()}
-    types = {members[name]: column.type for name, column in COPIED.items()}
-    if kind == "alerts":
-        shape = _nest_types(types | dict.fromkeys(("timestamp", "id", *_DECODED), TEXT))
+    members = {
+        name: column.member if record_kind == "alerts" else column.spooled
+        for name, column in COPIED_COLUMNS.items()
+    }
+    types = {members[name]: column.type for name, column in COPIED_COLUMNS.items()}
+    if record_kind == "alerts":
+        shape = _nest_dotted_field_types(types | dict.fromkeys(("timestamp", "id", *_DECODED), TEXT))
         time, sequence = (
             "try_cast(j.timestamp AS TIMESTAMPTZ)",
             "try_cast(split_part(j.id, '.', 2) AS BIGINT)",
         )
-        decoded, own = {field: _member_sql(field) for field in _DECODED}, {"record": "json::VARCHAR"}
+        decoded, extra_columns = (
+            {field: _json_field_sql(field) for field in _DECODED},
+            {"record": "json::VARCHAR"},
+        )
         more = ""
     else:
-        shape = _nest_types(
+        shape = _nest_dotted_field_types(
             types | dict.fromkeys((*_SPOOLED.values(), "d"), TEXT) | {"t": "BIGINT", "n": "BIGINT"}
         )
         time, sequence = f"make_timestamptz(least(greatest(j.t, -1), {MAX_MS + 1}) * 1000)", "j.n"
         decoded = {field: f"d['{field.removeprefix('data.')}']" for field in _DECODED}
-        own = {name: f"coalesce({_member_sql(field)}, '')" for name, field in _SPOOLED.items()} | {
-            "fields": "j.d"
-        }
+        extra_columns = {
+            name: f"coalesce({_json_field_sql(field)}, '')" for name, field in _SPOOLED.items()
+        } | {"fields": "j.d"}
         flat = json.dumps({field.removeprefix("data."): TEXT for field in _DECODED})
         more = f", try(json_transform(j.d, '{flat}')) AS d"
     hashes = ", ".join(decoded[field] for field in HASHES)
     columns = {
         "@timestamp": "stamp",
         "event.sequence": f"greatest({sequence}, 0)",
-        **{name: _member_sql(member) for name, member in members.items()},
-        "agent.id": f"coalesce({_member_sql(members['agent.id'])}, '000')",
+        **{name: _json_field_sql(member) for name, member in members.items()},
+        "agent.id": f"coalesce({_json_field_sql(members['agent.id'])}, '000')",
         **{
             name: f"coalesce({', '.join(decoded[field] for field in chosen)})"
-            for name, chosen in CHOSEN.items()
+            for name, chosen in COALESCED_COLUMNS.items()
         },
         "related.hash": f"regexp_extract_all(lower(nullif(concat_ws(' ', {hashes}), '')), '[0-9a-f]{{32,128}}')",
-        **own,
+        **extra_columns,
     }
     listed = ", ".join(f'{value} AS "{name}"' for name, value in columns.items())
     # OFFSET keeps the filter above the projection. Else DuckDB parses each line a second time for the filter.
@@ -137,14 +151,17 @@ def build_parse_sql(kind: Kind, path: str) -> str:
     ) WHERE epoch_ms(stamp) BETWEEN 0 AND {MAX_MS}"""
 
 
-def computed_columns_sql(kind: Kind) -> str:
-    """Return the columns that readers add to the stored ones. They cost nothing unless a statement uses them."""
+def computed_columns_sql(record_kind: Kind) -> str:
+    """Return the SQL expressions for the columns that are computed at query time.
+
+    DuckDB computes such a column only if a query uses it.
+    """
     lists = "".join(
         f'list_distinct(["{one}", "{other}"]) AS "{name}", ' for name, (one, other) in RELATED.items()
     )
-    own = (
+    kind_column = (
         """record ->> '$.full_log' AS "event.original\""""
-        if kind == "alerts"
+        if record_kind == "alerts"
         else f"{_EVENT_RECORD} AS record"
     )
-    return f'epoch_us("@timestamp") // 1000 AS at_ms, {lists}{own}'
+    return f'epoch_us("@timestamp") // 1000 AS at_ms, {lists}{kind_column}'

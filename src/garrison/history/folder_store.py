@@ -1,12 +1,13 @@
-"""The folders of the history. Blocking.
+"""Manages the folders that hold the Parquet history. Blocking.
 
     logs/history/alerts/DAY/, events/DAY/      this node's segments
-    logs/history/alerts-notes/DAY/ ...         their lists of words, and the marks of damaged and deleted ones
+    logs/history/alerts-notes/DAY/ ...         sidecar files: word indexes, and markers of damaged and deleted segments
     logs/history/copies/NODE/alerts/DAY/ ...   copies of another node's segments
     logs/history/spool/                        events that are not sealed yet
 
 The folders of segments hold only Parquet files, because other readers fail on anything else. Version 0.3.0 kept the
-notes there too; they count in both places until `move_notes`. Files with other names are neither read nor deleted.
+notes there too; they count in both places until `move_sidecar_files`. Files with other names are neither read nor
+deleted.
 """
 
 from __future__ import annotations
@@ -29,25 +30,28 @@ from garrison.history.segments import (
     KINDS,
     MAX_MS,
     SEALED,
-    WORDS,
+    WORD_INDEX_SUFFIX,
     Kind,
     Segment,
-    current_segments,
-    decode_segment,
     find_replaced_segments,
-    format_day,
+    format_utc_date,
+    parse_segment_name,
+    select_active_segments,
 )
 
 ROOT = "history"
 EXPORT_PREFIX = ".export-"
-"""The beginning of the names of temporary folders."""
+"""Name prefix of temporary export folders."""
 _DELETED_UNTIL = "deleted-until"
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 
 
 @dataclass(frozen=True, slots=True)
 class SegmentFolder:
-    """The segments of one kind. `owner` names the node of copies, and is empty for this node's own."""
+    """The folder of Parquet segments of one kind (alerts or events).
+
+    `owner` names the source node of copies, and is empty for this node's segments.
+    """
 
     logs: Path
     kind: Kind
@@ -55,22 +59,28 @@ class SegmentFolder:
 
     @property
     def path(self) -> Path:
-        """The folder with the days."""
+        """The folder that holds the Parquet segments, in one subfolder per day."""
         copies = f"copies/{quote(self.owner, safe='').replace('.', '%2E')}" if self.owner else ""
         return self.logs / ROOT / copies / self.kind
 
     @property
-    def notes(self) -> Path:
-        """The folder with the days of all files that are not Parquet."""
+    def sidecar_path(self) -> Path:
+        """The folder that holds the word indexes and the markers of damaged or deleted segments, in one subfolder per
+        day.
+        """
         return self.path.with_name(f"{self.kind}-notes")
 
-    def segments(self, since_ms: int = 0) -> list[Segment]:
-        """Return the segments in any state, from the day of `since_ms` on."""
-        first, decoded_segments = format_day(since_ms), []
-        for top in (self.path, self.notes):
-            for day in _list_names(top):
-                for name in _list_names(top / day, files=True) if day >= first and day[:4].isdigit() else ():
-                    segment = decode_segment(name)
+    def list_segments(self, since_ms: int = 0) -> list[Segment]:
+        """Return the segments from the day of `since_ms` on, including damaged and deleted segments."""
+        first, decoded_segments = format_utc_date(since_ms), []
+        for top in (self.path, self.sidecar_path):
+            for day in _list_subfolder_or_file_names(top):
+                for name in (
+                    _list_subfolder_or_file_names(top / day, files=True)
+                    if day >= first and day[:4].isdigit()
+                    else ()
+                ):
+                    segment = parse_segment_name(name)
                     if (
                         segment
                         and segment.path == f"{day}/{name}"
@@ -80,119 +90,135 @@ class SegmentFolder:
         return list(dict.fromkeys(decoded_segments))
 
     def deleted_until_ms(self) -> int:
-        """Return the time of the newest record that the retention has deleted; 0 when none is known."""
+        """Return the timestamp of the newest record that was deleted by a retention limit, or 0 if no such deletion is
+        known.
+        """
         try:
-            return min(int((self.notes / _DELETED_UNTIL).read_bytes()), MAX_MS)
+            return min(int((self.sidecar_path / _DELETED_UNTIL).read_bytes()), MAX_MS)
         except (FileNotFoundError, ValueError):
             return 0
 
-    def record_deletion(self, last_ms: int) -> None:
-        """Record that the retention has deleted records until `last_ms`. Raises `OSError` or `StoreError`."""
+    def record_retention_deletion_time(self, last_ms: int) -> None:
+        """Store `last_ms` as the time of the newest record that retention has deleted, unless a later time is stored.
+
+        Raises `OSError` or `StoreError`.
+        """
         if last_ms > self.deleted_until_ms():
-            self.notes.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
-            write_atomic(self.notes / _DELETED_UNTIL, b"%d\n" % last_ms, FILE_MODE)
+            self.sidecar_path.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
+            write_atomic(self.sidecar_path / _DELETED_UNTIL, b"%d\n" % last_ms, FILE_MODE)
 
-    def file_of(self, segment: Segment) -> Path:
-        """Return the file of a segment in any state."""
+    def get_segment_path(self, segment: Segment) -> Path:
+        """Return the path of a segment's Parquet file, or of its marker file if the segment is damaged or deleted."""
         beside = self.path / segment.path
-        return beside if segment.state == SEALED or beside.exists() else self.notes / segment.path
+        return beside if segment.state == SEALED or beside.exists() else self.sidecar_path / segment.path
 
-    def _words_files(self, segment: Segment) -> list[Path]:
-        return [(top / segment.path).with_suffix(WORDS) for top in (self.notes, self.path)]
+    def _word_index_paths(self, segment: Segment) -> list[Path]:
+        return [(top / segment.path).with_suffix(WORD_INDEX_SUFFIX) for top in (self.sidecar_path, self.path)]
 
-    def move_notes(self) -> None:
-        """Move all notes that lie among the segments to their own folder. Raises `OSError`."""
-        for day in _list_names(self.path):
-            for name in _list_names(self.path / day, files=True):
+    def move_sidecar_files(self) -> None:
+        """Move word indexes and marker files out of the Parquet folders into the sidecar folder.
+
+        Raises `OSError` on failure.
+        """
+        for day in _list_subfolder_or_file_names(self.path):
+            for name in _list_subfolder_or_file_names(self.path / day, files=True):
                 path = self.path / day / name
-                is_note = path.suffix in (WORDS, f".{DAMAGED}", f".{GONE}")
-                if is_note and decode_segment(f"{path.stem}.{SEALED}"):
-                    (self.notes / day).mkdir(FOLDER_MODE, parents=True, exist_ok=True)
+                is_sidecar = path.suffix in (WORD_INDEX_SUFFIX, f".{DAMAGED}", f".{GONE}")
+                if is_sidecar and parse_segment_name(f"{path.stem}.{SEALED}"):
+                    (self.sidecar_path / day).mkdir(FOLDER_MODE, parents=True, exist_ok=True)
                     with suppress(FileNotFoundError):
-                        path.replace(self.notes / day / name)
+                        path.replace(self.sidecar_path / day / name)
 
-    def mark(self, segment: Segment, state: str) -> None:
-        """Turn a segment into a damaged one, or into the empty mark of a deleted one. It works on a full disk too."""
+    def set_segment_state(self, segment: Segment, state: str) -> None:
+        """Mark a Parquet segment as damaged (DAMAGED) or deleted (GONE) by renaming its file.
+
+        A deleted segment leaves an empty tombstone file. This also works on a full disk.
+        """
         marked = segment._replace(state=state)
-        for path in self._words_files(segment):
+        for path in self._word_index_paths(segment):
             path.unlink(missing_ok=True)
         with suppress(FileNotFoundError):
-            path = self.file_of(segment)
+            path = self.get_segment_path(segment)
             mark = path.replace(path.with_name(marked.name))
             if state == GONE:
                 mark.unlink()  # an empty new file, because a backup may hold a hard link to the old one
                 mark.touch()
             try:
                 mark.replace(self.prepare_segment_path(marked))
-            except OSError as error:  # without room for the folder, `move_notes` tries again
+            except OSError as error:  # without room for the folder, `move_sidecar_files` tries again
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                     raise
 
-    def write_words(self, segment: Segment, words: Iterable[bytes]) -> None:
-        """Store the words of a segment."""
-        path = self._words_files(segment)[0]
+    def write_word_index(self, segment: Segment, words: Iterable[bytes]) -> None:
+        """Write the segment's word index: its sorted words, compressed."""
+        path = self._word_index_paths(segment)[0]
         path.parent.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
         write_atomic(path, zlib.compress(b" ".join(sorted(words))), FILE_MODE)
 
     def prepare_segment_path(self, segment: Segment) -> Path:
         """Return the path of a new segment, and create its folder."""
-        path = (self.path if segment.state == SEALED else self.notes) / segment.path
-        make_root(self.logs)
+        path = (self.path if segment.state == SEALED else self.sidecar_path) / segment.path
+        ensure_history_root(self.logs)
         path.parent.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
         return path
 
-    def publish(self, written: Path, segment: Segment) -> None:
-        """Give a complete file the name of its segment, durably."""
+    def commit_segment_file(self, temporary_path: Path, segment: Segment) -> None:
+        """Fsync a completely written file, and durably rename it to the segment's path."""
         path = self.prepare_segment_path(segment)
-        with written.open("rb") as file:
+        with temporary_path.open("rb") as file:
             os.fchmod(file.fileno(), FILE_MODE)
             os.fsync(file.fileno())
-        written.replace(path)
+        temporary_path.replace(path)
         for folder in (path.parent, self.path):
             sync_folder(folder)
 
-    def missing(self, offered: list[Segment]) -> list[Segment]:
-        """Return the offered segments with records that this folder lacks."""
-        held = set(current_segments(self.segments()))
-        return sorted(set(offered) - held - set(find_replaced_segments(set(offered), held)))
+    def find_missing_segments(self, candidates: list[Segment]) -> list[Segment]:
+        """Return the candidate segments that hold records which this folder lacks."""
+        local_segments = set(select_active_segments(self.list_segments()))
+        return sorted(
+            set(candidates) - local_segments - set(find_replaced_segments(set(candidates), local_segments))
+        )
 
-    def receive(self, segment: Segment, content: bytes) -> None:
-        """Store the copy of a segment. Raises `StoreError`, also for a wrong checksum."""
+    def store_segment_copy(self, segment: Segment, content: bytes) -> None:
+        """Verify and store a copied segment's content. Raises `StoreError` for a wrong checksum or a failed write."""
         if f"{zlib.crc32(content):08x}" != segment.checksum:
             raise StoreError(segment.name, "the copy has a wrong checksum")
         write_atomic(self.prepare_segment_path(segment), content, FILE_MODE)
 
     def remove(self, segment: Segment) -> None:
         """Delete a segment's files."""
-        for path in self._words_files(segment) if segment.state == SEALED else ():
+        for path in self._word_index_paths(segment) if segment.state == SEALED else ():
             path.unlink(missing_ok=True)
-        self.file_of(segment).unlink(missing_ok=True)
+        self.get_segment_path(segment).unlink(missing_ok=True)
 
-    def size_of(self, segment: Segment) -> int:
-        """Return the bytes of a segment's files."""
+    def get_size_bytes(self, segment: Segment) -> int:
+        """Return the total size in bytes of a segment's file and its word index."""
         size = 0
-        for path in (self.file_of(segment), *self._words_files(segment)):
+        for path in (self.get_segment_path(segment), *self._word_index_paths(segment)):
             with suppress(FileNotFoundError):
                 size += path.stat().st_size
         return size
 
-    def verify(self, segment: Segment) -> bool:
-        """Return True when the file has its checksum; else mark it as damaged, so that it is made again."""
+    def verify_checksum(self, segment: Segment) -> bool:
+        """Return True if the segment file matches its checksum.
+
+        Otherwise mark the segment as damaged, so that it is rebuilt.
+        """
         path = self.path / segment.path
-        if path.is_file() and checksum_of(path) == segment.checksum:
+        if path.is_file() and compute_file_crc32(path) == segment.checksum:
             return True
-        self.mark(segment, DAMAGED)
+        self.set_segment_state(segment, DAMAGED)
         return False
 
-    def words(self, segment: Segment) -> bytes | None:
-        """Return the words of a segment with blanks between them; None when they are unknown."""
-        for path in self._words_files(segment):
+    def read_word_index(self, segment: Segment) -> bytes | None:
+        """Return the segment's indexed words, separated by spaces, or None if it has no readable word index."""
+        for path in self._word_index_paths(segment):
             with suppress(OSError, zlib.error):
                 return zlib.decompress(path.read_bytes())
         return None
 
 
-def _list_names(folder: Path, *, files: bool = False) -> list[str]:
+def _list_subfolder_or_file_names(folder: Path, *, files: bool = False) -> list[str]:
     try:
         with os.scandir(folder) as entries:
             return [entry.name for entry in entries if (entry.is_file() if files else entry.is_dir())]
@@ -200,19 +226,19 @@ def _list_names(folder: Path, *, files: bool = False) -> list[str]:
         return []
 
 
-def all_folders(logs: Path) -> list[SegmentFolder]:
-    """Return the folders of this node's segments, then those of copies."""
-    owners = ["", *sorted(map(unquote, _list_names(logs / ROOT / "copies")))]
+def list_segment_folders(logs: Path) -> list[SegmentFolder]:
+    """Return the folders of this node's segments, followed by the folders of copies from other nodes."""
+    owners = ["", *sorted(map(unquote, _list_subfolder_or_file_names(logs / ROOT / "copies")))]
     return [SegmentFolder(logs, kind, owner) for owner in owners for kind in KINDS]
 
 
-def make_root(logs: Path) -> Path:
-    """Return the folder of the history, and create it."""
+def ensure_history_root(logs: Path) -> Path:
+    """Create the history's root folder if it is missing, and return its path."""
     (logs / ROOT).mkdir(FOLDER_MODE, exist_ok=True)
     return logs / ROOT
 
 
-def checksum_of(path: Path) -> str:
+def compute_file_crc32(path: Path) -> str:
     """Return the CRC-32 of a file as eight hexadecimal digits."""
     value = 0
     with path.open("rb") as file:
@@ -222,11 +248,12 @@ def checksum_of(path: Path) -> str:
 
 
 @contextmanager
-def locked(path: Path, mode: int) -> Iterator[bool]:
-    """Hold a `flock` on a file or folder; the value is False when `LOCK_NB` did not get it.
+def file_lock(path: Path, mode: int) -> Iterator[bool]:
+    """Hold a `flock` on a file or folder during the block. Yield False if a `LOCK_NB` attempt did not get the lock.
 
-    A writer locks `logs/history`. Readers share a lock on `logs`, so that no replaced segment is removed under them.
-    They lock the spool file by file, because it would fill the disk during a long rehearsal.
+    History writers lock `logs/history`. Readers hold a shared lock on `logs`, so that no segment is deleted while they
+    read. Readers lock event spool files individually, because a lock on the whole spool could fill the disk during a
+    long rule backtest.
     """
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:

@@ -1,4 +1,4 @@
-"""Finds the parts that hold the records of a period: segments, and ranges of log files that are not sealed. Blocking."""
+"""Finds the Parquet segments and the unsealed ranges of log files that hold the records of a time period. Blocking."""
 
 from __future__ import annotations
 
@@ -8,18 +8,29 @@ from typing import NamedTuple
 
 from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.segments import DAY_MS, Segment, current_segments, find_lost_segments, group_by_source
-from garrison.history.source_logs import SourceLogFile, list_log_paths, read_log_info
+from garrison.history.segments import (
+    DAY_MS,
+    Segment,
+    find_segments_needing_rebuild,
+    group_by_source_log_file,
+    select_active_segments,
+)
+from garrison.history.source_logs import SourceLogFile, list_log_paths, read_log_file_metadata
 
 SLACK_MS = 300_000
-"""The delay between an event and its line in a log file."""
+"""Allowance for the delay between an event and its line in a log file."""
 LONGEST_DAY_MS = 25 * 3_600_000
-MAX_BATCH = 16
-"""Segments in one statement."""
+MAX_SEGMENTS_PER_PART = 16
+"""Maximum number of segments that one SQL statement reads."""
 
 
 class HistoryPart(NamedTuple):
-    """Some segments, or the bytes from `begin` to `end` of `log`. The times of a log's part are estimates."""
+    """A portion of the history that is read in one go.
+
+    It is either a list of Parquet `segments`, or a byte range of a `log` file that is not yet sealed into Parquet.
+
+    For a log file range, `first_ms` and `last_ms` are estimates.
+    """
 
     first_ms: int
     last_ms: int
@@ -29,8 +40,8 @@ class HistoryPart(NamedTuple):
     end: int = 0
 
 
-def sealed_part(segments: Iterable[Segment]) -> HistoryPart:
-    """Return one part for one or more segments."""
+def part_from_segments(segments: Iterable[Segment]) -> HistoryPart:
+    """Return a `HistoryPart` that covers the given Parquet segments."""
     part_segments = tuple(segments)
     first_ms, last_ms = (
         min(segment.first_ms for segment in part_segments),
@@ -40,50 +51,59 @@ def sealed_part(segments: Iterable[Segment]) -> HistoryPart:
 
 
 def join_adjacent_parts(parts: Iterable[HistoryPart]) -> Iterator[HistoryPart]:
-    """Yield the parts in their order, with neighboring segments joined."""
+    """Yield the history parts in order, with consecutive Parquet segments combined into batches."""
     for is_sealed, run in groupby(parts, lambda part: part.log is None):
         if is_sealed:
             segments = [segment for part in run for segment in part.segments]
             yield from (
-                sealed_part(segments[at : at + MAX_BATCH]) for at in range(0, len(segments), MAX_BATCH)
+                part_from_segments(segments[index : index + MAX_SEGMENTS_PER_PART])
+                for index in range(0, len(segments), MAX_SEGMENTS_PER_PART)
             )
         else:
             yield from run
 
 
-def find_parts(folder: SegmentFolder, since_ms: int, until_ms: int) -> tuple[list[HistoryPart], list[str]]:
-    """Return the parts of a period, the oldest first, and the files of that period that cannot be read."""
-    segments = folder.segments(since_ms - 2 * DAY_MS)
-    of_source, faults, readable = group_by_source(segments), [], set()
+def find_history_parts_in_period(
+    folder: SegmentFolder, since_ms: int, until_ms: int
+) -> tuple[list[HistoryPart], list[str]]:
+    """Return the Parquet segments and unsealed log file ranges that overlap the period, oldest first.
 
-    def touches(first_ms: int, last_ms: int, slack_ms: int = 0) -> bool:
+    Also return an error message for each unreadable file.
+    """
+    segments = folder.list_segments(since_ms - 2 * DAY_MS)
+    segments_by_source, errors, readable = group_by_source_log_file(segments), [], set()
+
+    def overlaps_period(first_ms: int, last_ms: int, slack_ms: int = 0) -> bool:
         return first_ms - slack_ms < until_ms and last_ms + slack_ms >= since_ms
 
     parts = [
-        sealed_part([segment])
-        for segment in current_segments(segments)
-        if touches(segment.first_ms, segment.last_ms)
+        part_from_segments([segment])
+        for segment in select_active_segments(segments)
+        if overlaps_period(segment.first_ms, segment.last_ms)
     ]
     for day_ms, path in () if folder.owner else list_log_paths(folder.logs, folder.kind):
-        if touches(day_ms, day_ms + LONGEST_DAY_MS, SLACK_MS):
+        if overlaps_period(day_ms, day_ms + LONGEST_DAY_MS, SLACK_MS):
             try:
-                log = read_log_info(path)
-                blocks = _find_unsealed_parts(log, of_source.get(log.source, []), day_ms)
-                parts += [block for block in blocks if touches(block.first_ms, block.last_ms, SLACK_MS)]
+                log = read_log_file_metadata(path)
+                blocks = _find_unsealed_parts(log, segments_by_source.get(log.source, []), day_ms)
+                parts += [
+                    block for block in blocks if overlaps_period(block.first_ms, block.last_ms, SLACK_MS)
+                ]
                 readable.add(log.source)
             except StoreError as error:
-                faults.append(str(error))
-    faults += [
+                errors.append(str(error))
+    errors += [
         f"{lost_segment.path}: the file is damaged, and its {lost_segment.records} records are missing"
-        for lost_segment in find_lost_segments(segments)
-        if lost_segment.source not in readable and touches(lost_segment.first_ms, lost_segment.last_ms)
+        for lost_segment in find_segments_needing_rebuild(segments)
+        if lost_segment.source not in readable
+        and overlaps_period(lost_segment.first_ms, lost_segment.last_ms)
     ]
-    return sorted(parts, key=lambda part: (part.first_ms, part.begin)), faults
+    return sorted(parts, key=lambda part: (part.first_ms, part.begin)), errors
 
 
 def _find_unsealed_parts(log: SourceLogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:
     for begin, end in log.unsealed_ranges(segments):
-        marks = [(begin, None), (end, None)] if log.is_compressed else log.marks(begin, end)
+        marks = [(begin, None), (end, None)] if log.is_compressed else log.sample_line_times(begin, end)
         for (left, first), (right, last) in pairwise(marks):
             before = max((segment.last_ms for segment in segments if segment.end == left), default=day_ms)
             times = first or before, last or day_ms + LONGEST_DAY_MS

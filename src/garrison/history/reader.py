@@ -1,4 +1,6 @@
-"""Reads the records of a period with SQL, sealed or not. Blocking; never in a node's process.
+"""Queries the alerts or events of a time period with SQL, across Parquet segments and unsealed log files.
+
+Blocking; never runs in a node's main process.
 
     with HistoryReader(logs, "events", since, until) as reader:
         rows = list(reader.query('SELECT "agent.id", count(*) FROM records GROUP BY 1'))
@@ -19,46 +21,60 @@ import duckdb
 
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
-from garrison.history.columns import build_parse_sql, computed_columns_sql
+from garrison.history.columns import build_json_lines_select_sql, computed_columns_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
-from garrison.history.folder_store import SegmentFolder, locked
-from garrison.history.parts import HistoryPart, find_parts, join_adjacent_parts, sealed_part
+from garrison.history.folder_store import SegmentFolder, file_lock
+from garrison.history.parts import (
+    HistoryPart,
+    find_history_parts_in_period,
+    join_adjacent_parts,
+    part_from_segments,
+)
 from garrison.history.segments import MAX_MS, Kind, Segment
 from garrison.history.source_logs import list_log_paths
-from garrison.history.text import from_engine_text
+from garrison.history.text import from_duckdb_text
 
 Row = tuple[Any, ...]
 BATCH_ROWS = 500
 """Records that are fetched from the database at once."""
-MAX_LOCKED = 256
-"""Files of the spool that a reader keeps."""
-_OF_AGENTS = '"agent.id" IN (SELECT unnest(?::VARCHAR[]))'
+MAX_LOCKED_FILES = 256
+"""Maximum number of event spool files that a reader locks against deletion."""
+_AGENT_FILTER_SQL = '"agent.id" IN (SELECT unnest(?::VARCHAR[]))'
 
 
 class HistoryReader:
-    """The records from `since` to before `until`, in seconds since 1970. `owner` selects the copy of another node.
+    """Reads the alerts or events from `since` up to `until` (seconds since 1970) with SQL.
 
-    `faults` names the files that could not be read. `damaged` counts unsealed lines that are no records.
+    `owner` selects the copy of another node's history.
+
+    `read_errors` names the files that could not be read. `damaged_lines` counts the log file lines that could not be
+    parsed.
     """
 
     def __init__(self, logs: Path, kind: Kind, since: float, until: float, owner: str = "") -> None:
         self.folder = SegmentFolder(logs, kind, owner)
-        self._since_ms, self._until_ms = (round(min(max(0, at * 1000), MAX_MS + 1)) for at in (since, until))
-        self.damaged = 0
-        self.narrow: Callable[[bytes], bytes] = lambda block: block
-        """May remove unsealed lines that no statement wants, before they are parsed."""
+        self._since_ms, self._until_ms = (
+            round(min(max(0, timestamp * 1000), MAX_MS + 1)) for timestamp in (since, until)
+        )
+        self.damaged_lines = 0
+        self.prefilter: Callable[[bytes], bytes] = lambda block: block
+        """Optional filter that removes irrelevant lines from a block of unsealed lines before they are parsed."""
 
     def __enter__(self) -> HistoryReader:
         with ExitStack() as stack:
-            stack.enter_context(locked(self.folder.logs, fcntl.LOCK_SH))
+            stack.enter_context(file_lock(self.folder.logs, fcntl.LOCK_SH))
             for _, path in (
-                list_log_paths(self.folder.logs, "events")[-MAX_LOCKED:]
+                list_log_paths(self.folder.logs, "events")[-MAX_LOCKED_FILES:]
                 if self.folder.kind == "events"
                 else ()
             ):
-                with suppress(OSError):  # `find_parts` reports a file that is needed and cannot be read
-                    stack.enter_context(locked(path, fcntl.LOCK_SH))
-            self.parts, self.faults = find_parts(self.folder, self._since_ms, self._until_ms)
+                with suppress(
+                    OSError
+                ):  # `find_history_parts_in_period` reports a file that is needed and cannot be read
+                    stack.enter_context(file_lock(path, fcntl.LOCK_SH))
+            self.parts, self.read_errors = find_history_parts_in_period(
+                self.folder, self._since_ms, self._until_ms
+            )
             self.engine = HistoryDatabase(self.folder.logs)
             stack.callback(self.engine.close)
             self._stack = stack.pop_all()
@@ -68,77 +84,104 @@ class HistoryReader:
         self._stack.close()
 
     def query(self, sql: str, values: Sequence[Any] = ()) -> Iterator[Row]:
-        """Yield the rows of a SELECT over the table `records`, for one part after the other, the oldest first."""
-        for batch in join_adjacent_parts(self.parts):
-            for part in self.loaded(batch):
-                yield from self.rows(part, sql, values)
+        """Run a SELECT on the table `records`, and yield the rows.
 
-    def count(self, agents: Collection[str] | None = None) -> int:
-        """Return the number of records; `agents` are ids, or None for all."""
-        where, values = _agent_condition(agents)
+        The statement runs separately on each batch of Parquet segments and each log file block, oldest first. The
+        caller must combine aggregates.
+        """
+        for batch in join_adjacent_parts(self.parts):
+            for part in self.load_part_for_querying(batch):
+                yield from self.query_part(part, sql, values)
+
+    def count_records(self, agents: Collection[str] | None = None) -> int:
+        """Return the number of records in the period, for the given agent ids or for all agents if None."""
+        where, values = _build_agent_filter_sql(agents)
         return sum(count for (count,) in self.query(f"SELECT count(*) FROM records WHERE {where}", values))
 
-    def arrivals(self, agents: Collection[str] | None = None) -> Iterator[list[Arrival]]:
-        """Yield batches of events as they arrived, byte for byte and in their order. Times are whole milliseconds."""
-        where, values = _agent_condition(agents)
+    def iter_event_batches(self, agents: Collection[str] | None = None) -> Iterator[list[Arrival]]:
+        """Yield the stored events in batches, with their original bytes and in arrival order.
+
+        Times are rounded to milliseconds.
+        """
+        where, values = _build_agent_filter_sql(agents)
         sql = f'SELECT "event.queue", "event.origin", "event.original", at_ms FROM records WHERE {where}'
         order = "" if agents is None else ' ORDER BY "event.sequence"'
-        for rows in filter(None, self.stream(self.parts, sql + order, values)):
+        for rows in filter(None, self.stream_rows(self.parts, sql + order, values)):
             yield [
-                Arrival(queue, from_engine_text(origin), from_engine_text(message), at_ms / 1000)
+                Arrival(queue, from_duckdb_text(origin), from_duckdb_text(message), at_ms / 1000)
                 for queue, origin, message, at_ms in rows
             ]
 
-    def stream(self, parts: Sequence[HistoryPart], sql: str, values: Sequence[Any]) -> Iterator[list[Row]]:
-        """Yield a large result in batches, with an empty one before each block or segment. No other statement may
-        run meanwhile."""
+    def stream_rows(
+        self, parts: Sequence[HistoryPart], sql: str, values: Sequence[Any]
+    ) -> Iterator[list[Row]]:
+        """Run a SELECT on each of the history `parts`, and yield the rows in batches.
+
+        An empty batch precedes the rows of each Parquet segment or log file block.
+
+        The reader must run no other SQL statement until the iteration ends.
+        """
         for unloaded_part in parts:
-            if all(map(self._is_intact, unloaded_part.segments)):
-                for part in self.loaded(unloaded_part):
+            if all(map(self._verify_segment_or_record_error, unloaded_part.segments)):
+                for part in self.load_part_for_querying(unloaded_part):
                     yield []
                     if part.log or part.segments:
-                        result = self._execute(part, sql, values)
+                        result = self._execute_sql_on_part(part, sql, values)
                         while rows := result.fetchmany(BATCH_ROWS):
                             yield rows
 
-    def loaded(self, part: HistoryPart) -> Iterator[HistoryPart]:
-        """Yield `part` when `rows` can read it: once if it is sealed, else once for each of its blocks."""
+    def load_part_for_querying(self, part: HistoryPart) -> Iterator[HistoryPart]:
+        """Prepare a portion of the history for `query_part`, and yield it whenever it is ready to query.
+
+        Parquet segments need no loading and are yielded once. An unsealed log file range is loaded into DuckDB block by
+        block, and yielded once per block.
+        """
         if part.log is None:
             yield part
             return
         engine = self.engine
         create = (
-            f"CREATE OR REPLACE TEMP TABLE block AS {build_parse_sql(self.folder.kind, engine.lines_path)}"
+            "CREATE OR REPLACE TEMP TABLE block AS "
+            f"{build_json_lines_select_sql(self.folder.kind, engine.lines_path)}"
         )
         try:
-            for block in map(self.narrow, part.log.blocks(part.begin, part.end)):
+            for block in map(self.prefilter, part.log.read_blocks(part.begin, part.end)):
                 if not block:
                     # a part without rows, so that the caller can check its time
                     yield part._replace(log=None)
                     continue
-                engine.clear()
-                self.damaged += engine.add(block) - engine.duck.execute(create).fetchall()[0][0]
+                engine.clear_scratch_file()
+                self.damaged_lines += (
+                    engine.append_lines_to_scratch_file(block) - engine.duck.execute(create).fetchall()[0][0]
+                )
                 yield part
         except StoreError as error:
             self._record_error(str(error))
 
-    def rows(self, part: HistoryPart, sql: str, values: Sequence[Any] = ()) -> list[Row]:
-        """Return the rows of a SELECT over one loaded part. Damaged segments are left out and named in `faults`."""
+    def query_part(self, part: HistoryPart, sql: str, values: Sequence[Any] = ()) -> list[Row]:
+        """Run a SELECT on one history part that `load_part_for_querying` has yielded, and return the rows.
+
+        Damaged segments are skipped and listed in `read_errors`.
+        """
         try:
-            return self._execute(part, sql, values).fetchall() if part.log or part.segments else []
+            return (
+                self._execute_sql_on_part(part, sql, values).fetchall() if part.log or part.segments else []
+            )
         except duckdb.InterruptException:
             raise
         except (duckdb.Error, UnicodeDecodeError):
-            intact = [segment for segment in part.segments if self._is_intact(segment)]
+            intact = [segment for segment in part.segments if self._verify_segment_or_record_error(segment)]
             if len(intact) == len(part.segments):
                 raise
-        return self.rows(sealed_part(intact), sql, values) if intact else []
+        return self.query_part(part_from_segments(intact), sql, values) if intact else []
 
-    def _execute(self, part: HistoryPart, sql: str, values: Sequence[Any]) -> duckdb.DuckDBPyConnection:
+    def _execute_sql_on_part(
+        self, part: HistoryPart, sql: str, values: Sequence[Any]
+    ) -> duckdb.DuckDBPyConnection:
         records = (
             f"SELECT *, {computed_columns_sql(self.folder.kind)} FROM {PARQUET if part.segments else 'block'}"
         )
-        own: list[Any] = (
+        source_values: list[Any] = (
             [escape_glob_paths(self.folder.path / segment.path for segment in part.segments)]
             if part.segments
             else []
@@ -147,24 +190,24 @@ class HistoryReader:
             records += (
                 ' WHERE "@timestamp" BETWEEN make_timestamptz(?::BIGINT) AND make_timestamptz(?::BIGINT)'
             )
-            own += [self._since_ms * 1000, self._until_ms * 1000 - 1]
+            source_values += [self._since_ms * 1000, self._until_ms * 1000 - 1]
         return self.engine.duck.execute(
-            f"WITH records AS NOT MATERIALIZED ({records}) FROM ({sql})", [*own, *values]
+            f"WITH records AS NOT MATERIALIZED ({records}) FROM ({sql})", [*source_values, *values]
         )
 
-    def _is_intact(self, segment: Segment) -> bool:
+    def _verify_segment_or_record_error(self, segment: Segment) -> bool:
         try:
-            if self.folder.verify(segment):
+            if self.folder.verify_checksum(segment):
                 return True
             self._record_error(f"{segment.path}: the file is damaged or was just deleted")
         except OSError as error:
             self._record_error(f"{segment.path}: {error.strerror}")
         return False
 
-    def _record_error(self, fault: str) -> None:
-        if fault not in self.faults:
-            self.faults.append(fault)
+    def _record_error(self, message: str) -> None:
+        if message not in self.read_errors:
+            self.read_errors.append(message)
 
 
-def _agent_condition(agents: Collection[str] | None) -> tuple[str, list[Any]]:
-    return ("true", []) if agents is None else (_OF_AGENTS, [list(agents)])
+def _build_agent_filter_sql(agent_ids: Collection[str] | None) -> tuple[str, list[Any]]:
+    return ("true", []) if agent_ids is None else (_AGENT_FILTER_SQL, [list(agent_ids)])

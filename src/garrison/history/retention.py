@@ -1,4 +1,4 @@
-"""Chooses the files of the history that are deleted: the oldest go first. Pure."""
+"""Chooses the history files that the retention limits delete, oldest first. Pure."""
 
 from __future__ import annotations
 
@@ -9,12 +9,17 @@ from typing import NamedTuple
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.history.segments import DAY_MS, KINDS, Kind
 
-MAX_PAUSE_MS = 30 * DAY_MS
-"""A longer time without any record counts as no time, because the clock may have jumped."""
+MAX_GAP_MS = 30 * DAY_MS
+"""The longest time gap between history files that counts toward their age for retention.
+
+A longer gap is ignored, because the clock may have jumped.
+"""
 
 
 class StoredFile(NamedTuple):
-    """A segment, a copy of another node's segment, or a closed file of the spool."""
+    """A file that counts toward the retention limits: a segment, a copy of another node's segment, or a closed event
+    spool file.
+    """
 
     last_ms: int
     first_ms: int
@@ -24,52 +29,62 @@ class StoredFile(NamedTuple):
     path: Path
 
 
-def limits_of(config: HistoryConfig, kind: Kind) -> RetentionConfig:
-    """Return the limits of one kind of records."""
-    return config.alerts if kind == "alerts" else config.events
+def get_retention_limits(config: HistoryConfig, record_kind: Kind) -> RetentionConfig:
+    """Return the configured retention limits for alerts or for events."""
+    return config.alerts if record_kind == "alerts" else config.events
 
 
-def horizon_ms(times_ms: Iterable[int], now_ms: int, max_age_s: int) -> int:
-    """Return the time before which records are too old. `times_ms` are the times of the stored files."""
-    horizon, later = now_ms - max_age_s * 1000, now_ms
-    for at in sorted((at for at in times_ms if at < now_ms), reverse=True):
-        if later < horizon:
+def retention_cutoff_ms(times_ms: Iterable[int], now_ms: int, max_age_s: int) -> int:
+    """Return the retention cutoff in Unix milliseconds. Records before the cutoff are older than `max_age_s`.
+
+    `times_ms` are the timestamps of the stored files. A gap longer than MAX_GAP_MS between them moves the cutoff back,
+    because the clock may have jumped.
+    """
+    cutoff, later = now_ms - max_age_s * 1000, now_ms
+    for time_ms in sorted((time_ms for time_ms in times_ms if time_ms < now_ms), reverse=True):
+        if later < cutoff:
             break
-        if later - at > MAX_PAUSE_MS:
-            horizon -= later - at
-        later = at
-    return horizon
+        if later - time_ms > MAX_GAP_MS:
+            cutoff -= later - time_ms
+        later = time_ms
+    return cutoff
 
 
 def find_expired_files(
     files: Sequence[StoredFile], config: HistoryConfig, now_ms: int, disk_bytes: int
 ) -> dict[StoredFile, str]:
-    """Return the files to delete, each with the option that demands it."""
+    """Return the history files that exceed a retention limit.
+
+    The result maps each file to the configuration option that sets the exceeded limit.
+    """
     reason_by_file: dict[StoredFile, str] = {}
     for kind in KINDS:
-        own, limits = [file for file in files if file.kind == kind], limits_of(config, kind)
-        horizon = horizon_ms((file.last_ms for file in own), now_ms, limits.max_age_s)
+        kind_files, limits = [file for file in files if file.kind == kind], get_retention_limits(config, kind)
+        cutoff = retention_cutoff_ms((file.last_ms for file in kind_files), now_ms, limits.max_age_s)
         if limits.max_bytes:
             reason_by_file |= dict.fromkeys(
-                _files_over_size_limit(own, limits.max_bytes), f"<{kind}><max_size>"
+                _files_over_size_limit(kind_files, limits.max_bytes), f"<{kind}><max_size>"
             )
-        reason_by_file |= {file: f"<{kind}><max_age>" for file in own if file.last_ms < horizon}
+        reason_by_file |= {file: f"<{kind}><max_age>" for file in kind_files if file.last_ms < cutoff}
     # Each kind may use half of the room, and all that the other leaves. Else a flood of events would delete all alerts.
-    left, room = (
+    remaining, allowed_bytes = (
         [file for file in files if file not in reason_by_file],
         disk_bytes * config.max_disk_percent // 100,
     )
     for kind in KINDS:
-        own_room = max(room // 2, room - sum(file.size_bytes for file in left if file.kind != kind))
+        kind_allowed_bytes = max(
+            allowed_bytes // 2,
+            allowed_bytes - sum(file.size_bytes for file in remaining if file.kind != kind),
+        )
         reason_by_file |= dict.fromkeys(
-            _files_over_size_limit((file for file in left if file.kind == kind), own_room),
+            _files_over_size_limit((file for file in remaining if file.kind == kind), kind_allowed_bytes),
             "<max_disk_percent>",
         )
     return reason_by_file
 
 
 def _files_over_size_limit(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:
-    """Yield the files that are older than the newest `max_bytes`."""
+    """Yield the oldest files, which must be deleted so that the newer files fit into `max_bytes`."""
     for file in sorted(files, reverse=True):
         max_bytes -= file.size_bytes
         if max_bytes < 0:

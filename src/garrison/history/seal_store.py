@@ -1,8 +1,11 @@
-"""Writes segments: seals ranges of log files, and merges small segments. Blocking; never in a node's process.
+"""Writes Parquet segments: seals (converts) ranges of log files, and merges small segments.
+
+Blocking; never runs in a node's main process.
 
     sync the log file ──▶ write .writing ──▶ sync ──▶ rename to the segment's name ──▶ remove the replaced segments
 
-The rename is the only step that readers see. A kill or a full disk before it leaves the range open for the next try.
+The rename is the only step that readers see. A kill or a full disk before it leaves the range unsealed for the next
+attempt.
 """
 
 from __future__ import annotations
@@ -16,46 +19,52 @@ from typing import Any
 import duckdb
 
 from garrison.core.errors import StoreError
-from garrison.history.columns import build_parse_sql
+from garrison.history.columns import build_json_lines_select_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
-from garrison.history.folder_store import SegmentFolder, checksum_of, locked, make_root
+from garrison.history.folder_store import SegmentFolder, compute_file_crc32, ensure_history_root, file_lock
 from garrison.history.segments import (
     GONE,
     MAX_SEGMENT_BYTES,
     NO_END,
     Kind,
     Segment,
-    current_segments,
-    group_by_source,
+    group_by_source_log_file,
+    select_active_segments,
 )
 from garrison.history.source_logs import BLOCK_BYTES, SourceLogFile
-from garrison.history.text import extract_address_words, extract_words
+from garrison.history.text import extract_index_words, extract_ipv4_index_words
 
 MAX_MEMORY = "512MB"
-"""Memory of the database, which must sort a whole segment."""
+"""DuckDB's memory limit for sealing, which must sort a whole segment."""
 MAX_WORDS = 300_000
-"""A segment with more words has no list of them."""
-WRITING = ".writing"
+"""Maximum size of a segment's word index. A segment with more distinct words gets no index."""
+TEMPORARY_FILE_NAME = ".writing"
 
 _FORMAT = (
     "FORMAT parquet, PARQUET_VERSION v2, COMPRESSION zstd, COMPRESSION_LEVEL 3, ROW_GROUP_SIZE 131072, "
     "STRING_DICTIONARY_PAGE_SIZE_LIMIT 4000000, USE_TMP_FILE false"
 )
 _LAYOUT = {"alerts": ('ORDER BY "rule.id", "@timestamp"', 500_000), "events": ("", 4_000_000)}
-"""Order and page size. Alerts of one rule are alike, so that small pages compress well, and one alert is cheap to fetch.
-Events keep their order for rehearsals."""
+"""Sort order and Parquet page size for each kind of record.
+
+Alerts of one rule are alike, so small pages compress well and one alert is cheap to fetch. Events keep their order for
+rehearsals (rule backtests).
+"""
 
 
 @contextmanager
-def _open_for_writing(logs: Path) -> Iterator[HistoryDatabase]:
-    """Wait for other writers, and return an engine. Errors become `StoreError`, except a lack of memory."""
+def _lock_history_and_open_duckdb(logs: Path) -> Iterator[HistoryDatabase]:
+    """Take the history's write lock, and yield a DuckDB connection.
+
+    DuckDB and file errors are raised as `StoreError`. If DuckDB runs out of memory, `MemoryError` is raised.
+    """
     try:
-        root = make_root(logs)
-        with locked(root, fcntl.LOCK_EX), closing(HistoryDatabase(logs, MAX_MEMORY)) as engine:
+        root = ensure_history_root(logs)
+        with file_lock(root, fcntl.LOCK_EX), closing(HistoryDatabase(logs, MAX_MEMORY)) as database:
             try:
-                yield engine
+                yield database
             finally:
-                (root / WRITING).unlink(missing_ok=True)
+                (root / TEMPORARY_FILE_NAME).unlink(missing_ok=True)
     except duckdb.OutOfMemoryException as error:
         raise MemoryError(f"a segment needs more than {MAX_MEMORY} of memory") from error
     except (OSError, duckdb.Error) as error:
@@ -65,23 +74,29 @@ def _open_for_writing(logs: Path) -> Iterator[HistoryDatabase]:
 def seal_log_file(
     folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT_BYTES
 ) -> Iterator[Segment]:
-    """Seal all open ranges of a log file, and yield the new segments.
+    """Convert all unsealed ranges of a log file into Parquet segments, and yield the new segments.
 
-    Raises `StoreError`. The readable beginning of a damaged log file is sealed before that.
+    Raises `StoreError` on failure. If the log file is damaged, its readable beginning is converted first.
     """
-    log.sync()
+    log.fsync()
     try:
-        with _open_for_writing(folder.logs) as engine:
-            for begin, end in log.unsealed_ranges(group_by_source(folder.segments()).get(log.source, [])):
+        with _lock_history_and_open_duckdb(folder.logs) as database:
+            for begin, end in log.unsealed_ranges(
+                group_by_source_log_file(folder.list_segments()).get(log.source, [])
+            ):
                 for size, lines, words in _load_segment_lines(
-                    engine, folder.kind, log.blocks(begin, end), max_bytes
+                    database, folder.kind, log.read_blocks(begin, end), max_bytes
                 ):
                     draft = Segment(log.changed_ms, log.changed_ms, 0, lines, log.source, begin, begin + size)
                     yield _write_segment(
-                        engine, folder, draft, words, build_parse_sql(folder.kind, engine.lines_path)
+                        database,
+                        folder,
+                        draft,
+                        words,
+                        build_json_lines_select_sql(folder.kind, database.lines_path),
                     )
                     begin += size
-                # joined gzip files do not tell their length
+                # concatenated gzip files do not record their length
                 if end == NO_END and begin % 2**32 != log.size_bytes:
                     folder.prepare_segment_path(
                         Segment(log.changed_ms, log.changed_ms, 0, 0, log.source, begin, end, state=GONE)
@@ -93,18 +108,22 @@ def seal_log_file(
 
 
 def _load_segment_lines(
-    engine: HistoryDatabase, kind: Kind, blocks: Iterator[bytes], max_bytes: int
+    database: HistoryDatabase, record_kind: Kind, blocks: Iterator[bytes], max_bytes: int
 ) -> Iterator[tuple[int, int, set[bytes]]]:
-    """Fill the engine with the lines of one segment after the other; yield their bytes, their number and their words."""
+    """Load log lines into the database, one segment's worth at a time.
+
+    After each load, yield the number of bytes, the number of lines, and the words for the segment's word index.
+    """
     while True:
-        engine.clear()
+        database.clear_scratch_file()
         size, lines, words, failure = 0, 0, set[bytes](), None
         try:
             for block in blocks:
-                size, lines = size + len(block), lines + engine.add(block)
+                size, lines = size + len(block), lines + database.append_lines_to_scratch_file(block)
                 if len(words) <= MAX_WORDS:
                     words.update(
-                        extract_words(block), extract_address_words(block) if kind == "events" else ()
+                        extract_index_words(block),
+                        extract_ipv4_index_words(block) if record_kind == "events" else (),
                     )
                 if size + BLOCK_BYTES > max_bytes:
                     break
@@ -118,57 +137,69 @@ def _load_segment_lines(
             return
 
 
-def merge_segments(folder: SegmentFolder, run: Sequence[Segment]) -> None:
-    """Replace neighboring segments by one, unless one of them is damaged or gone. Raises `StoreError`."""
-    with _open_for_writing(folder.logs) as engine:
-        if not set(run) <= set(current_segments(folder.segments())) or not all(map(folder.verify, run)):
+def merge_segments(folder: SegmentFolder, segments: Sequence[Segment]) -> None:
+    """Merge adjacent Parquet segments into one, unless any of them is damaged or deleted.
+
+    Raises `StoreError` on failure.
+    """
+    with _lock_history_and_open_duckdb(folder.logs) as database:
+        if not set(segments) <= set(select_active_segments(folder.list_segments())) or not all(
+            map(folder.verify_checksum, segments)
+        ):
             return
-        lists = [folder.words(segment) for segment in run]
+        lists = [folder.read_word_index(segment) for segment in segments]
         words = (
             None
             if None in lists
             else {word for word_list in lists if word_list for word in word_list.split()}
         )
-        draft = run[0]._replace(
-            end=run[-1].end, damaged=sum(segment.records + segment.damaged for segment in run)
+        draft = segments[0]._replace(
+            end=segments[-1].end, damaged=sum(segment.records + segment.damaged for segment in segments)
         )
         _write_segment(
-            engine,
+            database,
             folder,
             draft,
             words,
             f"FROM {PARQUET}",
-            escape_glob_paths(folder.path / segment.path for segment in run),
+            escape_glob_paths(folder.path / segment.path for segment in segments),
         )
-        with locked(folder.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
-            for segment in run if has_no_reader else ():
+        with file_lock(folder.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
+            for segment in segments if has_no_reader else ():
                 folder.remove(segment)
 
 
 def _write_segment(
-    engine: HistoryDatabase,
+    database: HistoryDatabase,
     folder: SegmentFolder,
-    draft: Segment,
-    words: set[bytes] | None,
-    select: str,
+    draft_segment: Segment,
+    index_words: set[bytes] | None,
+    select_sql: str,
     *values: Any,
 ) -> Segment:
-    """Publish the rows of `select`. `draft` counts all lines as damaged, and its times serve a segment without rows."""
-    path, (order, page_bytes) = make_root(folder.logs).resolve() / WRITING, _LAYOUT[folder.kind]
-    target = str(path).replace("'", "''")
-    engine.duck.execute(
-        f"COPY ({select} {order}) TO '{target}' ({_FORMAT}, DATA_PAGE_SIZE_LIMIT {page_bytes})", values
+    """Write the rows of the query `select_sql` to a new Parquet file, and return the finished segment's metadata.
+
+    The caller sets `draft_segment.damaged` to the total number of lines, and this function subtracts the rows that it
+    writes. A segment without rows keeps the first and last time of `draft_segment`.
+    """
+    path, (order, page_bytes) = (
+        ensure_history_root(folder.logs).resolve() / TEMPORARY_FILE_NAME,
+        _LAYOUT[folder.kind],
     )
-    [(records, first_ms, last_ms)] = engine.duck.execute(
+    target = str(path).replace("'", "''")
+    database.duck.execute(
+        f"COPY ({select_sql} {order}) TO '{target}' ({_FORMAT}, DATA_PAGE_SIZE_LIMIT {page_bytes})", values
+    )
+    [(records, first_ms, last_ms)] = database.duck.execute(
         f'SELECT count(*), epoch_ms(min("@timestamp")), epoch_ms(max("@timestamp")) FROM {PARQUET}',
         [escape_glob_paths([path])],
     ).fetchall()
-    segment = draft._replace(
-        records=records, damaged=max(0, draft.damaged - records), checksum=checksum_of(path)
+    segment = draft_segment._replace(
+        records=records, damaged=max(0, draft_segment.damaged - records), checksum=compute_file_crc32(path)
     )
     if records:
         segment = segment._replace(first_ms=first_ms, last_ms=last_ms)
-    folder.publish(path, segment)
-    if words is not None and len(words) <= MAX_WORDS:
-        folder.write_words(segment, words)
+    folder.commit_segment_file(path, segment)
+    if index_words is not None and len(index_words) <= MAX_WORDS:
+        folder.write_word_index(segment, index_words)
     return segment

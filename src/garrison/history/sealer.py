@@ -1,6 +1,7 @@
-"""The process that seals and merges: `python -m garrison.history.sealer LOGS NOW_MS SEAL_AFTER_S`.
+"""The child process that seals log files into Parquet and merges segments: `python -m garrison.history.sealer LOGS
+NOW_MS SEAL_AFTER_S`.
 
-The node starts it at a low priority when work is due. It sends one message for each fault, and ends after the work.
+The node starts it at a low priority when work is due. It sends one message for each error, and ends after the work.
 """
 
 from __future__ import annotations
@@ -14,30 +15,33 @@ from pathlib import Path
 from garrison.core.errors import StoreError
 from garrison.core.process import begin_child
 from garrison.history.seal_store import merge_segments, seal_log_file
-from garrison.history.upkeep_store import survey_local_folders
+from garrison.history.upkeep_store import scan_local_history_folders
 
 MAX_ROUND_S = 60.0
-"""No further file is begun after this time."""
+"""Time after which the sealing process starts no further file."""
 
 
-def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
-    """Do the work that is due, and yield its faults. A fault in one file does not stop the others."""
+def seal_and_merge_due_files(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
+    """Seal the due log files into Parquet and merge small segments.
+
+    Yield a message for each error; an error in one file does not stop the others.
+    """
     deadline = time.monotonic() + MAX_ROUND_S
     due = [
-        [(survey.folder, file) for file in survey.due(seal_after_s)]
-        for survey in survey_local_folders(logs, now_ms)
+        [(survey.folder, file) for file in survey.find_files_to_seal(seal_after_s)]
+        for survey in scan_local_history_folders(logs, now_ms)
     ]
     for folder, file in filter(None, chain.from_iterable(zip_longest(*reversed(due)))):
         try:
             for _ in seal_log_file(folder, file):
-                if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot go on in the middle
+                if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot resume in the middle
                     return
         except (StoreError, MemoryError) as error:
             yield str(error)
         if time.monotonic() > deadline:
             return
-    for survey in survey_local_folders(logs, now_ms):
-        for run in survey.merges():
+    for survey in scan_local_history_folders(logs, now_ms):
+        for run in survey.find_segments_to_merge():
             try:
                 merge_segments(survey.folder, run)
             except (StoreError, MemoryError) as error:
@@ -48,5 +52,5 @@ def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
 
 if __name__ == "__main__":
     parent = begin_child()
-    for fault in seal_due(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])):
+    for fault in seal_and_merge_due_files(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])):
         parent.send(fault.encode(errors="replace"))

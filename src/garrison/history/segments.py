@@ -1,10 +1,11 @@
-"""Segments: their names, the parts of a log file that they leave open, and which of them to merge. Pure.
+"""Names Parquet segments, finds the ranges of a log file that they do not cover, and plans their merges. Pure.
 
     2026-11-25/1795608000123-1795611599870-41200-0-9f3c1a2b4d5e6f70-0-33554102-5d41402a.parquet
     day (UTC)  first ms      last ms       records, damaged lines, log file, begin, end, CRC-32 of the file
 
-The log file is named by the digest of its first line, so that it stays the same when it is compressed, moved or imported.
-The suffix is the state: `parquet`, `damaged`, or `gone` for an empty mark that keeps the bytes from being sealed again.
+The id of a log file is the digest of its first line, so the id survives compression, moves and imports.
+The suffix gives the segment's state: `parquet`, `damaged` or `gone`. A `gone` file is an empty tombstone, which
+prevents the same log bytes from being converted to Parquet again.
 """
 
 from __future__ import annotations
@@ -17,21 +18,23 @@ from typing import Literal, NamedTuple
 Kind = Literal["alerts", "events"]
 KINDS: tuple[Kind, ...] = ("alerts", "events")
 SEALED, DAMAGED, GONE = "parquet", "damaged", "gone"
-WORDS = ".words"
-"""The suffix of the file with a segment's words (`text.extract_words`), compressed with zlib. A segment works without
-it."""
+WORD_INDEX_SUFFIX = ".words"
+"""File suffix of a segment's word index (see `text.extract_index_words`), which is compressed with zlib.
+
+The index is optional.
+"""
 
 DAY_MS = 86_400_000
 MAX_MS = 9_999_999_999_999
-"""The last time that a name can hold, in the year 2286."""
+"""The latest timestamp that a segment name can hold, in the year 2286."""
 NO_END = 1 << 59
-"""The end of a compressed file, whose length is unknown until it is read."""
+"""Placeholder for the end offset of a compressed file, whose length is unknown until it is read."""
 SEAL_BYTES = 32 << 20
-"""Open bytes of a log file that are sealed without waiting."""
+"""Size at which the new data in a log file is converted (sealed) into a Parquet segment immediately."""
 MAX_SEGMENT_BYTES = 112 << 20
-"""Bytes of a log file in one segment."""
-MAX_SMALL = 12
-"""Small segments in a row that are merged without waiting."""
+"""Maximum number of log file bytes that one segment covers."""
+MAX_SMALL_SEGMENTS = 12
+"""Number of adjacent small Parquet segments that triggers an immediate merge."""
 
 _NAME = re.compile(
     r"(\d{13})-(\d{13})-(\d{1,12})-(\d{1,12})-([0-9a-f]{16})-(\d{1,18})-(\d{1,18})-([0-9a-f]{8})\.(parquet|damaged|gone)",
@@ -40,7 +43,7 @@ _NAME = re.compile(
 
 
 class Segment(NamedTuple):
-    """The records of the bytes from `begin` to `end` of the log file `source`."""
+    """A Parquet file with the records from byte `begin` to byte `end` of the log file `source`."""
 
     first_ms: int
     last_ms: int
@@ -54,27 +57,27 @@ class Segment(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name of the file."""
+        """The segment's file name."""
         return "{:013d}-{:013d}-{}-{}-{}-{}-{}-{}.{}".format(*self)
 
     @property
-    def sealed(self) -> Segment:
-        """The same segment as it was sealed."""
+    def as_sealed(self) -> Segment:
+        """This segment with its state reset to sealed, as it was before it was damaged or deleted."""
         return self._replace(state=SEALED)
 
     @property
     def path(self) -> str:
-        """The path below the folder of its kind."""
-        return f"{format_day(self.last_ms)}/{self.name}"
+        """The segment's path (`DAY/NAME`), relative to the alerts or events folder."""
+        return f"{format_utc_date(self.last_ms)}/{self.name}"
 
 
-def format_day(at_ms: int) -> str:
-    """Return the day in UTC: `2026-11-25`."""
-    return (date(1970, 1, 1) + timedelta(min(max(at_ms, 0), MAX_MS) // DAY_MS)).isoformat()
+def format_utc_date(timestamp_ms: int) -> str:
+    """Format a Unix timestamp in milliseconds as a UTC date, such as `2026-11-25`."""
+    return (date(1970, 1, 1) + timedelta(min(max(timestamp_ms, 0), MAX_MS) // DAY_MS)).isoformat()
 
 
-def decode_segment(name: str) -> Segment | None:
-    """Return the segment of a file name; None for any other name."""
+def parse_segment_name(name: str) -> Segment | None:
+    """Parse a file name into a `Segment`, or return None if it is not a segment name."""
     match = _NAME.fullmatch(name)
     if match is None:
         return None
@@ -84,10 +87,13 @@ def decode_segment(name: str) -> Segment | None:
     )
 
 
-def current_segments(segments: Iterable[Segment]) -> list[Segment]:
-    """Return the sealed segments that count, by log file and position. They never overlap.
+def select_active_segments(segments: Iterable[Segment]) -> list[Segment]:
+    """Return the Parquet segments that are in use, sorted by log file and byte offset.
 
-    A merged segment replaces its parts from the moment at which it has its name.
+    The returned segments never overlap.
+
+    Damaged and deleted segments are omitted. So are segments that were merged into a larger segment, as soon as the
+    merged file has its final name.
     """
     selected: list[Segment] = []
     sealed = (segment for segment in segments if segment.state == SEALED)
@@ -99,18 +105,21 @@ def current_segments(segments: Iterable[Segment]) -> list[Segment]:
     return selected
 
 
-def group_by_source(segments: Iterable[Segment]) -> dict[str, list[Segment]]:
-    """Return the segments of each log file."""
+def group_by_source_log_file(segments: Iterable[Segment]) -> dict[str, list[Segment]]:
+    """Group the segments by the log file that they came from."""
     groups: dict[str, list[Segment]] = {}
     for segment in segments:
         groups.setdefault(segment.source, []).append(segment)
     return groups
 
 
-def find_gaps(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[int, int]]:
-    """Return the byte ranges from `begin` to `end` that are neither sealed nor deleted. `segments` have one log file."""
+def find_uncovered_byte_ranges(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[int, int]]:
+    """Return the byte ranges from `begin` to `end` that no sealed or deleted segment covers.
+
+    All `segments` must belong to one log file.
+    """
     ranges = []
-    covering = current_segments(segments) + [segment for segment in segments if segment.state == GONE]
+    covering = select_active_segments(segments) + [segment for segment in segments if segment.state == GONE]
     for left, right in [*sorted((segment.begin, segment.end) for segment in covering), (end, end)]:
         if begin < min(left, end):
             ranges.append((begin, min(left, end)))
@@ -118,31 +127,39 @@ def find_gaps(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[i
     return ranges
 
 
-def find_replaced_segments(held: set[Segment], others: set[Segment]) -> list[Segment]:
-    """Return the segments of `held` that are not among `others`, although those have all their records."""
-    of_source = group_by_source(others)
+def find_replaced_segments(stored: set[Segment], replacements: set[Segment]) -> list[Segment]:
+    """Return the segments in `stored` that `replacements` makes redundant.
+
+    A segment is redundant if it is not in `replacements` and the replacements cover its whole byte range.
+    """
+    segments_by_source = group_by_source_log_file(replacements)
     return [
         segment
-        for segment in held - others
-        if not find_gaps(of_source.get(segment.source, []), segment.begin, segment.end)
+        for segment in stored - replacements
+        if not find_uncovered_byte_ranges(
+            segments_by_source.get(segment.source, []), segment.begin, segment.end
+        )
     ]
 
 
-def find_lost_segments(segments: Sequence[Segment]) -> list[Segment]:
-    """Return the damaged segments that were not made again."""
+def find_segments_needing_rebuild(segments: Sequence[Segment]) -> list[Segment]:
+    """Return the damaged segments that have not been rebuilt."""
     return [
         segment
         for segment in segments
         if segment.state == DAMAGED
-        and find_gaps(
+        and find_uncovered_byte_ranges(
             [other for other in segments if other.source == segment.source], segment.begin, segment.end
         )
     ]
 
 
 def plan_merges(segments: Iterable[Segment], now_ms: int, max_bytes: int) -> Iterator[list[Segment]]:
-    """Yield the runs of neighbors that should become one segment: full runs, long runs, and those of past days."""
-    for neighbors in group_by_source(current_segments(segments)).values():
+    """Yield groups of adjacent Parquet segments that should each be merged into one segment.
+
+    A group is due when it cannot grow further, belongs to a past day, or has `MAX_SMALL_SEGMENTS` segments.
+    """
+    for neighbors in group_by_source_log_file(select_active_segments(segments)).values():
         runs: list[list[Segment]] = []
         for segment in neighbors:
             if runs and runs[-1][-1].end == segment.begin and segment.end - runs[-1][0].begin <= max_bytes:
@@ -150,6 +167,6 @@ def plan_merges(segments: Iterable[Segment], now_ms: int, max_bytes: int) -> Ite
             else:
                 runs.append([segment])
         for run in runs:
-            is_over = run is not runs[-1] or run[-1].last_ms // DAY_MS != now_ms // DAY_MS
-            if len(run) >= (2 if is_over else MAX_SMALL):
+            is_closed = run is not runs[-1] or run[-1].last_ms // DAY_MS != now_ms // DAY_MS
+            if len(run) >= (2 if is_closed else MAX_SMALL_SEGMENTS):
                 yield run

@@ -1,6 +1,6 @@
 """Finds the log files of alerts and events, and reads byte ranges of them as blocks of complete lines. Blocking.
 
-The last line of a plain file can be incomplete while it is written; it is then not there yet.
+The last line of a plain file can be incomplete while it is written; readers then ignore it.
 """
 
 from __future__ import annotations
@@ -17,25 +17,28 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from pathlib import Path
 
-from garrison.alerts.closing_store import names_by_month
-from garrison.alerts.rotation import ALERTS_JSON, COMPRESSED, EVENT_SPOOL, DayFile, decode_name
+from garrison.alerts.closing_store import list_file_names_by_month
+from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, GZIP_SUFFIX, DayFile, parse_file_name
 from garrison.core.errors import StoreError
-from garrison.history.segments import MAX_MS, NO_END, Kind, Segment, find_gaps
+from garrison.history.segments import MAX_MS, NO_END, Kind, Segment, find_uncovered_byte_ranges
 
 STREAMS = {"alerts": ALERTS_JSON, "events": EVENT_SPOOL}
 BLOCK_BYTES = 4 << 20
-"""Bytes of an open log file that one statement reads."""
+"""Number of bytes of an unsealed log file that one SQL statement reads."""
 MAX_LINE_BYTES = 4 << 20
-"""Longer lines may count as damaged."""
+"""Maximum length of a log line. A longer line may count as damaged."""
 HEAD_BYTES = 4096
-"""The part of the first line that names a file. A change gives files new names, so that they are sealed twice."""
+"""Maximum number of bytes of a log file's first line that are hashed to form the file's id.
+
+Changing this value changes the ids, so the files would be converted to Parquet a second time.
+"""
 
 _EMPTY = hashlib.sha256().hexdigest()[:16]
 _TIME = re.compile(rb'\{"t":(\d{1,13}),|\{"timestamp":"([0-9T:.+\-]{23,32})"')
 
 
 def parse_line_time_ms(line: bytes) -> int | None:
-    """Return the time at the beginning of a line; None if there is none."""
+    """Return the timestamp at the start of a JSON log line in Unix milliseconds, or None if the line has none."""
     match = _TIME.match(line)
     if match is None:
         return None
@@ -47,7 +50,10 @@ def parse_line_time_ms(line: bytes) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class SourceLogFile:
-    """One log file. `size_bytes` counts complete lines; for a compressed file it is only the hint of its last bytes."""
+    """An alert or event log file that feeds the history.
+
+    `size_bytes` covers complete lines only; for a gzip file it is the size hint from the trailer.
+    """
 
     path: Path
     source: str
@@ -57,44 +63,51 @@ class SourceLogFile:
     @property
     def is_compressed(self) -> bool:
         """True for a gzip file."""
-        return self.path.suffix == COMPRESSED
+        return self.path.suffix == GZIP_SUFFIX
 
     def unsealed_ranges(self, segments: Sequence[Segment]) -> list[tuple[int, int]]:
-        """Return the byte ranges that `segments` of this file do not cover."""
+        """Return the byte ranges of this log file that none of the Parquet `segments` covers."""
         if not self.is_compressed or self.source == _EMPTY:
-            return find_gaps(segments, 0, self.size_bytes)
-        ranges = find_gaps(segments, 0, NO_END)
+            return find_uncovered_byte_ranges(segments, 0, self.size_bytes)
+        ranges = find_uncovered_byte_ranges(segments, 0, NO_END)
         return [(begin, end) for begin, end in ranges if not begin or begin % 2**32 != self.size_bytes]
 
-    def blocks(self, begin: int, end: int) -> Iterator[bytes]:
-        """Yield the bytes of the range. Raises `StoreError`, after the complete lines of a truncated gzip file."""
+    def read_blocks(self, begin: int, end: int) -> Iterator[bytes]:
+        """Yield the byte range in blocks of complete lines.
+
+        For a truncated gzip file, yield the complete lines first and then raise `StoreError`.
+        """
         with _open_log_file(self.path) as file:
             file.seek(begin)
             while begin < end:
-                pieces, stop = [], min(begin + BLOCK_BYTES, end)
+                chunks, stop = [], min(begin + BLOCK_BYTES, end)
                 try:
-                    while begin < stop and (piece := file.read1(stop - begin)):
-                        pieces.append(piece)
-                        begin += len(piece)
-                    if pieces and not pieces[-1].endswith(b"\n"):
-                        pieces.append(file.readline(min(MAX_LINE_BYTES, end - begin)))
-                        begin += len(pieces[-1])
+                    while begin < stop and (chunk := file.read1(stop - begin)):
+                        chunks.append(chunk)
+                        begin += len(chunk)
+                    if chunks and not chunks[-1].endswith(b"\n"):
+                        chunks.append(file.readline(min(MAX_LINE_BYTES, end - begin)))
+                        begin += len(chunks[-1])
                 except EOFError:
-                    if lines := b"".join(pieces).rpartition(b"\n")[0]:
+                    if lines := b"".join(chunks).rpartition(b"\n")[0]:
                         yield lines + b"\n"
                     raise
-                if not pieces:
+                if not chunks:
                     return
-                yield b"".join(pieces)
+                yield b"".join(chunks)
 
-    def time_at(self, position: int) -> int | None:
-        """Return the time in ms of the line at `position`; None if it has none."""
+    def read_line_time_ms(self, position: int) -> int | None:
+        """Return the timestamp in milliseconds of the line at byte `position`, or None if the line has none."""
         with _open_log_file(self.path) as file:
             file.seek(position)
             return parse_line_time_ms(file.readline(HEAD_BYTES))
 
-    def marks(self, begin: int, end: int) -> list[tuple[int, int | None]]:
-        """Return position and time of a line in each block of a plain file, then `end` with the time of the last line."""
+    def sample_line_times(self, begin: int, end: int) -> list[tuple[int, int | None]]:
+        """Return (byte offset, timestamp) pairs that sample a byte range of an uncompressed log file.
+
+        There is one pair for the first line of each block. The final pair holds `end` and the timestamp of the last
+        line.
+        """
         time_marks = []
         with _open_log_file(self.path) as file:
             while begin < end:
@@ -104,19 +117,22 @@ class SourceLogFile:
             file.seek(_find_last_line_end(file, end - 1))
             return [*time_marks, (end, parse_line_time_ms(file.read(HEAD_BYTES)))]
 
-    def sync(self) -> None:
-        """Sync the file, so that no power failure makes it shorter than its segments say."""
+    def fsync(self) -> None:
+        """Flush the log file to disk.
+
+        Otherwise a power failure could lose log data that a Parquet segment already covers.
+        """
         with _open_log_file(self.path) as file, suppress(OSError):  # read-only media cannot be synced
             os.fdatasync(file.fileno())
 
 
 @contextmanager
 def _open_log_file(path: Path) -> Iterator[io.BufferedIOBase]:
-    """Open the file, or its compressed form if the day was closed meanwhile."""
+    """Open the log file, or its gzip version if it was compressed in the meantime."""
     try:
-        if not path.exists() and (packed := path.with_name(path.name + COMPRESSED)).exists():
+        if not path.exists() and (packed := path.with_name(path.name + GZIP_SUFFIX)).exists():
             path = packed
-        with gzip.open(path) if path.suffix == COMPRESSED else path.open("rb") as file:
+        with gzip.open(path) if path.suffix == GZIP_SUFFIX else path.open("rb") as file:
             yield file
     except (OSError, EOFError, zlib.error) as error:
         reason = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
@@ -124,7 +140,7 @@ def _open_log_file(path: Path) -> Iterator[io.BufferedIOBase]:
 
 
 def _find_last_line_end(file: io.BufferedIOBase, size: int) -> int:
-    """Return the end of the last complete line in the first `size` bytes."""
+    """Return the offset just after the last newline in the first `size` bytes of the file, or 0 if there is none."""
     while size > 0:
         begin = file.seek(max(0, size - HEAD_BYTES))
         if (newline_index := file.read(size - begin).rfind(b"\n")) >= 0:
@@ -133,8 +149,11 @@ def _find_last_line_end(file: io.BufferedIOBase, size: int) -> int:
     return 0
 
 
-def read_log_info(path: Path) -> SourceLogFile:
-    """Return name and size of a log file. Raises `StoreError`."""
+def read_log_file_metadata(path: Path) -> SourceLogFile:
+    """Return a log file's id (the digest of its first line), size and modification time.
+
+    Raises `StoreError` if it cannot be read.
+    """
     with _open_log_file(path) as file:
         stat = os.fstat(file.fileno())
         size = stat.st_size
@@ -155,15 +174,18 @@ def read_log_info(path: Path) -> SourceLogFile:
         )
 
 
-def list_log_paths(logs: Path, kind: Kind) -> list[tuple[int, Path]]:
-    """Return the log files, the oldest first, each after the local beginning of its day in ms."""
-    stream, dated_paths = STREAMS[kind], set()
-    for (year, month), names in names_by_month(logs / stream.folder).items():
+def list_log_paths(logs_folder: Path, record_kind: Kind) -> list[tuple[int, Path]]:
+    """Return the alert or event log files as (day, path) pairs, oldest first.
+
+    The day is given as its local midnight in Unix milliseconds.
+    """
+    stream, dated_paths = STREAMS[record_kind], set()
+    for (year, month), names in list_file_names_by_month(logs_folder / stream.folder).items():
         for name in names:
-            if (named := decode_name(stream, name)) is not None and not named.is_sum:
+            if (named := parse_file_name(stream, name)) is not None and not named.is_sum:
                 with suppress(ValueError, OverflowError):  # a foreign file with an impossible day
                     file = DayFile(stream=stream, day=date(year, month, named.day), part=named.part)
                     dated_paths.add(
                         (int(datetime(year, month, named.day).timestamp()) * 1000, named.part, file.path)
                     )
-    return [(day_ms, logs / path) for day_ms, _, path in sorted(dated_paths)]
+    return [(day_ms, logs_folder / path) for day_ms, _, path in sorted(dated_paths)]

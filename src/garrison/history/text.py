@@ -20,8 +20,8 @@ _DIGITS = string.digits.encode()
 _LETTERS = bytes(byte | 0x20 if chr(byte) in string.ascii_letters else 0x20 for byte in range(256))
 
 
-def to_engine_text(lines: bytes) -> bytes:
-    """Return the lines as valid UTF-8."""
+def to_duckdb_text(lines: bytes) -> bytes:
+    """Convert log lines to valid UTF-8 for DuckDB, by reversibly replacing invalid bytes with private-use characters."""
     with suppress(UnicodeDecodeError):
         if b"\xf4" not in lines and (lines.isascii() or lines.decode()):
             return lines
@@ -29,39 +29,44 @@ def to_engine_text(lines: bytes) -> bytes:
 
 
 def _to_valid_utf8(line: bytes) -> bytes:
-    return _FOREIGN.sub(_to_replacements, line.decode("utf-8", "surrogateescape")).encode()
+    return _FOREIGN.sub(_to_private_use_chars, line.decode("utf-8", "surrogateescape")).encode()
 
 
-def _to_replacements(found: re.Match[str]) -> str:
-    return "".join(chr(_REPLACEMENT_BASE + byte) for byte in found[0].encode("utf-8", "surrogateescape"))
+def _to_private_use_chars(match: re.Match[str]) -> str:
+    return "".join(chr(_REPLACEMENT_BASE + byte) for byte in match[0].encode("utf-8", "surrogateescape"))
 
 
-def to_stored_text(text: str) -> str:
-    """Return a user's text in the form of the stored ones."""
-    return to_engine_text(text.encode("utf-8", "surrogateescape")).decode()
+def encode_search_text_for_duckdb(text: str) -> str:
+    """Convert a user's search text to the encoding of stored texts, in which invalid bytes are private-use characters."""
+    return to_duckdb_text(text.encode("utf-8", "surrogateescape")).decode()
 
 
-def from_engine_text(text: str) -> bytes:
-    """Return the original bytes of a stored text."""
+def from_duckdb_text(text: str) -> bytes:
+    """Convert a text from DuckDB back to the log's original bytes."""
     if text.isascii():
         return text.encode()
     return _REPLACEMENTS.sub(_restore_original_bytes, text).encode("utf-8", "surrogateescape")
 
 
-def _restore_original_bytes(found: re.Match[str]) -> str:
-    return bytes(ord(char) - _REPLACEMENT_BASE for char in found[0]).decode("utf-8", "surrogateescape")
+def _restore_original_bytes(match: re.Match[str]) -> str:
+    return bytes(ord(char) - _REPLACEMENT_BASE for char in match[0]).decode("utf-8", "surrogateescape")
 
 
-def extract_words(lines: bytes) -> set[bytes]:
-    """Return the runs of ASCII letters in lower case, after all digits are removed: `Bob7x at 10` has `bobx` and `at`.
+def extract_index_words(lines: bytes) -> set[bytes]:
+    """Return the words for a segment's index: lowercase runs of ASCII letters, after digits are removed.
 
-    If a line contains a text, each word of the text is part of a word of the line. Without digits most lines are
-    equal, so few of them must be split.
+    `Bob7x at 10` gives `bobx` and `at`.
+
+    If a line contains a search text, each word of that text is a substring of a word of the line. Removing digits first
+    is faster, because most lines then become duplicates and need no splitting.
     """
     different = set(BytesIO(lines.translate(None, _DIGITS)))
     return set(b" ".join(different).translate(_LETTERS).split())
 
 
-def extract_address_words(lines: bytes) -> set[bytes]:
-    """Return each IPv4 address without its first number, because a pattern that begins with a dot is far faster."""
+def extract_ipv4_index_words(lines: bytes) -> set[bytes]:
+    """Return the IPv4 addresses in the lines for the word index, each without its first octet.
+
+    The first octet is omitted because a regular expression that starts with a literal dot is far faster.
+    """
     return set(_ADDRESS_END.findall(lines))

@@ -1,4 +1,9 @@
-"""Finds the work that the history needs, and deletes old and replaced files. Blocking; needs no DuckDB."""
+"""Finds the log files to convert (seal) into Parquet and the segments to merge.
+
+Also deletes expired and replaced history files.
+
+Blocking; needs no DuckDB.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +16,8 @@ from pathlib import Path
 from garrison.alerts.rotation import EVENT_SPOOL
 from garrison.config.model import HistoryConfig
 from garrison.core.errors import StoreError
-from garrison.core.times import time_text
-from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, all_folders, locked
+from garrison.core.times import format_iso_time
+from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, file_lock, list_segment_folders
 from garrison.history.retention import StoredFile, find_expired_files
 from garrison.history.segments import (
     DAY_MS,
@@ -21,157 +26,188 @@ from garrison.history.segments import (
     MAX_SEGMENT_BYTES,
     SEAL_BYTES,
     Segment,
-    current_segments,
-    decode_segment,
-    find_lost_segments,
-    group_by_source,
+    find_segments_needing_rebuild,
+    group_by_source_log_file,
+    parse_segment_name,
     plan_merges,
+    select_active_segments,
 )
-from garrison.history.source_logs import STREAMS, SourceLogFile, list_log_paths, read_log_info
+from garrison.history.source_logs import STREAMS, SourceLogFile, list_log_paths, read_log_file_metadata
 
 log = logging.getLogger(__name__)
 
-MERGED_BYTES = {"alerts": MAX_SEGMENT_BYTES, "events": SEAL_BYTES}
-"""Events are many and seldom searched, so only their small segments are written a second time."""
-QUIET_MS = 60_000
-"""A log file is closed after this time without a write and without its link."""
+MAX_MERGED_BYTES = {"alerts": MAX_SEGMENT_BYTES, "events": SEAL_BYTES}
+"""Maximum number of log file bytes that one merged Parquet segment covers, for alerts and for events.
+
+Events are numerous and seldom searched, so only their small segments are rewritten.
+"""
+CLOSED_AFTER_MS = 60_000
+"""A log file counts as closed if it is not the current file and was not written for this long."""
 
 
 class FolderSurvey:
-    """The segments and log files of one kind at one moment. `faults` names the log files that cannot be read."""
+    """A snapshot of the segments and log files of one kind (alerts or events).
+
+    `read_errors` names the log files that cannot be read.
+    """
 
     def __init__(self, folder: SegmentFolder, now_ms: int) -> None:
         self.folder = folder
         self._now_ms = now_ms
-        self.segments = folder.segments()
-        self._of_source = group_by_source(self.segments)
+        self.segments = folder.list_segments()
+        self._segments_by_source = group_by_source_log_file(self.segments)
         self.files: list[SourceLogFile] = []
-        self.faults: list[str] = []
+        self.read_errors: list[str] = []
         for _, path in () if folder.owner else list_log_paths(folder.logs, folder.kind):
             try:
-                self.files.append(read_log_info(path))
+                self.files.append(read_log_file_metadata(path))
             except StoreError as error:
-                self.faults.append(str(error))
+                self.read_errors.append(str(error))
 
     def unsealed_ranges(self, file: SourceLogFile) -> list[tuple[int, int]]:
-        """Return the byte ranges of a log file that are not sealed."""
-        return file.unsealed_ranges(self._of_source.get(file.source, []))
+        """Return the byte ranges of a log file that are not yet sealed into Parquet."""
+        return file.unsealed_ranges(self._segments_by_source.get(file.source, []))
 
-    def is_closed(self, file: SourceLogFile) -> bool:
-        """Return True when the node no longer writes to the file."""
+    def is_log_file_closed(self, file: SourceLogFile) -> bool:
+        """Return True if the node no longer writes to this log file."""
         with suppress(FileNotFoundError):
             if (self.folder.logs / STREAMS[self.folder.kind].link_path).samefile(file.path):
                 return False
-        return abs(self._now_ms - file.changed_ms) >= QUIET_MS
+        return abs(self._now_ms - file.changed_ms) >= CLOSED_AFTER_MS
 
-    def due(self, seal_after_s: int) -> list[SourceLogFile]:
-        """Return the log files that should be sealed now, the newest first."""
-        return [file for file in reversed(self.files) if self._is_due(file, seal_after_s)]
+    def find_files_to_seal(self, seal_after_s: int) -> list[SourceLogFile]:
+        """Return the log files that should be sealed into Parquet now, newest first."""
+        return [file for file in reversed(self.files) if self._is_due_for_sealing(file, seal_after_s)]
 
-    def _is_due(self, file: SourceLogFile, seal_after_s: int) -> bool:
+    def _is_due_for_sealing(self, file: SourceLogFile, seal_after_s: int) -> bool:
         ranges = self.unsealed_ranges(file)
         if not ranges:
             return False
         begin, end = ranges[0]
-        if end - begin >= SEAL_BYTES or end != file.size_bytes or self.is_closed(file):
+        if end - begin >= SEAL_BYTES or end != file.size_bytes or self.is_log_file_closed(file):
             return True
-        return abs(self._now_ms - (file.time_at(begin) or 0)) >= seal_after_s * 1000
+        return abs(self._now_ms - (file.read_line_time_ms(begin) or 0)) >= seal_after_s * 1000
 
-    def merges(self) -> list[list[Segment]]:
-        """Return the runs of segments that should become one."""
-        return list(plan_merges(self.segments, self._now_ms, MERGED_BYTES[self.folder.kind]))
+    def find_segments_to_merge(self) -> list[list[Segment]]:
+        """Return the runs of adjacent segments that should each be merged into one segment."""
+        return list(plan_merges(self.segments, self._now_ms, MAX_MERGED_BYTES[self.folder.kind]))
 
-    def lost(self) -> list[Segment]:
-        """Return the damaged segments that cannot be made again, because their log file is gone."""
+    def find_unrecoverable_segments(self) -> list[Segment]:
+        """Return the damaged segments that cannot be rebuilt, because their log file is gone."""
         sources = {file.source for file in self.files}
-        return [segment for segment in find_lost_segments(self.segments) if segment.source not in sources]
+        return [
+            segment
+            for segment in find_segments_needing_rebuild(self.segments)
+            if segment.source not in sources
+        ]
 
-    def since_ms(self) -> int:
-        """Return the time of the oldest record; 0 without one."""
-        times = [segment.first_ms for segment in current_segments(self.segments) if segment.records]
+    def oldest_record_ms(self) -> int:
+        """Return the timestamp of the oldest record in milliseconds, or 0 if there are no records."""
+        times = [segment.first_ms for segment in select_active_segments(self.segments) if segment.records]
         oldest = next(
-            (file for file in self.files if file.size_bytes and file.source not in self._of_source), None
+            (file for file in self.files if file.size_bytes and file.source not in self._segments_by_source),
+            None,
         )
-        if oldest is not None and (first_ms := oldest.time_at(0)):
+        if oldest is not None and (first_ms := oldest.read_line_time_ms(0)):
             times.append(first_ms)
         return min(times, default=0)
 
 
-def survey_local_folders(logs: Path, now_ms: int) -> list[FolderSurvey]:
-    """Return the surveys of this node's alerts and events."""
+def scan_local_history_folders(logs: Path, now_ms: int) -> list[FolderSurvey]:
+    """Return snapshots of this node's segments and log files, one for alerts and one for events."""
     return [FolderSurvey(SegmentFolder(logs, kind), now_ms) for kind in KINDS]
 
 
 def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int) -> None:
-    """Delete replaced files, then the files beyond the limits, and log the latter. Raises `OSError`."""
+    """Delete the history files that newer files have replaced, and the files that exceed the retention limits.
+
+    Deletions due to retention are logged.
+
+    Raises `OSError` on failure.
+    """
     if not config.keeps_events:
         (logs / EVENT_SPOOL.link_path).unlink(missing_ok=True)
     for path in (logs / ROOT).glob(f"{EXPORT_PREFIX}*/"):  # left by a killed process
         with suppress(FileNotFoundError, NotADirectoryError):
             if now_ms - path.stat().st_mtime * 1000 > DAY_MS:
                 shutil.rmtree(path)
-    surveys = [FolderSurvey(folder, now_ms) for folder in all_folders(logs)]
-    with locked(logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
+    surveys = [FolderSurvey(folder, now_ms) for folder in list_segment_folders(logs)]
+    with file_lock(logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
         for survey in surveys if has_no_reader else ():
-            _remove_replaced(survey)
+            _remove_replaced_segments(survey)
     for survey in surveys:
-        _remove_sealed_spool(survey)
-    stored = {survey.folder: set(_list_stored_files(survey)) for survey in surveys}
-    files = sorted(file for own in stored.values() for file in own)
+        _remove_sealed_spool_files(survey)
+    stored = {survey.folder: set(_list_files_under_retention(survey)) for survey in surveys}
+    files = sorted(file for folder_files in stored.values() for file in folder_files)
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
     for file, option in find_expired_files(files, config, now_ms, shutil.disk_usage(logs).total).items():
-        _delete_file(file.path, [survey.folder for survey in surveys])
+        _delete_expired_history_file(file.path, [survey.folder for survey in surveys])
         deleted.setdefault((file.kind, option), []).append(file)
-    for (kind, option), gone in deleted.items():
+    for (kind, option), deleted_files in deleted.items():
         log.log(
             logging.INFO if option.endswith("<max_age>") else logging.WARNING,
             "The history deleted the %s from %s to %s (%d files, %d sealed records, %d bytes) because of <history>%s.",
             kind,
-            time_text(min(stored_file.first_ms for stored_file in gone)),
-            time_text(max(stored_file.last_ms for stored_file in gone)),
-            len(gone),
-            sum(stored_file.records for stored_file in gone),
-            sum(stored_file.size_bytes for stored_file in gone),
+            format_iso_time(min(stored_file.first_ms for stored_file in deleted_files)),
+            format_iso_time(max(stored_file.last_ms for stored_file in deleted_files)),
+            len(deleted_files),
+            sum(stored_file.records for stored_file in deleted_files),
+            sum(stored_file.size_bytes for stored_file in deleted_files),
             option,
         )
     for survey in surveys:  # last, because it needs room on the disk
-        survey.folder.move_notes()
-        own = set() if survey.folder.owner else stored[survey.folder]
-        gone_ms = [file.last_ms for gone in deleted.values() for file in gone if file in own]
-        survey.folder.record_deletion(max(gone_ms, default=0))
+        survey.folder.move_sidecar_files()
+        folder_files = set() if survey.folder.owner else stored[survey.folder]
+        deleted_times_ms = [
+            file.last_ms
+            for deleted_files in deleted.values()
+            for file in deleted_files
+            if file in folder_files
+        ]
+        survey.folder.record_retention_deletion_time(max(deleted_times_ms, default=0))
 
 
-def _delete_file(path: Path, folders: list[SegmentFolder]) -> None:
-    """Delete a file of the spool, or leave the mark of a segment."""
-    if (segment := decode_segment(path.name)) is None:
+def _delete_expired_history_file(path: Path, folders: list[SegmentFolder]) -> None:
+    """Delete an event spool file, or replace a segment with an empty tombstone."""
+    if (segment := parse_segment_name(path.name)) is None:
         path.unlink(missing_ok=True)
     else:
-        next(folder for folder in folders if folder.path == path.parents[1]).mark(segment, GONE)
+        next(folder for folder in folders if folder.path == path.parents[1]).set_segment_state(segment, GONE)
 
 
-def _remove_replaced(survey: FolderSurvey) -> None:
+def _remove_replaced_segments(survey: FolderSurvey) -> None:
     folder, sources = survey.folder, {file.source for file in survey.files}
-    needed = {*current_segments(survey.segments), *find_lost_segments(survey.segments)}
+    needed = {*select_active_segments(survey.segments), *find_segments_needing_rebuild(survey.segments)}
     for segment in survey.segments:
-        is_mark = segment.state == GONE and bool(segment.source in sources or folder.owner or survey.faults)
-        if segment not in needed and not is_mark:
+        is_needed_tombstone = segment.state == GONE and bool(
+            segment.source in sources or folder.owner or survey.read_errors
+        )
+        if segment not in needed and not is_needed_tombstone:
             folder.remove(segment)
 
 
-def _remove_sealed_spool(survey: FolderSurvey) -> None:
-    of_source = group_by_source(current_segments(survey.segments))
+def _remove_sealed_spool_files(survey: FolderSurvey) -> None:
+    segments_by_source = group_by_source_log_file(select_active_segments(survey.segments))
     for file in survey.files if survey.folder.kind == "events" else ():
-        if survey.is_closed(file) and not survey.unsealed_ranges(file):
-            with locked(file.path, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
-                if has_no_reader and all(map(survey.folder.verify, of_source.get(file.source, []))):
+        if survey.is_log_file_closed(file) and not survey.unsealed_ranges(file):
+            with file_lock(file.path, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
+                if has_no_reader and all(
+                    map(survey.folder.verify_checksum, segments_by_source.get(file.source, []))
+                ):
                     file.path.unlink()
 
 
-def _list_stored_files(survey: FolderSurvey) -> list[StoredFile]:
-    """Return the files that count for the limits. Unsealed events count too, so that a failing sealer fills no disk."""
+def _list_files_under_retention(survey: FolderSurvey) -> list[StoredFile]:
+    """Return the files that count toward the retention limits.
+
+    Closed event logs that are not yet converted to Parquet count too, so that a failing conversion cannot fill the disk.
+    """
     folder, stored_files = survey.folder, []
-    for segment in (*current_segments(survey.segments), *find_lost_segments(survey.segments)):
-        size = folder.size_of(segment)
+    for segment in (
+        *select_active_segments(survey.segments),
+        *find_segments_needing_rebuild(survey.segments),
+    ):
+        size = folder.get_size_bytes(segment)
         stored_files.append(
             StoredFile(
                 segment.last_ms,
@@ -183,8 +219,8 @@ def _list_stored_files(survey: FolderSurvey) -> list[StoredFile]:
             )
         )
     for file in survey.files if folder.kind == "events" else ():
-        if survey.is_closed(file) and survey.unsealed_ranges(file):
-            first_ms = file.time_at(0) or file.changed_ms
+        if survey.is_log_file_closed(file) and survey.unsealed_ranges(file):
+            first_ms = file.read_line_time_ms(0) or file.changed_ms
             stored_files.append(
                 StoredFile(file.changed_ms, first_ms, folder.kind, file.size_bytes, 0, file.path)
             )

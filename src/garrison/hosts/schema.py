@@ -7,10 +7,11 @@ Each table T of `tables` has three SQL tables and two views:
     T_past      the same, and until                           a row was valid for since <= moment < until
     T_rows, T_past_rows                                       both with their shared columns
 
-`agent` is the agent's id as a number, and `key` is an id in `row_keys`. Moments are microseconds since 1970. Each
-message has a moment of its own, which is equal on all nodes. The ids of keys and contents differ between nodes.
+`agent` is the agent's id as a number, and `key` is an id in `row_keys`. Timestamps (moments) are microseconds since
+1970. Each message has a unique timestamp, which is the same on all nodes. The ids of keys and contents differ between
+nodes.
 
-The FIM tables hold most rows and have no index by content. Their contents name their key instead.
+The FIM tables hold most rows and have no index by content. Instead, each of their content rows stores its row key.
 """
 
 from __future__ import annotations
@@ -22,14 +23,20 @@ from pathlib import Path
 from garrison.hosts.tables import FIM_TABLES, TABLES, ColumnTypes, HostTable
 
 SCHEMA_VERSION = 1
-RESTORED = "restored.db"
-"""A file of this name beside the store replaces the store."""
-SUSPECT = "states.suspect"
-"""A reader leaves a file of this name beside the store when it meets damage. The writer then checks the store."""
-REPAIRING = "states.repairing"
-"""While a file of this name exists, the store is being rebuilt, and readers refuse to answer."""
+RESTORED_FILE = "restored.db"
+"""Name of a restored database file.
+
+If this file exists beside the host state store, the node replaces the store with it.
+"""
+SUSPECT_MARKER = "states.suspect"
+"""Name of the marker file that a reader creates when it finds corruption.
+
+The marker makes the writer process check the store.
+"""
+REPAIRING_MARKER = "states.repairing"
+"""Name of the marker file that exists while the store is being rebuilt. Readers refuse queries during that time."""
 SECOND = 1_000_000
-"""One second as a difference of moments."""
+"""One second in microseconds, the unit of all timestamps in the store."""
 END_OF_TIME = (1 << 63) - 1
 
 _STORED = "coalesce(own_checksum, first_checksum)"
@@ -59,47 +66,53 @@ CREATE TABLE IF NOT EXISTS syncs (
 ) WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS syncs_ended ON syncs (ended);
 """
-"""See `store.sync_store`. Files of 0.3.0 lack this table, and 0.3.0 ignores it, so it needs no new SCHEMA_VERSION."""
+"""SQL that creates the table of synchronizations (`store.sync_store`).
+
+Files of 0.3.0 lack this table, and 0.3.0 ignores it, so it needs no new SCHEMA_VERSION.
+"""
 
 _PER_EXTRA_ZERO, _MAX_EXTRA_ZEROS = 10**9, 5
 """The id of an agent that can connect has three to eight digits."""
 
 
 def store_path(root: Path) -> Path:
-    """Return the file of the host states in a home folder."""
+    """Return the path of the SQLite file with the host states, below the home folder `root`."""
     return root / "queue/hosts/states.db"
 
 
-def agent_number(identity: str) -> int:
-    """Return the number of an agent in the store. `0001` and `001` are different agents, so their numbers differ."""
-    number = int(identity)
-    return number + max(0, len(identity) - len(f"{number:03d}")) * _PER_EXTRA_ZERO
+def agent_id_to_number(agent_id: str) -> int:
+    """Convert an agent id to the integer that the store uses.
+
+    `0001` and `001` are different agents, so their numbers differ.
+    """
+    number = int(agent_id)
+    return number + max(0, len(agent_id) - len(f"{number:03d}")) * _PER_EXTRA_ZERO
 
 
 def format_agent_id(agent: int) -> str:
-    """Return an agent's id as the registry writes it; the reverse of `agent_number`."""
+    """Convert the store's integer for an agent back to the zero-padded agent id, such as `001`."""
     zeros, number = divmod(agent, _PER_EXTRA_ZERO)
     return f"{'0' * zeros}{number:03d}" if zeros <= _MAX_EXTRA_ZEROS else str(agent)
 
 
-def to_timestamp_us(at: datetime) -> int:
-    """Return an aware time as microseconds since 1970."""
-    return (at - _EPOCH) // timedelta(microseconds=1)
+def to_timestamp_us(when: datetime) -> int:
+    """Convert a timezone-aware datetime to microseconds since 1970."""
+    return (when - _EPOCH) // timedelta(microseconds=1)
 
 
-def from_timestamp_us(moment: int) -> datetime:
-    """Return a moment as a time in UTC."""
-    return _EPOCH + timedelta(microseconds=moment)
+def from_timestamp_us(timestamp_us: int) -> datetime:
+    """Convert microseconds since 1970 to a UTC datetime."""
+    return _EPOCH + timedelta(microseconds=timestamp_us)
 
 
 def quote_columns(columns: Iterable[str]) -> str:
-    """Return `, "a", "b"`. Some columns are keywords of SQL."""
+    """Return the column names quoted for SQL, each after a comma: `, "a", "b"`. Some column names are SQL keywords."""
     return "".join(f', "{name}"' for name in columns)
 
 
 def schema_script() -> str:
-    """Return the statements that make an empty store."""
-    tables = "".join(map(_table_script, TABLES.values()))
+    """Return the SQL script that creates an empty store."""
+    tables = "".join(map(_build_create_table_script, TABLES.values()))
     return f"BEGIN; {_COMMON} {SYNCS_SCRIPT} {tables} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
 
 
@@ -107,8 +120,11 @@ def _format_column_definitions(columns: ColumnTypes) -> str:
     return "".join(f', "{name}" {_TYPES[kind]}' for name, kind in columns.items())
 
 
-def _table_script(table: HostTable) -> str:
-    """A row has no checksum of its own while it equals the checksum of its content's first row."""
+def _build_create_table_script(table: HostTable) -> str:
+    """Return the SQL that creates the tables, views and indexes for one host table.
+
+    A row stores its own checksum only if that differs from the checksum stored with its shared content.
+    """
     name = table.name
     row = "agent INTEGER, key INTEGER, content INTEGER, since INTEGER, changes INTEGER, is_initial INTEGER"
     row += ", own_checksum BLOB" + _format_column_definitions({**table.own, **table.gauges})

@@ -1,6 +1,6 @@
 """The tables of host states with their columns. Pure.
 
-Columns have the names of the wire. Each column is one of three kinds:
+Columns have the names that agents send. Each column is one of three kinds:
 
     shared   equal on many hosts; each combination is stored once, as a content
     own      stored for each host
@@ -23,7 +23,10 @@ ColumnTypes = Mapping[str, type]
 
 @dataclass(frozen=True, eq=False)
 class HostTable:
-    """One table. `identity` has the columns that name a row within its host; `searched` ones have an index."""
+    """The definition of one host state table.
+
+    The `identity` columns identify a row within its host; the `searched` columns have an index.
+    """
 
     name: str
     identity: tuple[str, ...]
@@ -34,7 +37,7 @@ class HostTable:
 
     @cached_property
     def columns(self) -> ColumnTypes:
-        """All columns with `str`, `int` or `float`: the shared ones, the own ones, then the gauges."""
+        """The type (`str`, `int` or `float`) of every column, in the order: shared columns, per-host columns, gauges."""
         return {**self.shared, **self.own, **self.gauges}
 
 
@@ -42,15 +45,17 @@ TABLES: dict[str, HostTable] = {}
 
 
 def _parse_columns(text: str) -> ColumnTypes:
-    """Return the columns of `name count:i share:r`: a text, an integer and a real number."""
+    """Parse a column list such as `name count:i share:r` into types: no suffix is `str`, `:i` is `int`, `:r` is
+    `float`.
+    """
     words = (word.partition(":") for word in text.split())
     return {name: {"": str, "i": int, "r": float}[kind] for name, _, kind in words}
 
 
 def _define_table(
-    name: str, identity: str, shared: str, *, own: str = "", gauges: str = "", searched: str = ""
+    name: str, identity: str, shared: str, *, per_host: str = "", gauges: str = "", searched: str = ""
 ) -> HostTable:
-    kinds = _parse_columns(shared), _parse_columns(own), _parse_columns(gauges)
+    kinds = _parse_columns(shared), _parse_columns(per_host), _parse_columns(gauges)
     TABLES[name] = HostTable(name, tuple(identity.split()), *kinds, tuple(searched.split()))
     return TABLES[name]
 
@@ -60,20 +65,20 @@ OSINFO = _define_table(
     "os_name",
     "os_name architecture os_version os_codename os_major os_minor os_patch os_build os_platform sysname release "
     "version os_release os_display_version",
-    own="hostname",
+    per_host="hostname",
 )
 HWINFO = _define_table(
     "hwinfo",
     "board_serial",
     "cpu_name cpu_cores:i ram_total:i",
-    own="board_serial",
+    per_host="board_serial",
     gauges="cpu_mhz:r ram_free:i ram_usage:i",
 )
 PACKAGES = _define_table(
     "packages",
     "name version architecture format location",
     "name version architecture format location vendor groups description priority multiarch source size:i",
-    own="install_time",
+    per_host="install_time",
     searched="name",
 )
 HOTFIXES = _define_table("hotfixes", "hotfix", "hotfix")
@@ -81,7 +86,7 @@ PROCESSES = _define_table(
     "processes",
     "pid",
     "name cmd argvs euser ruser suser egroup rgroup sgroup fgroup",
-    own="pid ppid:i start_time:i pgrp:i session:i tgid:i tty:i",
+    per_host="pid ppid:i start_time:i pgrp:i session:i tgid:i tty:i",
     gauges="state utime:i stime:i priority:i nice:i size:i share:i vm_size:i resident:i nlwp:i processor:i",
     searched="name",
 )
@@ -89,7 +94,7 @@ PORTS = _define_table(
     "ports",
     "inode protocol local_ip local_port",
     "protocol local_port:i state process",
-    own="local_ip remote_ip remote_port:i inode:i pid:i",
+    per_host="local_ip remote_ip remote_port:i inode:i pid:i",
     gauges="tx_queue:i rx_queue:i",
     searched="local_port",
 )
@@ -97,7 +102,7 @@ NETWORK_IFACE = _define_table(
     "network_iface",
     "name adapter type",
     "name adapter type state mtu:i",
-    own="mac",
+    per_host="mac",
     gauges="tx_packets:i tx_bytes:i tx_errors:i tx_dropped:i rx_packets:i rx_bytes:i rx_errors:i rx_dropped:i",
 )
 NETWORK_PROTOCOL = _define_table("network_protocol", "iface type", "iface type gateway dhcp metric")
@@ -112,7 +117,7 @@ USERS = _define_table(
     "user_group_id_signed:i user_is_hidden:i user_is_remote:i user_password_expiration_date:i "
     "user_password_inactive_days:i user_password_max_days_between_changes:i "
     "user_password_min_days_between_changes:i user_password_warning_days_before_expiration:i",
-    own="user_created:r user_password_last_change:r user_last_login:i user_auth_failed_count:i "
+    per_host="user_created:r user_password_last_change:r user_last_login:i user_auth_failed_count:i "
     "user_auth_failed_timestamp:r process_pid:i login_status:i host_ip login_tty login_type",
     searched="user_name",
 )
@@ -139,12 +144,12 @@ BROWSER_EXTENSIONS = _define_table(
     "browser_name package_name package_version package_id package_description package_vendor package_build_version "
     "package_reference package_permissions package_type package_enabled:i package_visible:i package_autoupdate:i "
     "package_persistent:i package_from_webstore:i file_hash_sha256",
-    own="user_id browser_profile_path browser_profile_name browser_profile_referenced:i package_path "
+    per_host="user_id browser_profile_path browser_profile_name browser_profile_referenced:i package_path "
     "package_installed",
 )
 INVENTORY_TABLES = tuple(TABLES.values())
-JUDGED_TABLES = OSINFO, PACKAGES
-"""The tables from which vulnerabilities are found."""
+VULNERABILITY_INPUT_TABLES = OSINFO, PACKAGES
+"""The tables that vulnerability detection evaluates."""
 
 FIM_TABLES = FILES, REGISTRY_KEYS, REGISTRY_VALUES, OLD_REGISTRY = tuple(
     _define_table(
@@ -152,19 +157,22 @@ FIM_TABLES = FILES, REGISTRY_KEYS, REGISTRY_VALUES, OLD_REGISTRY = tuple(
         "path arch value_name",
         "path arch value_name type value_type size:i perm uid gid user_name group_name hash_md5 hash_sha1 "
         "hash_sha256 attributes",
-        own="inode:i mtime:i",
+        per_host="inode:i mtime:i",
         gauges="timestamp:i",
         searched="path",
     )
     for name in ("files", "registry_keys", "registry_values", "old_registry")
 )
-"""Agents before 4.6 have keys and values in `old_registry`. On Windows, `perm` is the JSON text of an object."""
+"""The tables of file integrity monitoring.
+
+Agents before 4.6 have registry keys and values in `old_registry`. On Windows, `perm` is the JSON text of an object.
+"""
 
 SCA_POLICIES = _define_table(
     "sca_policies",
     "policy_id",
     "policy_id name file description references hash_file",
-    own="passed:i failed:i invalid:i total_checks:i score:r hash",
+    per_host="passed:i failed:i invalid:i total_checks:i score:r hash",
     gauges="scan_id:i start_time:i end_time:i",
 )
 SCA_CHECKS = _define_table(
@@ -174,17 +182,23 @@ SCA_CHECKS = _define_table(
     "command compliance rules result reason",
     gauges="scan_id:i",
 )
-"""`compliance` and `rules` are JSON texts. `result` is `passed`, `failed` or `not applicable`."""
+"""The table of SCA check results.
+
+`compliance` and `rules` are JSON texts. `result` is `passed`, `failed` or `not applicable`.
+"""
 
 NOT_APPLICABLE = "not applicable"
 
 ROOTCHECK = _define_table("rootcheck", "log", "log pci_dss cis", gauges="date_last:i")
-"""A finding was first seen at its row's `since`. `date_last` is in Unix seconds."""
+"""The table of rootcheck findings.
+
+A row's `since` is the time at which the finding was first seen. `date_last` is in Unix seconds.
+"""
 
 CISCAT = _define_table(
     "ciscat",
     "benchmark profile",
     "benchmark profile",
-    own="pass:i fail:i error:i notchecked:i unknown:i score:i",
+    per_host="pass:i fail:i error:i notchecked:i unknown:i score:i",
     gauges="scan_id:i timestamp",
 )

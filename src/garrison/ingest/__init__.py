@@ -1,1 +1,1 @@
-"""Port 1514 on a manager: the agents' connections."""
+"""The server for agent connections on port 1514, the counterpart of wazuh-remoted."""

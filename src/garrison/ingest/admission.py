@@ -1,6 +1,6 @@
-"""Lets agents in: bounds connections that are not identified, finds their agents, and gives each agent one connection.
+"""Admits agents: limits unidentified connections, looks up their agents, and allows one connection for each agent.
 
-    opened ──▶ admits ──▶ find ──▶ bind ──▶ greet
+    accept_connection ──▶ admit_or_enqueue ──▶ look_up_agent ──▶ bind_agent ──▶ handle_hello
 
 Only one connection of an agent is served in the whole cluster. Connections without a known agent are bounded in number,
 time and memory.
@@ -15,14 +15,14 @@ from collections.abc import Awaitable, Callable, Coroutine
 
 from garrison.config.model import InternalOptions
 from garrison.core.errors import GarrisonError
-from garrison.core.limits.admission_queue import MAX_IN_LINE, AdmissionQueue
-from garrison.core.limits.pending_connections import SMALL_BYTES, PendingConnections
+from garrison.core.limits.admission_queue import MAX_QUEUED, AdmissionQueue
+from garrison.core.limits.pending_connections import GUARANTEED_BUFFER_BYTES, PendingConnections
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet
 from garrison.ingest.connection_table import ConnectionTable
 from garrison.ingest.counter_store import AgentCounters, CounterStore
 from garrison.ingest.handover import AgentHandover
-from garrison.ingest.listener import max_agents, max_connections
+from garrison.ingest.listener import compute_max_agent_connections, raise_file_limit_and_get_max_connections
 from garrison.ingest.ports import AgentClaims, AgentServerDependencies
 from garrison.ingest.protocol.effects import AdmitAgent, Effect, FindAgent
 from garrison.ingest.status_reporter import StatusReporter
@@ -30,36 +30,39 @@ from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
 from garrison.registry.model import Agent
 
 MAX_UNIDENTIFIED = 8192
-"""Connections whose agent is not known yet."""
+"""Maximum number of connections whose agent is not identified yet."""
 
 MAX_UNIDENTIFIED_OF_SOURCE = 4096
-"""The same for one source address. It may be a balancer with thousands of agents, which connect within a second."""
+"""Maximum number of unidentified connections from one address.
+
+The limit is high because the address may be a load balancer, through which thousands of agents connect within a second.
+"""
 
 MAX_UNIDENTIFIED_BYTES = 8 * 1024 * 1024
-"""Data of all those connections together."""
+"""Maximum size of the buffered data of all unidentified connections together."""
 
-UNIDENTIFIED_FOR_S = 60.0
-"""Time for a connection to prove its agent."""
+IDENTIFY_TIMEOUT_S = 60.0
+"""Time within which a new connection must authenticate as an agent."""
 
-CLAIM_WITHIN_S = 2.0
-"""Time for the answer of the agent's last node."""
+CLAIM_TIMEOUT_S = 2.0
+"""Timeout for the response of the node to which the agent was last connected."""
 
-RELEASED_WITHIN_S = 4.5
+RELEASE_TIMEOUT_S = 4.5
 """Time for another node or process to check the agent's former connection."""
 
-RETRY_EVERY_S = 0.5
+RETRY_INTERVAL_S = 0.5
 
-ADMIT_EVERY_S = 0.02
+ADMIT_INTERVAL_S = 0.02
 
-MOVED = "this agent is moved to another node"
-SHUT = "this node takes no agents now"
-FULL = "this node serves as many agents as it may"
+REFUSAL_AGENT_MOVED = "this agent is moved to another node"
+REFUSAL_NOT_ACCEPTING = "this node takes no agents now"
+REFUSAL_NODE_FULL = "this node serves as many agents as it may"
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class AgentAdmission:
-    """Connections on their way from the first byte to a greeted agent."""
+    """Handles the handshake of agent connections, from the first byte until the agent is admitted."""
 
     def __init__(
         self,
@@ -82,31 +85,37 @@ class AgentAdmission:
         self._reports = reports
         self._handover = handover
         self._task_set = task_set
-        self.max_connections = max_connections()
+        self.max_connections = raise_file_limit_and_get_max_connections()
         max_unidentified = max(32, self.max_connections // 4)
         self._unidentified: PendingConnections[TcpPeer] = PendingConnections(
             max_count=min(MAX_UNIDENTIFIED, max_unidentified),
-            max_of_source=min(MAX_UNIDENTIFIED_OF_SOURCE, max_unidentified),
+            max_per_source=min(MAX_UNIDENTIFIED_OF_SOURCE, max_unidentified),
             max_bytes=MAX_UNIDENTIFIED_BYTES,
-            timeout_s=UNIDENTIFIED_FOR_S,
+            timeout_s=IDENTIFY_TIMEOUT_S,
         )
         self.queue: AdmissionQueue[TcpPeer] = AdmissionQueue(
-            options.garrison_admit_per_s, max_in_line=min(MAX_IN_LINE, max_unidentified)
+            options.garrison_admit_per_s, max_queued=min(MAX_QUEUED, max_unidentified)
         )
-        self._unfinished = 0
-        """Handshakes that wait for an answer of this or another node."""
+        self._pending_handshakes = 0
+        """Number of handshakes that wait for a response from this or another node."""
         self._is_admitting = False
 
     def max_agents(self) -> int:
-        """Number of agents that may be connected at a time. Some open files are kept for unidentified connections."""
-        by_files = max_agents(self.max_connections)
+        """Return the number of agents that may be connected at once.
+
+        Some file descriptors are reserved for unidentified connections.
+        """
+        by_files = compute_max_agent_connections(self.max_connections)
         return min(self._options.garrison_max_agents or by_files, by_files)
 
     # -- connections without an agent ---------------------------------------------------------------------------
 
-    def opened(self, peer: TcpPeer) -> bool:
-        """True when the new connection may stay; otherwise it is aborted."""
-        if self._handover.reasons:
+    def accept_connection(self, peer: TcpPeer) -> bool:
+        """Register a new TCP connection and return True.
+
+        Abort it and return False if the node is full or accepts no agents now.
+        """
+        if self._handover.refusal_reasons:
             peer.abort()
             return False
         peers = self._handover.peers
@@ -115,39 +124,45 @@ class AgentAdmission:
                 f"(1242): Couldn't accept TCP connections: this node holds {len(peers)}, as many as its limit of open "
                 "files lets it."
             )
-            self._host.log_line("full", logging.ERROR, text)
+            self._host.log_rate_limited("full", logging.ERROR, text)
             peer.abort()
             return False
         peers.add(peer)
-        self._track_unidentified(peer)
+        self._track_unidentified_connection(peer)
         return True
 
-    def _track_unidentified(self, peer: TcpPeer) -> None:
+    def _track_unidentified_connection(self, peer: TcpPeer) -> None:
         is_crowd = self._host.trusts_proxy(peer.source)
         for other in self._unidentified.add(peer, peer.source, self._host.now(), is_shared=is_crowd):
             other.abort()
 
-    def admits(self, peer: TcpPeer, early: bytes) -> bool:
-        """True when the first data of a connection may be processed now; otherwise `TcpPeer.admitted` follows."""
-        if not self.check_memory_limit(peer, len(early)):
+    def admit_or_enqueue(self, peer: TcpPeer, first_data: bytes) -> bool:
+        """Return True if a connection's first data may be processed now.
+
+        Otherwise the connection is queued for later admission, or aborted if it exceeds a limit.
+        """
+        if not self.reserve_buffer_or_abort(peer, len(first_data)):
             return False
-        if self.queue.enter(peer, peer.source, self._host.now(), self._unfinished):
+        if self.queue.admit_or_enqueue(peer, peer.source, self._host.now(), self._pending_handshakes):
             return True
-        if len(early) <= SMALL_BYTES:
+        if len(first_data) <= GUARANTEED_BUFFER_BYTES:
             # a small hello counts in the queue only, which has its own bounds
             self._unidentified.remove(peer)
-        if (last := self.queue.excess()) is not None:
+        if (last := self.queue.pop_connection_over_queue_limit()) is not None:
             last.abort()
         if not self._is_admitting:
             self._is_admitting = True
-            self._task_set.start(self._admit_queued(), name="admit")
+            self._task_set.start(self._admit_queued_connections(), name="admit")
         return False
 
-    def check_memory_limit(self, peer: TcpPeer, held_bytes: int) -> bool:
-        """False when an unidentified peer keeps too much data in memory: its connection is aborted then."""
-        if self._unidentified.may_hold(peer, held_bytes):
+    def reserve_buffer_or_abort(self, peer: TcpPeer, buffered_bytes: int) -> bool:
+        """Reserve memory for the buffered data of an unidentified connection, and return True.
+
+        If that exceeds the memory limit, abort the connection and return False.
+        """
+        if self._unidentified.try_reserve_bytes(peer, buffered_bytes):
             return True
-        self._host.log_line(
+        self._host.log_rate_limited(
             peer.source,
             logging.WARNING,
             f"Peer {peer.source} sends too much data before it is admitted.",
@@ -155,176 +170,213 @@ class AgentAdmission:
         peer.abort()
         return False
 
-    async def _admit_queued(self) -> None:
-        """Admits connections from the queue until it is empty."""
+    async def _admit_queued_connections(self) -> None:
+        """Admit the connections in the admission queue until it is empty."""
         try:
             while len(self.queue):
-                await self._deps.clock.sleep(ADMIT_EVERY_S)
-                for peer in self.queue.due(self._host.now(), self._unfinished):
-                    self._track_unidentified(peer)
-                    peer.admitted()
+                await self._deps.clock.sleep(ADMIT_INTERVAL_S)
+                for peer in self.queue.pop_admitted(self._host.now(), self._pending_handshakes):
+                    self._track_unidentified_connection(peer)
+                    peer.process_data_held_for_admission()
         finally:
             self._is_admitting = False
 
-    def expire(self, now: float) -> None:
-        """Aborts connections that waited too long."""
-        for peer in (*self._unidentified.expire(now), *self.queue.expire(now)):
+    def abort_timed_out_connections(self, now: float) -> None:
+        """Abort the connections that have been unidentified or queued for too long."""
+        for peer in (*self._unidentified.pop_expired(now), *self.queue.pop_expired(now)):
             peer.abort()
 
-    def forget(self, peer: TcpPeer) -> None:
-        """Drops the state of a connection that is closed."""
+    def remove_connection(self, peer: TcpPeer) -> None:
+        """Remove a closed connection from the admission state."""
         self._unidentified.remove(peer)
         self.queue.remove(peer)
 
-    # -- answers to sessions ------------------------------------------------------------------------------------
+    # -- responses to sessions ------------------------------------------------------------------------------------
 
-    def _respond_in_task(self, peer: Peer, answer: Coroutine[None, None, None], name: str) -> None:
-        """Runs `answer` in a task. The connection is closed when it fails, so that the peer does not wait forever."""
+    def _run_handshake_step_in_task(
+        self, peer: Peer, coroutine: Coroutine[None, None, None], name: str
+    ) -> None:
+        """Run a handshake step in a task.
+
+        If the step fails, close the connection, so that the peer does not wait forever.
+        """
 
         async def run() -> None:
             try:
-                await answer
+                await coroutine
             except BaseException:
                 peer.close()
                 raise
             finally:
-                self._unfinished -= 1
+                self._pending_handshakes -= 1
 
-        self._unfinished += 1
+        self._pending_handshakes += 1
         self._task_set.start(run(), name=name)
 
-    def answer_probe(self, peer: Peer, probe: bytes) -> None:
-        """Sends the node's answer to a probe."""
+    def respond_to_probe(self, peer: Peer, probe: bytes) -> None:
+        """Send this node's unencrypted response to a peer's probe, in a background task."""
 
-        async def answer() -> None:
-            peer.send_clear(await self._deps.answer_probe(probe))
+        async def send_response() -> None:
+            peer.send_unencrypted(await self._deps.answer_probe(probe))
 
-        self._respond_in_task(peer, answer(), "probe")
+        self._run_handshake_step_in_task(peer, send_response(), "probe")
 
-    def find(self, peer: Peer, wanted: FindAgent) -> list[Effect]:
-        """Finds the agent in memory, or asks the cluster for it."""
+    def look_up_agent(self, peer: Peer, lookup: FindAgent) -> list[Effect]:
+        """Identify a connection's agent by id or address, and return the session's resulting effects.
+
+        If the agent is not in memory, start a background lookup in the cluster and return no effects.
+        """
         keys = self._deps.keys
-        agent = keys.by_address(wanted.address) if wanted.address else keys.agent(wanted.identity or "")
+        agent = keys.by_address(lookup.address) if lookup.address else keys.agent(lookup.identity or "")
         if agent is not None:
-            return self._complete_lookup(peer, agent)
-        self._respond_in_task(peer, self._find_in_cluster(peer, wanted), "find")
+            return self._pass_lookup_result_to_session(peer, agent)
+        self._run_handshake_step_in_task(peer, self._look_up_agent_in_cluster(peer, lookup), "find")
         return []
 
-    async def _find_in_cluster(self, peer: Peer, wanted: FindAgent) -> None:
+    async def _look_up_agent_in_cluster(self, peer: Peer, lookup: FindAgent) -> None:
         keys = self._deps.keys
         try:
-            if wanted.identity is not None:
-                agent = await keys.find(wanted.identity)
+            if lookup.identity is not None:
+                agent = await keys.find(lookup.identity)
             else:
-                agent = await keys.find_address(wanted.address or "")
+                agent = await keys.find_address(lookup.address or "")
         except GarrisonError as error:
             if not peer.session.closed:
-                self._host.perform(
-                    peer, peer.session.lookup_failed(str(error), self._host.now(), self._host.at())
+                self._host.perform_effects(
+                    peer, peer.session.on_lookup_failed(str(error), self._host.now(), self._host.unix_time())
                 )
             return
         if not peer.session.closed:
-            self._host.perform(peer, self._complete_lookup(peer, agent))
+            self._host.perform_effects(peer, self._pass_lookup_result_to_session(peer, agent))
 
-    def _complete_lookup(self, peer: Peer, agent: Agent | None) -> list[Effect]:
-        pair = self._counters.last(agent.id) if agent is not None else None
-        return peer.session.known(agent, self._host.now(), self._host.at(), pair)
+    def _pass_lookup_result_to_session(self, peer: Peer, agent: Agent | None) -> list[Effect]:
+        pair = self._counters.last_counters(agent.id) if agent is not None else None
+        return peer.session.on_lookup_result(agent, self._host.now(), self._host.unix_time(), pair)
 
-    def bind(self, peer: Peer, agent: Agent, *, is_checked: bool = False) -> list[Effect]:
-        """Makes `peer` the agent's one connection, unless another one is alive. `is_checked`: that one was checked."""
+    def bind_agent(
+        self, peer: Peer, agent: Agent, *, is_old_connection_checked: bool = False
+    ) -> list[Effect]:
+        """Make `peer` the agent's only connection, unless its old connection is alive.
+
+        Return the session's resulting effects.
+
+        `is_old_connection_checked` means that the old connection was already tested.
+        """
         if (reason := self._refusal_reason(peer, agent)) is not None:
             return peer.session.refuse_binding(reason)
-        self._handover.free_draining(agent.id)
-        stays, replaced = self._connections.enter(agent.id, peer, self._host.now())
+        self._handover.unregister_if_draining(agent.id)
+        stays, replaced = self._connections.try_register(agent.id, peer, self._host.now())
         if replaced is not None:
-            self._handover.end(replaced)
+            self._handover.drain_and_close(replaced)
         if stays and isinstance(peer, TcpPeer):
             self._unidentified.remove(peer)
         if stays and self._deps.claims is not None:
-            self._respond_in_task(peer, self._claim_agent(peer, agent.id, self._deps.claims), "bind")
+            self._run_handshake_step_in_task(
+                peer, self._claim_agent(peer, agent.id, self._deps.claims), "bind"
+            )
             return []
-        holder = self._connections.holder(agent.id)
-        if not stays and not is_checked and holder is not None and holder.session.is_greeted:
-            self._respond_in_task(peer, self._bind_after_check(peer, agent, holder), "check")
+        holder = self._connections.get_connection(agent.id)
+        if not stays and not is_old_connection_checked and holder is not None and holder.session.is_greeted:
+            self._run_handshake_step_in_task(
+                peer, self._bind_if_old_connection_is_dead(peer, agent, holder), "check"
+            )
             return []
         if stays:
-            self._host.intake.keep_early(peer)
-        return peer.session.bound(
-            stays, self._host.now(), self._host.at(), holder.source if holder is not None else ""
+            self._host.intake.journal_messages_read_before_bind(peer)
+        return peer.session.on_bind_result(
+            stays, self._host.now(), self._host.unix_time(), holder.source if holder is not None else ""
         )
 
     def _refusal_reason(self, peer: Peer, agent: Agent) -> str | None:
-        """The reason why the agent is not let in now. UDP agents come here also while no connection is accepted."""
-        if self._handover.redirected.holds(agent.id, self._host.now()):
-            return MOVED
-        holder = self._connections.holder(agent.id)
+        """Return the reason for refusing the agent now, or None.
+
+        UDP agents reach this check even while the node accepts no connections.
+        """
+        if self._handover.redirected.is_refused(agent.id, self._host.now()):
+            return REFUSAL_AGENT_MOVED
+        holder = self._connections.get_connection(agent.id)
         if holder is None and len(self._connections) >= self.max_agents():
-            return FULL
-        return SHUT if self._handover.reasons and holder is not peer else None
+            return REFUSAL_NODE_FULL
+        return REFUSAL_NOT_ACCEPTING if self._handover.refusal_reasons and holder is not peer else None
 
-    async def _bind_after_check(self, peer: Peer, agent: Agent, holder: Peer) -> None:
-        """Binds the agent if its other connection was cut."""
-        self._unfinished -= 1  # an agent that waits here does not delay others
+    async def _bind_if_old_connection_is_dead(self, peer: Peer, agent: Agent, old_peer: Peer) -> None:
+        """Test the agent's old connection, and bind the agent to `peer` if the old one is dead."""
+        self._pending_handshakes -= 1  # an agent that waits here does not delay others
         try:
-            await self._handover.checks.check(agent.id, holder)
+            await self._handover.checks.start_liveness_check(agent.id, old_peer)
         finally:
-            self._unfinished += 1
+            self._pending_handshakes += 1
         if not peer.session.closed:
-            self._host.perform(peer, self.bind(peer, agent, is_checked=True))
+            self._host.perform_effects(peer, self.bind_agent(peer, agent, is_old_connection_checked=True))
 
-    async def _wait_until_released(self, peer: Peer, is_taken: Callable[[], Awaitable[bool]]) -> bool:
-        """True once no other node or process has a live connection of the agent. Each checks its own when asked."""
-        until = self._host.now() + RELEASED_WITHIN_S
+    async def _wait_until_agent_is_released(
+        self, peer: Peer, is_taken: Callable[[], Awaitable[bool]]
+    ) -> bool:
+        """Wait until no other node or process has a live connection of the agent.
+
+        Return False after RELEASE_TIMEOUT_S, or if `peer` closes.
+        """
+        until = self._host.now() + RELEASE_TIMEOUT_S
         while await is_taken():
             if peer.session.closed or self._host.now() >= until:
                 return False
-            self._unfinished -= 1
+            self._pending_handshakes -= 1
             try:
-                await self._deps.clock.sleep(RETRY_EVERY_S)
+                await self._deps.clock.sleep(RETRY_INTERVAL_S)
             finally:
-                self._unfinished += 1
+                self._pending_handshakes += 1
         return True
 
-    async def _claim_agent(self, peer: Peer, identity: str, claims: AgentClaims) -> None:
-        """Claims the agent for this process, and answers `Bind`."""
+    async def _claim_agent(self, peer: Peer, agent_id: str, claims: AgentClaims) -> None:
+        """Claim the agent for this process, so that no other process of the node serves it.
+
+        Pass the result to the connection's session.
+        """
         refusal: str | None = None
 
         async def is_taken() -> bool:
             nonlocal refusal
-            refusal = await claims.claim(identity)
+            refusal = await claims.claim(agent_id)
             return refusal == ""
 
-        await self._wait_until_released(peer, is_taken)
+        await self._wait_until_agent_is_released(peer, is_taken)
         session = peer.session
-        if session.closed or self._connections.holder(identity) is not peer:
-            if refusal is None and self._connections.holder(identity) is None:
-                claims.left(identity, None)
+        if session.closed or self._connections.get_connection(agent_id) is not peer:
+            if refusal is None and self._connections.get_connection(agent_id) is None:
+                claims.release_claim(agent_id, None)
             return
-        self._sent_counters.begin_session()
+        self._sent_counters.skip_counters_of_other_processes()
         if refusal:
-            self._host.perform(peer, session.refuse_binding(refusal))
+            self._host.perform_effects(peer, session.refuse_binding(refusal))
         else:
             if refusal is None:
-                self._host.intake.keep_early(peer)
-            self._host.perform(peer, session.bound(refusal is None, self._host.now(), self._host.at()))
+                self._host.intake.journal_messages_read_before_bind(peer)
+            self._host.perform_effects(
+                peer, session.on_bind_result(refusal is None, self._host.now(), self._host.unix_time())
+            )
 
-    def greet(self, peer: Peer, hello: AdmitAgent) -> None:
-        """Admits the agent once its last node has released it. A node that does not answer in time is ignored."""
-        self._respond_in_task(peer, self._admit_when_released(peer, hello), "greet")
+    def start_admission_after_hello(self, peer: Peer, hello: AdmitAgent) -> None:
+        """Start a task that admits the agent once its previous node has released it.
 
-    async def _admit_when_released(self, peer: Peer, hello: AdmitAgent) -> None:
+        If that node does not respond in time, the agent is admitted anyway.
+        """
+        self._run_handshake_step_in_task(peer, self._admit_agent_once_released(peer, hello), "greet")
+
+    async def _admit_agent_once_released(self, peer: Peer, hello: AdmitAgent) -> None:
         async def is_taken() -> bool:
             try:
-                async with asyncio.timeout(CLAIM_WITHIN_S):
-                    return not await self._deps.cluster.may_take(hello.agent.id)
+                async with asyncio.timeout(CLAIM_TIMEOUT_S):
+                    return not await self._deps.cluster.can_serve_agent(hello.agent.id)
             except (TimeoutError, GarrisonError) as error:
                 log.debug("Agent %s is taken without an answer of its last node: %s", hello.agent.id, error)
                 return False
 
-        may = await self._wait_until_released(peer, is_taken)
+        may = await self._wait_until_agent_is_released(peer, is_taken)
         if peer.session.closed:
             return
         if may and hello.is_hello:
             name = self._reports.session_name(peer)
             self._deps.statuses.record_startup(hello.agent.id, name, hello.version)
-        self._host.perform(peer, peer.session.greeted(may, self._host.now(), self._host.at()))
+        self._host.perform_effects(
+            peer, peer.session.on_admit_result(may, self._host.now(), self._host.unix_time())
+        )

@@ -1,7 +1,7 @@
-"""Sends requests to agents, and returns their answers or an `err ...` text.
+"""Sends requests to agents, and returns their responses or an `err ...` text.
 
 Each request has its own counter. Over TCP a request is sent once. Over UDP it is repeated until the agent
-acknowledges it, and the answer is acknowledged too. Source: docs/protocol/agent-channel.md 7.1.
+acknowledges it, and the response is acknowledged too. Source: docs/protocol/agent-channel.md 7.1.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from garrison.config.model import InternalOptions
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.tasks import first_of
+from garrison.core.tasks import wait_for_first
 from garrison.wire import control
 
 Sender = Callable[[bytes], bool]
@@ -24,7 +24,7 @@ NO_ANSWER = b"err Response timeout"
 TOO_MANY_TRIES = b"err Maximum attempts exceeded"
 NO_SLOT = b"err Internal error"
 FAILURES = frozenset({CANNOT_SEND, NO_ANSWER, TOO_MANY_TRIES, NO_SLOT})
-"""The results of a request without an answer. Any other `err` text is the agent's own answer."""
+"""The results of a request that got no response. Any other `err` text is a response from the agent."""
 
 
 @dataclass(eq=False, slots=True)
@@ -34,96 +34,104 @@ class _PendingRequest:
     answer: asyncio.Future[bytes] = field(default_factory=asyncio.Future)
 
 
-class Requests:
-    """The open requests of this node."""
+class AgentRequests:
+    """Sends requests to agents and matches their responses to the pending requests."""
 
     def __init__(self, options: InternalOptions, clock: Clock, entropy: Entropy) -> None:
         self._options = options
         self._clock = clock
         self._entropy = entropy
-        self._open: dict[str, _PendingRequest] = {}
-        self._taken = 0
+        self._pending: dict[str, _PendingRequest] = {}
+        self._slots_in_use = 0
         self._queue: deque[asyncio.Future[None]] = deque()
 
-    async def ask(
-        self, agent: str, send: Sender, target: str, payload: bytes | None, *, is_udp: bool
+    async def send_request(
+        self, agent: str, send: Sender, agent_module: str, payload: bytes | None, *, is_udp: bool
     ) -> bytes:
-        """The agent's answer, or one of the `err` texts. `send` returns False when the message cannot be sent."""
+        """Send a request to a module of an agent, and return the agent's response.
+
+        If no response arrives, return one of the `err ...` texts in `FAILURES`.
+
+        The callback `send` transmits a message to the agent, and returns False on failure.
+        """
         if not await self._acquire_slot():
             return NO_SLOT
         try:
-            return await self._send_and_wait(agent, send, target, payload, is_udp=is_udp)
+            return await self._send_and_wait_for_response(agent, send, agent_module, payload, is_udp=is_udp)
         finally:
             self._release_slot()
 
     async def _acquire_slot(self) -> bool:
-        """Waits for one of the `request_pool` slots. False after `request_timeout`."""
-        if self._taken < self._options.remoted_request_pool:
-            self._taken += 1
+        """Wait for one of the `request_pool` slots for concurrent requests. Return False after `request_timeout`."""
+        if self._slots_in_use < self._options.remoted_request_pool:
+            self._slots_in_use += 1
             return True
-        mine: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._queue.append(mine)
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._queue.append(waiter)
         try:
-            await first_of(mine, self._clock.sleep(self._options.remoted_request_timeout_s))
-            return mine.done()
+            await wait_for_first(waiter, self._clock.sleep(self._options.remoted_request_timeout_s))
+            return waiter.done()
         except asyncio.CancelledError:
-            if mine.done():
+            if waiter.done():
                 self._release_slot()
             raise
         finally:
-            mine.cancel()
+            waiter.cancel()
 
     def _release_slot(self) -> None:
-        """Passes the slot to the request that waits longest, or frees it."""
+        """Pass the concurrency slot to the longest-waiting request, or free the slot if no request is waiting."""
         while self._queue:
             waiting = self._queue.popleft()
             if not waiting.done():
                 waiting.set_result(None)
                 return
-        self._taken -= 1
+        self._slots_in_use -= 1
 
-    async def _send_and_wait(
-        self, agent: str, send: Sender, target: str, payload: bytes | None, *, is_udp: bool
+    async def _send_and_wait_for_response(
+        self, agent: str, send: Sender, agent_module: str, payload: bytes | None, *, is_udp: bool
     ) -> bytes:
-        counter = self._new_counter()
-        question = _PendingRequest(agent)
-        self._open[counter] = question
+        counter = self._generate_request_id()
+        request = _PendingRequest(agent)
+        self._pending[counter] = request
         try:
-            message = control.encode_request(counter, target, payload)
+            message = control.encode_request(counter, agent_module, payload)
             if is_udp:
-                if not await self._send_until_acked(send, message, question):
+                if not await self._send_until_acked(send, message, request):
                     return TOO_MANY_TRIES
             elif not send(message):
                 return CANNOT_SEND
-            await first_of(question.answer, self._clock.sleep(self._options.remoted_response_timeout_s))
-            return question.answer.result() if question.answer.done() else NO_ANSWER
+            await wait_for_first(request.answer, self._clock.sleep(self._options.remoted_response_timeout_s))
+            return request.answer.result() if request.answer.done() else NO_ANSWER
         finally:
-            del self._open[counter]
+            del self._pending[counter]
 
     async def _send_until_acked(self, send: Sender, message: bytes, request: _PendingRequest) -> bool:
         pause = self._options.remoted_request_rto_sec + self._options.remoted_request_rto_msec / 1000
         for _ in range(self._options.remoted_max_attempts):
             if not send(message):
                 return False
-            await first_of(request.answer, request.acked.wait(), self._clock.sleep(pause))
+            await wait_for_first(request.answer, request.acked.wait(), self._clock.sleep(pause))
             if request.acked.is_set() or request.answer.done():
                 return True
         return False
 
-    def take(self, agent: str, counter: str, body: bytes, *, is_udp: bool) -> bytes | None:
-        """Takes the agent's answer to a request. Returns the acknowledgment to send over UDP, else None."""
-        question = self._open.get(counter)
-        if question is None or question.agent != agent:
+    def resolve_pending_request(self, agent: str, counter: str, body: bytes, *, is_udp: bool) -> bytes | None:
+        """Pass an agent's response to the pending request with this counter.
+
+        Return the acknowledgment to send over UDP, or None if none is needed.
+        """
+        request = self._pending.get(counter)
+        if request is None or request.agent != agent:
             return None
         if is_udp and body == b"ack":
-            question.acked.set()
+            request.acked.set()
             return None
-        if not question.answer.done():
-            question.answer.set_result(body)
+        if not request.answer.done():
+            request.answer.set_result(body)
         return control.encode_request(counter, "ack", None) if is_udp else None
 
-    def _new_counter(self) -> str:
+    def _generate_request_id(self) -> str:
         while True:
             counter = f"{self._entropy.below(1 << 32):x}"
-            if counter not in self._open:
+            if counter not in self._pending:
                 return counter

@@ -2,10 +2,10 @@
 
     #!-up file MD5 merged.mg   CHUNK ... CHUNK   #!-close file
 
-Each agent has one transfer at a time, at the speed of its link. A transfer ends only without progress, and the agent's
-next keepalive starts it again. A Garrison agent names the part that it has in its hello, and gets only the rest.
-When a group changes, many agents need the new bundle at once. A few agents at a time get a few
-chunks each, so that the events of other agents are not delayed.
+Each agent has one transfer at a time, at the speed of its link. A transfer is aborted only when it stalls, and the
+agent's next keepalive starts it again. A Garrison agent reports in its hello how much of the bundle it already has, and
+receives only the remainder. When a group changes, many agents need the new bundle at once. A few agents at a time get a
+few chunks each, so that the events of other agents are not delayed.
 Source: docs/protocol/agent-channel.md 6.5.
 """
 
@@ -18,18 +18,18 @@ from itertools import islice
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import first_of
+from garrison.core.tasks import wait_for_first
 from garrison.ingest.ports import GroupBundle
 from garrison.ingest.sender_budgets import MAX_NAMED
 from garrison.ingest.tcp_peer import Peer
 from garrison.wire import control, merged
 
-NAME = "merged.mg"
-BURST = 8
-"""Chunks sent in one turn."""
+BUNDLE_FILE_NAME = "merged.mg"
+BURST_CHUNKS = 8
+"""Number of chunks that are sent to one agent before other tasks may run."""
 
-MAX_AT_ONCE = 32
-"""Agents that get chunks in one turn."""
+MAX_CONCURRENT_BURSTS = 32
+"""Maximum number of agents that get chunks in one iteration of the event loop."""
 
 UDP_FIRST_CHUNKS = 32
 UDP_NEXT_CHUNKS = 31
@@ -39,9 +39,11 @@ UDP_PAUSE_S = 1.0
 MAX_STALL_S = 60.0
 """A transfer without progress for this time ends with warning 1246."""
 
-FAILING_AFTER = 3
-FAILING_SHOWN_FOR_S = 600.0
-"""The status names an agent that began so many transfers of one bundle, for this time after the last one."""
+MIN_ATTEMPTS_TO_REPORT = 3
+FAILURE_REPORT_S = 600.0
+"""Time for which the node's status lists an agent whose bundle transfers keep failing, counted from the start of the
+last attempt.
+"""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
@@ -55,90 +57,101 @@ class _Attempts:
     began_at: float = 0.0
     had_to_wait: bool = False
     may_be_under_way: bool = False
-    """The whole bundle went into a slow link, so the next keepalive may be older than its arrival."""
+    """True if the whole bundle was written to a slow link and may still be in transit.
+
+    The agent's next keepalive may then still report the old checksum.
+    """
 
 
 class BundleTransfers:
-    """The transfers in progress, and the agents whose transfers fail."""
+    """Sends shared-file bundles (`merged.mg`) to agents, and tracks the agents whose transfers keep failing."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._turns = asyncio.Semaphore(MAX_AT_ONCE)
+        self._burst_slots = asyncio.Semaphore(MAX_CONCURRENT_BURSTS)
         self._attempts: dict[str, _Attempts] = {}
 
-    def arrived(self, identity: str) -> None:
-        """The agent reports the current bundle."""
-        self._attempts.pop(identity, None)
+    def confirm_delivery(self, agent_id: str) -> None:
+        """Forget an agent's transfer attempts, because it has reported the checksum of the current bundle."""
+        self._attempts.pop(agent_id, None)
 
     def problems(self, now: float) -> list[str]:
-        """The texts for the node's status."""
+        """Return a status message that lists the agents whose bundle transfers keep failing, if there are any."""
         failing = sorted(
             identity
             for identity, attempts in self._attempts.items()
-            if attempts.count >= FAILING_AFTER and now - attempts.began_at < FAILING_SHOWN_FOR_S
+            if attempts.count >= MIN_ATTEMPTS_TO_REPORT and now - attempts.began_at < FAILURE_REPORT_S
         )
         if not failing:
             return []
         names = ", ".join(failing[:MAX_NAMED]) + (", ..." if len(failing) > MAX_NAMED else "")
         return [f"group files keep failing to reach agents {names}: check their links, disks and logs"]
 
-    async def push(self, peer: Peer, identity: str, bundle: GroupBundle) -> bool:
-        """True when the whole bundle was sent. The caller sets `peer.transfer`; it is cleared here."""
-        attempts = self._attempts.get(identity)
+    async def push_bundle(self, peer: Peer, agent_id: str, bundle: GroupBundle) -> bool:
+        """Send a group's bundle (`merged.mg`) to an agent, and return True if all of it was sent.
+
+        The caller sets `peer.transfer`; this method clears it.
+        """
+        attempts = self._attempts.get(agent_id)
         if attempts is None or attempts.md5 != bundle.md5:
-            attempts = self._attempts[identity] = _Attempts(bundle.md5)
+            attempts = self._attempts[agent_id] = _Attempts(bundle.md5)
         if attempts.may_be_under_way and peer.session.messages.bundle_part is None:  # else its end was lost
             attempts.may_be_under_way, peer.transfer = False, None
             return True
         attempts.count += 1
         attempts.began_at, attempts.had_to_wait = self._clock.monotonic(), False
         try:
-            peer.pace(is_on=True)
+            peer.set_pacing(is_on=True)
             is_whole = await self._send_bundle(peer, attempts, await bundle.read())
         except GarrisonError as error:
             log.debug("Bundle %s cannot be read now: %s", bundle.md5, error)
             is_whole = False
         finally:
             peer.transfer = None
-            peer.pace(is_on=False)
+            peer.set_pacing(is_on=False)
         attempts.may_be_under_way = is_whole and attempts.had_to_wait
         if not is_whole and not peer.session.closed:
-            log.warning("(1246): Unable to send file '%s' to agent ID '%s'.", NAME, identity)
+            log.warning("(1246): Unable to send file '%s' to agent ID '%s'.", BUNDLE_FILE_NAME, agent_id)
         return is_whole
 
     async def _send_bundle(self, peer: Peer, attempts: _Attempts, data: bytes) -> bool:
         part, peer.session.messages.bundle_part = peer.session.messages.bundle_part, None
         offset = part[1] if part is not None and part[0] == attempts.md5 and part[1] <= len(data) else 0
-        name = control.resumed_name(NAME, offset) if offset else NAME
-        if not await self._send_message(peer, attempts, control.encode_file_begin(attempts.md5, name)):
+        name = control.format_resumed_file_name(BUNDLE_FILE_NAME, offset) if offset else BUNDLE_FILE_NAME
+        if not await self._send_when_not_congested(
+            peer, attempts, control.encode_file_begin(attempts.md5, name)
+        ):
             return False
-        chunks = iter(merged.bundle_chunks(data[offset:]))
+        chunks = iter(merged.split_bundle_into_chunks(data[offset:]))
         until_pause = UDP_FIRST_CHUNKS
-        while burst := list(islice(chunks, min(BURST, until_pause) if peer.is_udp else BURST)):
-            async with self._turns:
-                left = _send_burst(peer, burst)
+        while burst := list(islice(chunks, min(BURST_CHUNKS, until_pause) if peer.is_udp else BURST_CHUNKS)):
+            async with self._burst_slots:
+                left = _send_chunks_until_congested(peer, burst)
                 await asyncio.sleep(0)
             for chunk in left:
-                if not await self._send_message(peer, attempts, chunk):
+                if not await self._send_when_not_congested(peer, attempts, chunk):
                     return False
             until_pause -= len(burst)
             if peer.is_udp and until_pause == 0:
                 until_pause = UDP_NEXT_CHUNKS
                 await self._clock.sleep(UDP_PAUSE_S)
-        return await self._send_message(peer, attempts, control.FILE_END)
+        return await self._send_when_not_congested(peer, attempts, control.FILE_END)
 
-    async def _send_message(self, peer: Peer, attempts: _Attempts, message: bytes) -> bool:
-        """Sends a message as soon as the link takes it; False after `MAX_STALL_S` without progress."""
-        if not peer.session.closed and (congestion := peer.congestion()) is not None:
+    async def _send_when_not_congested(self, peer: Peer, attempts: _Attempts, message: bytes) -> bool:
+        """Send a message once the connection is not congested.
+
+        Return False if the connection closes, or after `MAX_STALL_S` without progress.
+        """
+        if not peer.session.closed and (congestion := peer.congestion_waiter()) is not None:
             attempts.had_to_wait = True
-            if await first_of(congestion, self._clock.sleep(MAX_STALL_S)) is not congestion:
+            if await wait_for_first(congestion, self._clock.sleep(MAX_STALL_S)) is not congestion:
                 return False
         return not peer.session.closed and peer.send(message)
 
 
-def _send_burst(peer: Peer, burst: list[bytes]) -> list[bytes]:
-    """Sends chunks until the link is congested, and returns the remaining ones."""
+def _send_chunks_until_congested(peer: Peer, burst: list[bytes]) -> list[bytes]:
+    """Send bundle chunks until the connection is congested or a send fails, and return the unsent chunks."""
     for place, chunk in enumerate(burst):
-        if peer.congestion() is not None or not peer.send(chunk):
+        if peer.congestion_waiter() is not None or not peer.send(chunk):
             return burst[place:]
     return []

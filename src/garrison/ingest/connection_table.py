@@ -1,4 +1,4 @@
-"""The one connection of each agent on this node. Pure.
+"""Maps each agent to its only connection on this node. Pure.
 
 A second connection of an agent is refused while the first one is alive. It replaces a first one that was silent for
 longer than the overtake time. It also replaces a UDP peer at once, because a UDP agent uses a new source port each time
@@ -23,7 +23,7 @@ H = TypeVar("H", bound=ConnectionHolder)
 
 
 class ConnectionTable(Generic[H]):
-    """Agent id -> its connection."""
+    """Maps each agent id to the agent's current connection."""
 
     def __init__(self, overtake_s: float) -> None:
         self._overtake_s = overtake_s
@@ -32,35 +32,41 @@ class ConnectionTable(Generic[H]):
     def __len__(self) -> int:
         return len(self._holders)
 
-    def holder(self, identity: str) -> H | None:
-        """The agent's connection."""
-        return self._holders.get(identity)
+    def get_connection(self, agent_id: str) -> H | None:
+        """Return the agent's current connection, or None."""
+        return self._holders.get(agent_id)
 
-    def holders(self) -> list[tuple[str, H]]:
-        """All agents with their connections."""
+    def list_connections(self) -> list[tuple[str, H]]:
+        """Return all pairs of agent id and connection."""
         return list(self._holders.items())
 
-    def enter(self, identity: str, newcomer: H, now: float) -> tuple[bool, H | None]:
-        """Returns whether `newcomer` is accepted, and the old connection that it replaces."""
-        old = self._holders.get(identity)
-        if old is None or old is newcomer:
-            self._holders[identity] = newcomer
+    def try_register(self, agent_id: str, connection: H, now: float) -> tuple[bool, H | None]:
+        """Register an agent's new connection, unless its old one is alive.
+
+        Return a pair: whether the new connection was accepted, and the replaced connection or None.
+        """
+        old = self._holders.get(agent_id)
+        if old is None or old is connection:
+            self._holders[agent_id] = connection
             return True, None
-        if not self.is_stale(identity, now):
+        if not self.can_replace_connection(agent_id, now):
             return False, None
-        self._holders[identity] = newcomer
+        self._holders[agent_id] = connection
         return True, old
 
-    def is_stale(self, identity: str, now: float) -> bool:
-        """True when a new connection of the agent would be accepted."""
-        old = self._holders.get(identity)
+    def can_replace_connection(self, agent_id: str, now: float) -> bool:
+        """Return True if a new connection of the agent would be accepted.
+
+        That requires that its current connection is absent, uses UDP, or has been silent for too long.
+        """
+        old = self._holders.get(agent_id)
         if old is None or old.is_udp:
             return True
         return bool(self._overtake_s and now - old.last_valid_at > self._overtake_s)
 
-    def leave(self, identity: str, holder: H) -> bool:
-        """Removes the connection. False when it was not the agent's."""
-        if self._holders.get(identity) is holder:
-            del self._holders[identity]
+    def unregister(self, agent_id: str, connection: H) -> bool:
+        """Remove an agent's connection from the table. Return False if it was not the agent's current connection."""
+        if self._holders.get(agent_id) is connection:
+            del self._holders[agent_id]
             return True
         return False

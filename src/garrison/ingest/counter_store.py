@@ -1,9 +1,11 @@
-"""Message counters that survive restarts: those of this node, and those of agents where they are checked.
+"""Persists the message counters of the agent protocol across restarts.
 
-The reference writes its file after every message that it sends. This node reserves a block of counters at a time: the
+It stores the counters of this node's sent messages and, if replay checks are enabled, those of the agents.
+
+Wazuh writes its counter file after every message that it sends. This node reserves a block of counters at a time: the
 file holds the last pair of the block, so that a node that crashes continues after it. Counters may skip but never repeat.
-The pairs of agents are written each second. The processes of one node share the files: each reserves its own blocks under
-a lock.
+The agents' counters are written once per second. The processes of one node share the files: each reserves its own
+blocks under a lock.
 Source: docs/protocol/agent-channel.md 3.6.
 """
 
@@ -22,17 +24,20 @@ from garrison.ingest.connection_table import ConnectionTable
 from garrison.ingest.tcp_peer import Peer
 from garrison.wire.counters import LOCAL_END, START, WRAP, Counters, decode_counters, encode_counters
 
-BLOCK = 2000
-"""Messages between two writes of the file."""
+COUNTER_BLOCK_SIZE = 2000
+"""Number of message counters that one write of the counter file reserves."""
 
-MAX_WRITTEN_AT_ONCE = 200
-"""Files written each second, about 10 ms."""
+MAX_FILES_PER_FLUSH = 200
+"""Maximum number of counter files that are written each second, which takes about 10 ms."""
 
 log = logging.getLogger(__name__)
 
 
 class CounterStore:
-    """The counters of sent messages. With `is_shared` other processes reserve blocks in the same file."""
+    """Issues and persists the counters for the messages that this node sends to agents.
+
+    With `is_shared`, other processes reserve blocks of counters in the same file.
+    """
 
     def __init__(self, path: Path, *, is_shared: bool = False) -> None:
         self._path = path
@@ -41,15 +46,21 @@ class CounterStore:
         self._end = self._pair
         self._left = 0
 
-    def begin_session(self) -> None:
-        """Makes the next pair higher than every pair that another process may have sent to the new agent."""
+    def skip_counters_of_other_processes(self) -> None:
+        """Ensure that the next message counters are higher than any that another process of this node has used.
+
+        Call this when an agent connects, because that process may have served the agent before.
+        """
         if self._is_shared and self._left and self._load_counters() != self._end:
             self._left = 0
 
-    def next(self) -> Counters:
-        """The next pair. Reserves a new block on disk when the last one is used up."""
+    def next_counters(self) -> Counters:
+        """Return the (global, local) counter pair for the next sent message.
+
+        Reserve a new block on disk when the last one is used up.
+        """
         if self._left == 0:
-            self._reserve_block()
+            self._reserve_counter_block()
         self._left -= 1
         self._pair = self._pair.next()
         return self._pair
@@ -57,8 +68,8 @@ class CounterStore:
     def _load_counters(self) -> Counters:
         return _read_counters(self._path) or START
 
-    def _reserve_block(self) -> None:
-        self._left = BLOCK
+    def _reserve_counter_block(self) -> None:
+        self._left = COUNTER_BLOCK_SIZE
         if not self._is_shared:
             self._end = _counters_after_block(self._pair)
             _write_counters(self._path, self._end)
@@ -70,14 +81,17 @@ class CounterStore:
 
 
 def _counters_after_block(pair: Counters) -> Counters:
-    """The pair after BLOCK calls of `next`."""
-    steps = pair.local + BLOCK - 1
+    """Return the counter pair that is COUNTER_BLOCK_SIZE messages after `pair`."""
+    steps = pair.local + COUNTER_BLOCK_SIZE - 1
     return Counters((pair.global_ + steps // LOCAL_END) % WRAP, steps % LOCAL_END + 1)
 
 
 @contextlib.contextmanager
 def _lock_counter_file(path: Path) -> Iterator[None]:
-    """Keeps other processes from reserving a block. An error is logged, and the block is reserved without a lock."""
+    """Lock the counter file against other processes.
+
+    If the lock file cannot be opened, log an error and continue without a lock.
+    """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         descriptor = os.open(
@@ -94,10 +108,12 @@ def _lock_counter_file(path: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-class ReceivedStore:
-    """The last pair of each agent, so that `remoted.verify_msg_id` finds repeated messages on any connection.
+class ReceivedCounterStore:
+    """Stores the last message counters of each agent, so that `remoted.verify_msg_id` detects replayed messages on any
+    connection.
 
-    With `is_shared` other processes serve the same agents at other times.
+    With `is_shared`, other processes of the node also write these counters, because an agent may reconnect to any of
+    them.
     """
 
     def __init__(self, folder: Path, *, is_shared: bool = False) -> None:
@@ -106,37 +122,37 @@ class ReceivedStore:
         self._pairs: dict[str, Counters] = {}
         self._unwritten: set[str] = set()
 
-    def last(self, identity: str) -> Counters | None:
-        """The agent's last pair; None before its first message."""
-        if self._is_shared and (written := _read_counters(self._folder / identity)) is not None:
-            self._pairs[identity] = max(written, self._pairs.get(identity, written))
-        elif identity not in self._pairs and (pair := _read_counters(self._folder / identity)) is not None:
-            self._pairs[identity] = pair
-        return self._pairs.get(identity)
+    def last_counters(self, agent_id: str) -> Counters | None:
+        """Return the counters of the agent's last message, or None before its first message."""
+        if self._is_shared and (written := _read_counters(self._folder / agent_id)) is not None:
+            self._pairs[agent_id] = max(written, self._pairs.get(agent_id, written))
+        elif agent_id not in self._pairs and (pair := _read_counters(self._folder / agent_id)) is not None:
+            self._pairs[agent_id] = pair
+        return self._pairs.get(agent_id)
 
-    def note(self, identity: str, pair: Counters) -> None:
-        """Remembers the pair of a message."""
-        if self._pairs.get(identity) != pair:
-            self._pairs[identity] = pair
-            self._unwritten.add(identity)
+    def record_counters(self, agent_id: str, counters: Counters) -> None:
+        """Record the counters of an agent's message, for the next `flush`."""
+        if self._pairs.get(agent_id) != counters:
+            self._pairs[agent_id] = counters
+            self._unwritten.add(agent_id)
 
-    def record_highest(self, identity: str, pair: Counters) -> None:
-        """Remembers the pair unless a higher one is known, for example from another process."""
-        self.note(identity, max(pair, self._pairs.get(identity, pair)))
+    def record_counters_if_higher(self, agent_id: str, counters: Counters) -> None:
+        """Record an agent's message counters, unless higher ones are known, for example from another process."""
+        self.record_counters(agent_id, max(counters, self._pairs.get(agent_id, counters)))
 
-    def forget(self, identity: str) -> None:
-        """Deletes the pair of a removed agent, because its id may be used again with a new key."""
-        self._pairs.pop(identity, None)
-        self._unwritten.discard(identity)
-        path = self._folder / identity
+    def delete_counters(self, agent_id: str) -> None:
+        """Delete the counters of a removed agent, because its id may be used again with a new key."""
+        self._pairs.pop(agent_id, None)
+        self._unwritten.discard(agent_id)
+        path = self._folder / agent_id
         try:
             path.unlink(missing_ok=True)
         except OSError as error:  # the caller follows the registry, which must go on
             log.error("%s cannot be deleted: %s", path, error.strerror)
 
-    def flush(self, maximum: int | None = None) -> None:
-        """Writes at most `maximum` of the pairs that changed."""
-        written = list(islice(self._unwritten, maximum))
+    def flush(self, max_agents: int | None = None) -> None:
+        """Write the changed counters of at most `max_agents` agents to disk."""
+        written = list(islice(self._unwritten, max_agents))
         self._unwritten.difference_update(written)
         for identity in written:
             if (pair := self._pairs.get(identity)) is not None:
@@ -144,52 +160,58 @@ class ReceivedStore:
 
 
 class AgentCounters:
-    """The last pair of each agent: from its connection here, else from disk. `store` is None where none are checked."""
+    """Tracks the last message counters of each agent, from its live connection or from disk.
+
+    `store` is None if counters are not checked.
+    """
 
     def __init__(
-        self, store: ReceivedStore | None, connections: ConnectionTable[Peer], *, is_each_checked: bool
+        self, store: ReceivedCounterStore | None, connections: ConnectionTable[Peer], *, is_each_checked: bool
     ) -> None:
         self._store = store
         self._connections = connections
         self._is_each_checked = is_each_checked
 
-    def last(self, identity: str) -> Counters | None:
-        """The agent's last pair; None where counters are not checked."""
+    def last_counters(self, agent_id: str) -> Counters | None:
+        """Return the counters of the agent's last message, or None if they are unknown or counters are not checked."""
         if self._store is None:
             return None
-        if (peer := self._connections.holder(identity)) is not None:
-            self.note(peer)
-        return self._store.last(identity)
+        if (peer := self._connections.get_connection(agent_id)) is not None:
+            self.record_counters_of_connection(peer)
+        return self._store.last_counters(agent_id)
 
-    def note(self, peer: Peer) -> None:
-        """Remembers the last pair that came on this connection."""
+    def record_counters_of_connection(self, peer: Peer) -> None:
+        """Record the counters of the last message that arrived on this connection."""
         session = peer.session
         if session.agent is not None and session.counters is not None:
             self.record_counters(session.agent.id, session.counters)
 
-    def record_counters(self, identity: str, pair: Counters) -> None:
-        """Remembers a pair that the agent sent here or to another process of this node."""
+    def record_counters(self, agent_id: str, counters: Counters) -> None:
+        """Record message counters that the agent sent to this or another process of this node."""
         if self._store is not None:
-            self._store.record_highest(identity, pair)
+            self._store.record_counters_if_higher(agent_id, counters)
 
-    def forget(self, identity: str) -> None:
-        """Deletes the pair of an agent that was removed."""
+    def delete_counters(self, agent_id: str) -> None:
+        """Delete the stored message counters of a removed agent."""
         if self._store is not None:
-            self._store.forget(identity)
+            self._store.delete_counters(agent_id)
 
     def flush(self) -> None:
-        """Writes the pairs of agents that left, and of all agents where each message is checked."""
+        """Write the agents' changed message counters to disk.
+
+        The counters of live connections are included only if every message is checked for replay.
+        """
         if self._store is None:
             return
         if self._is_each_checked:
-            for _, peer in self._connections.holders():
-                self.note(peer)
+            for _, peer in self._connections.list_connections():
+                self.record_counters_of_connection(peer)
             self._store.flush()
         else:
-            self._store.flush(MAX_WRITTEN_AT_ONCE)
+            self._store.flush(MAX_FILES_PER_FLUSH)
 
     def flush_all(self) -> None:
-        """Writes every pair that changed."""
+        """Write all changed message counters to disk."""
         if self._store is not None:
             self._store.flush()
 

@@ -12,7 +12,7 @@ import logging
 from collections import OrderedDict
 
 from garrison.core.log import ProgramAdapter
-from garrison.ingest.agent_requests import Requests
+from garrison.ingest.agent_requests import AgentRequests
 from garrison.ingest.connection_checks import ConnectionChecks
 from garrison.ingest.connection_table import ConnectionTable
 from garrison.ingest.counter_store import AgentCounters
@@ -26,24 +26,29 @@ from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
 from garrison.registry.model import Agent
 from garrison.wire import control, receipts
 
-ENDING = "this node ends"
+NODE_STOPPING_REASON = "this node ends"
 
-LINGER_FOR_S = 5.0
+LINGER_S = 5.0
 """Time for a peer to receive the last message before its connection is aborted."""
 
-END_WITHIN_S = 10.0
-"""Longest time that a server reads while it ends."""
+SHUTDOWN_DRAIN_TIMEOUT_S = 10.0
+"""Maximum time for which the server reads the agents' remaining data during shutdown."""
 
-CHECK_AT_END_S = 0.01
+SHUTDOWN_POLL_S = 0.01
 MAX_QUIET_CHECKS = 100
-"""An agent that sends nothing during so many checks has sent everything: it closes within a round trip of our end of
-the connection."""
+"""Number of consecutive polls without data after which the agents count as having sent everything.
+
+An agent closes within one round trip after our half-close.
+"""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class AgentHandover:
-    """The open connections, and the reasons why agents are not served here."""
+    """Closes agent connections without losing data, and moves agents to other nodes.
+
+    It also tracks the reasons why this node accepts no agents.
+    """
 
     def __init__(
         self,
@@ -54,7 +59,7 @@ class AgentHandover:
         counters: AgentCounters,
         reports: StatusReporter,
         intake: EventIntake,
-        requests: Requests,
+        requests: AgentRequests,
     ) -> None:
         self._host = host
         self._deps = deps
@@ -65,59 +70,65 @@ class AgentHandover:
         self._intake = intake
         self._draining: DrainingConnections[Peer] = DrainingConnections()
         self._moved: set[Peer] = set()
-        """Connections of agents that were asked to connect elsewhere: they count as disconnected from their end on."""
+        """Connections of agents that were asked to connect elsewhere.
+
+        These agents count as disconnected as soon as their connection ends.
+        """
         self._lingering: OrderedDict[TcpPeer, float] = OrderedDict()
-        self.checks = ConnectionChecks(requests, deps.clock, self._end_dead_connection)
+        self.checks = ConnectionChecks(requests, deps.clock, self._close_dead_connection)
         self.redirected = RedirectedAgents()
-        self.reasons: set[str] = set()
-        """Reasons why this node takes no agents now."""
+        self.refusal_reasons: set[str] = set()
+        """The reasons why this node accepts no agents now."""
         self.peers: set[TcpPeer] = set()
         """All open TCP connections."""
 
     # -- all agents ---------------------------------------------------------------------------------------------
 
-    def hand_over(self, reason: str) -> None:
-        """Sends all agents to other nodes, and takes none until `take_agents` with the same reason."""
-        if reason in self.reasons:
+    def hand_over_all_agents(self, reason: str) -> None:
+        """Send all agents to other nodes, and accept none until `resume_accepting` is called with the same reason."""
+        if reason in self.refusal_reasons:
             return
-        self.reasons.add(reason)
+        self.refusal_reasons.add(reason)
         log.warning("Agents are handed over to other nodes, and none are taken: %s.", reason)
-        self.end_all()
+        self.disconnect_all()
 
-    def end_all(self) -> None:
-        """Tells every agent to connect anew, and ends all connections as `end` does."""
-        for _, holder in self._connections.holders():
+    def disconnect_all(self) -> None:
+        """Ask every agent to reconnect, close the listening sockets, and drain and close all connections."""
+        for _, holder in self._connections.list_connections():
             if not holder.session.messages.has_receipts:
-                holder.send(self._order_to_leave(holder))
+                holder.send(self._choose_disconnect_message(holder))
         self._port.close()
-        by_datagram = [holder for _, holder in self._connections.holders() if holder.is_udp]
+        by_datagram = [holder for _, holder in self._connections.list_connections() if holder.is_udp]
         for peer in (*self.peers, *by_datagram):
-            self.end(peer)
+            self.drain_and_close(peer)
 
     def refuse_new_agents(self, reason: str) -> None:
-        """Takes no new agents until `take_agents` with the same reason. Connected agents stay."""
-        if reason in self.reasons:
+        """Accept no new agents until `resume_accepting` is called with the same reason. Connected agents stay."""
+        if reason in self.refusal_reasons:
             return
-        self.reasons.add(reason)
+        self.refusal_reasons.add(reason)
         log.warning("No more agents are taken: %s.", reason)
         self._port.stop_accepting()
 
-    def take_agents(self, reason: str) -> None:
-        """Removes a reason. When none is left, agents are taken again."""
-        if reason in self.reasons:
-            self.reasons.discard(reason)
-            if not self.reasons:
+    def resume_accepting(self, reason: str) -> None:
+        """Remove one reason for refusing agents. When no reason is left, this node accepts agents again."""
+        if reason in self.refusal_reasons:
+            self.refusal_reasons.discard(reason)
+            if not self.refusal_reasons:
                 log.info("Agents are taken again.")
 
-    async def read_to_the_end(self) -> None:
-        """Returns once every agent has closed its connection, or the remaining agents send nothing more."""
-        ends_at = asyncio.get_running_loop().time() + END_WITHIN_S
+    async def wait_until_drained(self) -> None:
+        """Wait until every agent has closed its connection or has stopped sending data.
+
+        Give up after SHUTDOWN_DRAIN_TIMEOUT_S.
+        """
+        ends_at = asyncio.get_running_loop().time() + SHUTDOWN_DRAIN_TIMEOUT_S
         intake = self._intake
         reads, quiet_checks = intake.reads, 0
         while any(peer.session.is_greeted for peer in self.peers) and quiet_checks < MAX_QUIET_CHECKS:
-            await asyncio.sleep(CHECK_AT_END_S)
+            await asyncio.sleep(SHUTDOWN_POLL_S)
             is_quiet = intake.reads == reads and not any(
-                intake.is_unread(peer) or intake.is_busy(peer) for peer in self.peers
+                intake.is_throttled(peer) or intake.has_pending_messages(peer) for peer in self.peers
             )
             reads, quiet_checks = intake.reads, quiet_checks + 1 if is_quiet else 0
             if asyncio.get_running_loop().time() >= ends_at:
@@ -125,7 +136,7 @@ class AgentHandover:
                 return
 
     async def close_all(self) -> None:
-        """Closes every connection, and aborts those that stay open."""
+        """Close every agent connection, and abort those that stay open."""
         for peer in list(self.peers):
             peer.close()
         for _ in range(100):
@@ -137,152 +148,179 @@ class AgentHandover:
 
     # -- one agent ----------------------------------------------------------------------------------------------
 
-    def move(self, identity: str, refused_for_s: float) -> bool:
-        """Asks the agent to connect elsewhere, and refuses it here for this time. True when it is connected here."""
+    def move_agent(self, agent_id: str, refused_for_s: float) -> bool:
+        """Ask an agent to connect to another node, and refuse it here for `refused_for_s`.
+
+        Return True if the agent was connected to this node.
+        """
         now = self._host.now()
         if refused_for_s > 0:
-            self.redirected.refuse_agent(identity, now + refused_for_s)
-        peer = self._connections.holder(identity)
+            self.redirected.refuse_agent(agent_id, now + refused_for_s)
+        peer = self._connections.get_connection(agent_id)
         if peer is None:
             return False
         self._moved.add(peer)
-        if self._draining.ask(peer, now) and peer.session.is_greeted:
+        if self._draining.start_draining(peer, now) and peer.session.is_greeted:
             peer.send(control.FORCE_RECONNECT)
         return True
 
-    def departing(self) -> int:
-        """Number of connections that are still read although their agents were asked to leave."""
+    def count_draining_connections(self) -> int:
+        """Return the number of connections that are still being drained after their agents were asked to leave."""
         return len(self._draining)
 
-    def release(self, identity: str) -> bool:
-        """True when another node may serve the agent; False while it has a fresh connection here.
+    def try_release_agent(self, agent_id: str) -> bool:
+        """Release an agent so that another node may serve it, and return True.
 
-        The connection is checked then. When it was cut, the answer is True some seconds later.
+        Return False while the agent has a recently active connection here.
+
+        That connection then gets a liveness check. If it is dead, a call some seconds later returns True.
         """
-        self.free_draining(identity)
-        peer = self._connections.holder(identity)
+        self.unregister_if_draining(agent_id)
+        peer = self._connections.get_connection(agent_id)
         if peer is None:
             return True
-        if not self._connections.is_stale(identity, self._host.now()):
-            if peer.session.is_greeted:  # the first message of a handshake must be its answer
-                self.checks.check(identity, peer)
+        if not self._connections.can_replace_connection(agent_id, self._host.now()):
+            if peer.session.is_greeted:  # the first message of a handshake must be the response to the hello
+                self.checks.start_liveness_check(agent_id, peer)
             return False
-        self._unregister_connection(identity, peer)
-        self.end(peer)
+        self._unregister_connection(agent_id, peer)
+        self.drain_and_close(peer)
         return True
 
-    def served_elsewhere(self, identity: str, node: str) -> None:
-        """Ends the agent's connection here, because another node has a later one.
+    def close_superseded_connection(self, agent_id: str, node: str) -> None:
+        """Close the agent's connection here, because `node` has a newer connection of the same agent.
 
-        Two nodes accept one agent when neither could ask the other: its host has two connections, or two hosts have the
-        same key.
+        Two nodes can both accept an agent while they cannot reach each other. Then either one host has two connections,
+        or two hosts share a key.
         """
-        self.free_draining(identity)
-        peer = self._connections.holder(identity)
+        self.unregister_if_draining(agent_id)
+        peer = self._connections.get_connection(agent_id)
         if peer is None or not peer.session.is_greeted:
             return
-        log.warning("Agent '%s' is connected to %s as well: its connection here is ended.", identity, node)
-        self._unregister_connection(identity, peer)
-        self.end(peer)
+        log.warning("Agent '%s' is connected to %s as well: its connection here is ended.", agent_id, node)
+        self._unregister_connection(agent_id, peer)
+        self.drain_and_close(peer)
 
-    def agent_changed(self, agent: Agent) -> None:
-        """Disconnects an agent that was removed from the registry or has another key there."""
-        peer = self._connections.holder(agent.id)
-        known = peer.session.agent if peer is not None else None
-        if peer is not None and known is not None and (agent.removed or known.entry != agent.entry):
+    def disconnect_if_removed_or_rekeyed(self, agent: Agent) -> None:
+        """Disconnect an agent if it was removed from the registry or its key entry has changed.
+
+        For a removed agent, also delete its message counters.
+        """
+        peer = self._connections.get_connection(agent.id)
+        connected_agent = peer.session.agent if peer is not None else None
+        if (
+            peer is not None
+            and connected_agent is not None
+            and (agent.removed or connected_agent.entry != agent.entry)
+        ):
             log.info(
-                "Agent '%s' (%s) is disconnected: its entry was removed or changed.", known.name, known.id
+                "Agent '%s' (%s) is disconnected: its entry was removed or changed.",
+                connected_agent.name,
+                connected_agent.id,
             )
-            self.forget(peer)
+            self.remove_peer(peer)
             peer.close()
         if agent.removed:
-            self._counters.forget(agent.id)
+            self._counters.delete_counters(agent.id)
 
-    def free_draining(self, identity: str) -> None:
-        """Frees the place of an agent that was asked to leave: its old connection is only read to the end."""
-        holder = self._connections.holder(identity)
+    def unregister_if_draining(self, agent_id: str) -> None:
+        """Remove the agent's connection from the connection table if it is draining, so that the agent may connect
+        again.
+        """
+        holder = self._connections.get_connection(agent_id)
         if holder is not None and holder in self._draining:
-            self._unregister_connection(identity, holder)
+            self._unregister_connection(agent_id, holder)
 
     # -- one connection -----------------------------------------------------------------------------------------
 
-    def end(self, peer: Peer) -> None:
-        """Ends the connection after the data of a greeted agent was read."""
+    def drain_and_close(self, peer: Peer) -> None:
+        """Close a connection. The TCP connection of an admitted agent is drained first, so that its data is not lost."""
         if peer.is_udp or not peer.session.is_greeted:
             peer.close()
             if peer.is_udp:
-                self.forget(peer)
+                self.remove_peer(peer)
             return
-        self._draining.ask(peer, self._host.now())
+        self._draining.start_draining(peer, self._host.now())
         if peer.session.messages.has_receipts:
-            peer.send(self._order_to_leave(peer))  # the agent closes after its last receipt
+            peer.send(self._choose_disconnect_message(peer))  # the agent closes after its last receipt
         else:
             peer.half_close()
 
-    def _order_to_leave(self, peer: Peer) -> bytes:
-        is_restart = self.reasons == {ENDING} and peer.session.messages.has_heartbeats
+    def _choose_disconnect_message(self, peer: Peer) -> bytes:
+        is_restart = self.refusal_reasons == {NODE_STOPPING_REASON} and peer.session.messages.has_heartbeats
         return receipts.NODE_STOPS if is_restart else control.FORCE_RECONNECT
 
-    def linger(self, peer: TcpPeer) -> None:
-        """Aborts the connection after `LINGER_FOR_S` when the peer has not received everything by then."""
-        self._lingering.setdefault(peer, self._host.now() + LINGER_FOR_S)
+    def schedule_abort(self, peer: TcpPeer) -> None:
+        """Schedule the abort of a closing connection in `LINGER_S`, in case the peer never accepts the remaining data."""
+        self._lingering.setdefault(peer, self._host.now() + LINGER_S)
 
-    def expire(self, now: float) -> None:
-        """Aborts the connections whose time is over, and takes the next step of draining the others."""
+    def process_timeouts(self, now: float) -> None:
+        """Apply the timeouts of connections that are being closed.
+
+        Abort those that have lingered too long, and half-close or close the draining connections that are due.
+        """
         while self._lingering and next(iter(self._lingering.values())) <= now:
             lingering, _ = self._lingering.popitem(last=False)
             lingering.abort()
         if self._port.datagrams is not None:
-            self._port.datagrams.sweep(now)
-            if self.reasons and not len(self._port.datagrams):
+            self._port.datagrams.expire_idle_peers(now)
+            if self.refusal_reasons and not len(self._port.datagrams):
                 self._port.close()  # no agent needs the socket, and only a closed port tells a balancer to pass it
-        self.redirected.forget_old(now)
-        for peer, step in self._draining.due(now, self._intake.is_busy, self._intake.is_unread):
+        self.redirected.remove_expired_refusals(now)
+        for peer, step in self._draining.pop_due_close_actions(
+            now, self._intake.has_pending_messages, self._intake.is_throttled
+        ):
             if step is DepartureStep.HALF_CLOSE:
                 peer.half_close()
                 continue
             peer.close()
             if peer.is_udp:
-                self.forget(peer)
+                self.remove_peer(peer)
 
-    def lost(self, peer: Peer) -> None:
-        """Forgets a connection that is closed."""
+    def clean_up_closed_connection(self, peer: Peer) -> None:
+        """Remove all state of a closed connection."""
         if isinstance(peer, TcpPeer):
             self.peers.discard(peer)
             self._lingering.pop(peer, None)
-            self._refuse_over_budget_agent(peer)
-        self.forget(peer)
+            self._refuse_agent_over_rate_limit(peer)
+        self.remove_peer(peer)
 
-    def _refuse_over_budget_agent(self, peer: TcpPeer) -> None:
-        """Refuses an agent until its debt is paid, because the end of a connection processes all its data at once."""
+    def _refuse_agent_over_rate_limit(self, peer: TcpPeer) -> None:
+        """Refuse an agent that is over its rate limit until it is within the limit again.
+
+        Otherwise it could bypass the limit by reconnecting, because a closed connection's data is processed at once.
+        """
         agent, now = peer.session.agent, self._host.now()
-        if agent is not None and (debt_s := self._intake.budgets.debt_s(agent.id, now)) > BURST_S:
+        if (
+            agent is not None
+            and (debt_s := self._intake.budgets.seconds_until_within_budget(agent.id, now)) > BURST_S
+        ):
             self.redirected.refuse_agent(agent.id, now + debt_s - BURST_S)
 
-    def forget(self, peer: Peer) -> None:
-        """Drops the connection's state, and frees its agent's place."""
-        self._intake.forget(peer)
-        self._draining.leave(peer)
+    def remove_peer(self, peer: Peer) -> None:
+        """Drop a connection's state, and remove it from the connection table."""
+        self._intake.remove_peer(peer)
+        self._draining.remove(peer)
         if peer.session.agent is not None:
             self._unregister_connection(peer.session.agent.id, peer)
         self._moved.discard(peer)
 
-    def _unregister_connection(self, identity: str, peer: Peer) -> None:
-        """Frees the agent's place, if `peer` has it."""
-        if not self._connections.leave(identity, peer):
+    def _unregister_connection(self, agent_id: str, peer: Peer) -> None:
+        """If `peer` is the agent's current connection, remove it from the connection table and report the disconnect."""
+        if not self._connections.unregister(agent_id, peer):
             return
-        self._counters.note(peer)
+        self._counters.record_counters_of_connection(peer)
         if peer.session.is_greeted:
             statuses = self._deps.statuses
             record = statuses.record_sent_away if peer in self._moved else statuses.record_lost
-            record(identity, self._reports.session_name(peer))
+            record(agent_id, self._reports.session_name(peer))
         if self._deps.claims is not None:
-            self._deps.claims.left(identity, self._counters.last(identity))
+            self._deps.claims.release_claim(agent_id, self._counters.last_counters(agent_id))
 
-    def _end_dead_connection(self, identity: str, peer: Peer) -> None:
-        """Ends a connection that was cut, so that the agent can connect anew."""
-        if self._connections.holder(identity) is peer:
-            text = f"The connection of agent '{identity}' from {peer.source} was cut: it may connect anew."
-            self._host.log_line(peer.source, logging.INFO, text)
-            self._unregister_connection(identity, peer)
-            self.end(peer)
+    def _close_dead_connection(self, agent_id: str, peer: Peer) -> None:
+        """Close a connection that failed its liveness check, so that the agent can reconnect."""
+        if self._connections.get_connection(agent_id) is peer:
+            text = f"The connection of agent '{agent_id}' from {peer.source} was cut: it may connect anew."
+            self._host.log_rate_limited(peer.source, logging.INFO, text)
+            self._unregister_connection(agent_id, peer)
+            self.drain_and_close(peer)

@@ -1,10 +1,10 @@
-"""Takes the data that agents send, and passes their events to the node.
+"""Receives the data that agents send, and passes their events to the node's event sink, with backpressure.
 
-    receive ──▶ process_received ──▶ the session ──▶ deliver ──▶ pass_on ──▶ EventSink
+    receive ──▶ process_received ──▶ the session ──▶ buffer_events ──▶ flush_events ──▶ EventSink
 
 Reads are collected for some milliseconds and processed together. When the node has no room for more events, the
 connections that sent them are not read until there is room again. While the event journal is full, no connection is
-read. An agent over its budget waits alone.
+read. An agent that exceeds its rate limit is paused without affecting other agents.
 """
 
 from __future__ import annotations
@@ -13,49 +13,57 @@ import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from garrison.core.clock import finish_alarm
+from garrison.core.clock import resolve_timer
 from garrison.core.limits.scheduler import FairScheduler
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import TaskSet, first_of
+from garrison.core.tasks import TaskSet, wait_for_first
 from garrison.ingest.ports import AgentEvent, AgentServerDependencies
 from garrison.ingest.receipts import EventReceipts
 from garrison.ingest.sender_budgets import SenderBudgets
 from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
-from garrison.ingest.wal import MAX_DATAGRAM_BYTES, WriteAheadLog
+from garrison.ingest.wal import MAX_UNRELEASED_BYTES_FOR_UDP, WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
 
 MAX_FULL_S = 10.0
-"""Time without room for events until agents are handed over."""
+"""Time for which the event queue may be full before agents are handed over to other nodes."""
 
-GATHER_FOR_S = 0.025
-"""Reads are collected for this time."""
+READ_BATCH_S = 0.025
+"""Socket reads are collected for this time and then processed together."""
 
-MAX_GATHERED = 512
-"""Peers or events that are processed together."""
+MAX_BATCH_SIZE = 512
+"""Maximum number of peers or events that are processed together."""
 
 MAX_RECEIVED_BYTES = 1 << 20
-"""Data that waits to be processed."""
+"""Maximum size of the received data that waits to be processed."""
 
 MAX_UDP_OVERFLOW_BYTES = 16 << 20
-"""Events over UDP that are still taken without room, because their agents cannot be slowed down. It covers MAX_FULL_S
-at 2,500 events a second."""
+"""Maximum total size of the UDP events that are still accepted while the event queue is full.
+
+This buffer exists because UDP agents cannot be slowed down.
+
+The buffer lasts for MAX_FULL_S at 2,500 events a second.
+"""
 
 EVENT_OVERHEAD_BYTES = 512
-"""Memory of an event beside its text."""
+"""Estimated memory use of an event in addition to its text."""
 
-HEARTBEAT_EVERY_S = 1.5
-"""The shortest time between two heartbeats to an agent that waits. Such an agent leaves after six seconds without one."""
+HEARTBEAT_INTERVAL_S = 1.5
+"""Minimum time between two heartbeats to an agent whose data is not being read.
+
+Such an agent disconnects after six seconds without a heartbeat.
+"""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class EventIntake:
-    """Everything between the sockets of agents and the node's event sink.
+    """Moves events from the sockets of agents to the node's event sink, with batching, fair scheduling and
+    backpressure.
 
-    `on_overload` is called when there was no room for `MAX_FULL_S`, `on_recovery` each time there is room again.
-    `peers` returns all TCP connections.
+    `on_overload` is called when the event queue or journal has been full for `MAX_FULL_S`. `on_recovery` is called
+    whenever there is room again. `peers` returns all TCP connections.
     """
 
     def __init__(
@@ -86,20 +94,22 @@ class EventIntake:
         self._received: dict[TcpPeer, list[bytes]] = {}
         self._received_at = 0.0
         self.receipts = (
-            EventReceipts(deps.journal, deps.after_written, self._schedule_round) if deps.journal else None
+            EventReceipts(deps.journal, deps.after_written, self._schedule_backlog_processing)
+            if deps.journal
+            else None
         )
         self._received_bytes = 0
         self._received_frames = 0
         self._events: list[AgentEvent] = []
         self._senders: set[Peer] = set()
         """Peers that sent the events in `_events`."""
-        self._passed_on = 0
+        self._flushed_count = 0
         self._is_full = False
         self._overflow_bytes = 0
         self.paused: set[Peer] = set()
         """Peers that are not read because their events found no room."""
         self._slowed: dict[Peer, asyncio.Future[None]] = {}
-        """Peers that are over a budget, each with the alarm that ends its wait."""
+        """Peers that are over their rate limit, each with the timer that ends its wait."""
         self._has_budgets = True
         self._is_journal_full = False
         self._heartbeats_at = 0.0
@@ -109,83 +119,106 @@ class EventIntake:
     # -- data ---------------------------------------------------------------------------------------------------
 
     def receive(self, peer: TcpPeer, data: bytes) -> None:
-        """Keeps the data of a bound agent; `TcpPeer.process` gets it within `GATHER_FOR_S`."""
+        """Buffer data from the TCP connection of an authenticated agent.
+
+        The data is processed in a batch within `READ_BATCH_S`.
+        """
         if not self._received:
-            asyncio.get_running_loop().call_later(GATHER_FOR_S, self.process_received)
-            self._received_at = self._host.at()
-        envelopes = peer.session.split(data)
+            asyncio.get_running_loop().call_later(READ_BATCH_S, self.process_buffered_data)
+            self._received_at = self._host.unix_time()
+        envelopes = peer.session.split_frames(data)
         if envelopes and self.receipts is not None:
-            self.receipts.keep(peer, envelopes, self._received_at, is_gathered=peer in self._received)
-            self._pause_if_wal_full()
+            self.receipts.append_to_journal(
+                peer, envelopes, self._received_at, has_buffered_read=peer in self._received
+            )
+            self._pause_agents_if_journal_full()
         self._received.setdefault(peer, []).extend(envelopes)
         self.reads += 1
         self._received_frames += len(envelopes)
-        self._report_event_total()
+        self._report_received_event_count()
         self._received_bytes += len(data)
-        if len(self._received) >= MAX_GATHERED or self._received_bytes >= MAX_RECEIVED_BYTES:
-            self.process_received()
+        if len(self._received) >= MAX_BATCH_SIZE or self._received_bytes >= MAX_RECEIVED_BYTES:
+            self.process_buffered_data()
 
-    def keep_early(self, peer: Peer) -> None:
-        """Stores the messages that came before the connection was bound to its agent. Call this just before `bound`."""
-        if self.receipts is not None and (envelopes := peer.session.early_envelopes()):
-            self.receipts.keep(peer, envelopes, self._host.at())
-            self._pause_if_wal_full()
-            self._schedule_round()
+    def journal_messages_read_before_bind(self, peer: Peer) -> None:
+        """Write a connection's early messages to the event journal.
 
-    def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None:
-        """Stores a datagram with an event in the journal."""
+        These messages arrived before the connection was bound to its agent.
+
+        Call this just before `ChannelSession.on_bind_result`.
+        """
+        if self.receipts is not None and (envelopes := peer.session.list_messages_received_before_bind()):
+            self.receipts.append_to_journal(peer, envelopes, self._host.unix_time())
+            self._pause_agents_if_journal_full()
+            self._schedule_backlog_processing()
+
+    def journal_datagram(self, peer: Peer, envelope: bytes, received_at: float) -> None:
+        """Append a UDP event to the event journal, unless the peer's datagrams are being dropped."""
         if self.receipts is not None and not self._should_drop_datagrams(peer):
-            self.receipts.keep(peer, [envelope], at)
-            self._pause_if_wal_full()
+            self.receipts.append_to_journal(peer, [envelope], received_at)
+            self._pause_agents_if_journal_full()
 
     def _should_drop_datagrams(self, peer: Peer) -> bool:
-        """True while neither the journal nor the budgets allow another event of this peer over UDP."""
+        """Return True if this peer's UDP events must be dropped, because the event journal is full or the agent is over
+        its rate limit.
+        """
         journal, agent = self._deps.journal, peer.session.agent
-        if self._is_journal_full and journal is not None and journal.unreleased_bytes >= MAX_DATAGRAM_BYTES:
+        if (
+            self._is_journal_full
+            and journal is not None
+            and journal.unreleased_bytes >= MAX_UNRELEASED_BYTES_FOR_UDP
+        ):
             return True
-        return self._has_budgets and agent is not None and self.budgets.is_over(agent.id, self._host.now())
+        return (
+            self._has_budgets
+            and agent is not None
+            and self.budgets.is_over_budget(agent.id, self._host.now())
+        )
 
-    def _pause_if_wal_full(self) -> None:
-        """Stops reading from all agents when the journal has no room. Their data that was read is still processed."""
+    def _pause_agents_if_journal_full(self) -> None:
+        """Stop reading from all agents if the event journal is full. Data that was already read is still processed."""
         journal = self._deps.journal
         if journal is not None and not self._is_journal_full and not journal.has_room():
             self._is_journal_full = True
             for peer in self._peers():
                 if peer.session.is_bound:
-                    self.resume_reading_if_idle(peer)
+                    self.pause_or_resume_reading(peer)
             self._task_set.start(self._resume_when_journal_has_room(journal), name="journal room")
 
     async def _resume_when_journal_has_room(self, journal: WriteAheadLog) -> None:
-        """A node that still writes events is only busy. Without any progress, it hands its agents over."""
+        """Wait until the event journal has room, then resume reading.
+
+        Report an overload whenever no events were written for MAX_FULL_S.
+        """
         assert self.receipts is not None
         waits = TaskSet("journal room")
         try:
             room, confirmed = waits.start(journal.wait_for_room(), name="room"), self.receipts.confirmed
-            while await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
+            while await wait_for_first(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 if confirmed == self.receipts.confirmed:
                     self._on_overload()
                 confirmed = self.receipts.confirmed
         finally:
-            await waits.end()
+            await waits.cancel_all()
         self._is_journal_full = False
         for peer in sorted(self._peers(), key=lambda peer: peer.last_valid_at):  # the longest wait ends first
             if peer.session.is_bound:
-                self.resume_reading_if_idle(peer)
+                self.pause_or_resume_reading(peer)
         if not self._is_full:
             self._on_recovery()
 
-    def process_received(self) -> None:
-        """Processes all data that was kept."""
+    def process_buffered_data(self) -> None:
+        """Pass all buffered data to the sessions of its peers, and flush the resulting events."""
         if self._reports.is_batching or not self._received:
             return
         received, self._received = self._received, {}
         self._received_bytes = self._received_frames = 0
         self._reports.is_batching = True
-        now, at = self._host.now(), self._host.at()
+        now, at = self._host.now(), self._host.unix_time()
         try:
             for peer, envelopes in received.items():
                 try:
-                    peer.process(envelopes, now, at)
+                    peer.process_envelopes(envelopes, now, at)
                 except Exception:
                     # A bug of ours ends this connection and keeps the data of the others.
                     log.exception("The data of the agent at %s could not be processed.", peer.source)
@@ -193,129 +226,145 @@ class EventIntake:
         finally:
             self._reports.is_batching = False
         self._reports.flush()
-        self.pass_on()
-        self._schedule_round()
+        self.flush_events()
+        self._schedule_backlog_processing()
 
     # -- turns --------------------------------------------------------------------------------------------------
 
-    def is_spent(self) -> bool:
-        """True when this turn of the event loop has processed its share of events: new data waits for a later turn."""
-        return self._scheduler.is_spent
+    def is_iteration_quota_spent(self) -> bool:
+        """Return True if this iteration of the event loop has processed its quota of events, so that new data must
+        wait.
+        """
+        return self._scheduler.is_budget_exhausted
 
-    def continue_later(self, peer: Peer) -> None:
-        """Processes the rest of the peer's messages in a later turn."""
+    def schedule_backlog(self, peer: Peer) -> None:
+        """Schedule the peer's remaining messages for a later iteration of the event loop."""
         if peer not in self.paused and peer not in self._slowed:
-            self._scheduler.wait(peer)
-            self._schedule_round()
+            self._scheduler.enqueue(peer)
+            self._schedule_backlog_processing()
 
-    def _schedule_round(self) -> None:
+    def _schedule_backlog_processing(self) -> None:
         if not self._is_round_scheduled:
             self._is_round_scheduled = True
-            asyncio.get_running_loop().call_soon(self._run_round)
+            asyncio.get_running_loop().call_soon(self._process_peer_backlogs)
 
-    def _run_round(self) -> None:
+    def _process_peer_backlogs(self) -> None:
         self._is_round_scheduled = False
-        self._scheduler.begin()
-        now, at = self._host.now(), self._host.at()
-        while (peer := self._scheduler.next()) is not None:
+        self._scheduler.begin_iteration()
+        now, at = self._host.now(), self._host.unix_time()
+        while (peer := self._scheduler.pop_next_peer()) is not None:
             self._turns_since_checkpoint += 1
             if peer not in self.paused and peer not in self._slowed:
                 effects = peer.session.process_backlog(now, at)
-                self._scheduler.spend_messages(peer.session.step_messages, peer.session.step_bytes)
-                self._host.perform(peer, effects)
+                self._scheduler.count_messages(peer.session.step_messages, peer.session.step_bytes)
+                self._host.perform_effects(peer, effects)
         # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
         if self._turns_since_checkpoint >= len(self._scheduler):
             self.checkpoint()
         else:
-            self.pass_on()
+            self.flush_events()
         if len(self._scheduler):
-            self._schedule_round()
+            self._schedule_backlog_processing()
 
-    def resume_reading_if_idle(self, peer: Peer) -> None:
-        """Reads from the peer, unless its earlier messages are still waiting."""
-        is_held_up = self.is_busy(peer) or self.is_unread(peer)
+    def pause_or_resume_reading(self, peer: Peer) -> None:
+        """Pause reading from the peer if it is throttled or has unprocessed messages. Otherwise resume reading."""
+        is_held_up = self.has_pending_messages(peer) or self.is_throttled(peer)
         if is_held_up and not peer.session.awaits_challenge_reply:
             peer.pause()
         else:
             peer.resume()
 
-    def is_unread(self, peer: Peer) -> bool:
-        """True while the peer waits for this node: for room, for the journal, or for a budget."""
+    def is_throttled(self, peer: Peer) -> bool:
+        """Return True if backpressure has paused reading from the peer.
+
+        The cause is a full event queue, a full event journal, or the peer's rate limit.
+        """
         return (
             peer in self.paused or peer in self._slowed or (self._is_journal_full and peer.session.is_bound)
         )
 
-    def is_busy(self, peer: Peer) -> bool:
+    def has_pending_messages(self, peer: Peer) -> bool:
         """True while messages of the peer wait to be processed."""
         return peer.session.is_waiting or peer.session.has_backlog
 
     def send_heartbeats(self, now: float) -> None:
-        """Tells the agents whose pings cannot be read now that this node lives. Call this every second.
+        """Send a heartbeat to each agent whose pings cannot be read now, to show that this node is alive.
 
-        A ping waits behind the agent's other data: under backpressure, and behind a large message on a slow link.
+        Call this every second.
+
+        An agent's ping can be stuck behind its other data, either under backpressure or behind a large message on a
+        slow link.
         """
         if now < self._heartbeats_at:
             return
-        self._heartbeats_at = now + HEARTBEAT_EVERY_S
+        self._heartbeats_at = now + HEARTBEAT_INTERVAL_S
         for peer in self._peers():
             session = peer.session
             if session.messages.has_heartbeats and session.is_greeted:
-                if (self.is_unread(peer) or self.is_busy(peer) or session.held_bytes) and peer.has_room():
-                    peer.send_clear(PONG)
+                if (
+                    self.is_throttled(peer) or self.has_pending_messages(peer) or session.buffered_bytes
+                ) and peer.has_room():
+                    peer.send_unencrypted(PONG)
 
-    def forget(self, peer: Peer) -> None:
-        """Drops the state of a connection that ended."""
+    def remove_peer(self, peer: Peer) -> None:
+        """Remove a closed connection from the intake state."""
         self.paused.discard(peer)
         self._senders.discard(peer)
-        self._scheduler.leave(peer)
+        self._scheduler.remove_peer(peer)
         if (alarm := self._slowed.pop(peer, None)) is not None:
             alarm.cancel()
 
     # -- budgets ------------------------------------------------------------------------------------------------
 
-    def _charge_budget(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
-        """Counts the events, and stops processing the peer's data while it is over a budget."""
+    def _charge_events_to_rate_limit(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
+        """Charge events to the agent's rate limit, and pause the peer while it is over the limit."""
         agent, size_bytes = events[0].agent, 0
         for event in events:
             size_bytes += len(event.text) + len(event.location)
-        if not (wait_s := self.budgets.spend(agent.id, len(events), size_bytes, self._host.now())):
+        if not (wait_s := self.budgets.charge(agent.id, len(events), size_bytes, self._host.now())):
             return
-        self._report_budget_excess(agent)
+        self._report_rate_limit_exceeded(agent)
         if not (peer.is_udp or peer in self._slowed or peer.session.closed):
-            alarm = self._slowed[peer] = self._deps.clock.alarm(wait_s)
-            alarm.add_done_callback(partial(self._end_budget_wait, peer))
+            alarm = self._slowed[peer] = self._deps.clock.start_timer(wait_s)
+            alarm.add_done_callback(partial(self._resume_rate_limited_peer, peer))
             peer.pause()
 
-    def _report_budget_excess(self, agent: Agent) -> None:
-        def alert(text: str) -> None:
+    def _report_rate_limit_exceeded(self, agent: Agent) -> None:
+        def emit_alert(text: str) -> None:
             log.warning("Agent '%s' (%s) sends more than its budget allows.", agent.name, agent.id)
-            self._events.append(AgentEvent(agent, "1", b"wazuh-remoted", text.encode(), self._host.at()))
-            self._schedule_round()
+            self._events.append(
+                AgentEvent(agent, "1", b"wazuh-remoted", text.encode(), self._host.unix_time())
+            )
+            self._schedule_backlog_processing()
 
-        self.budgets.record_excess(agent.id, f"agent {agent.id} ({agent.name})", self._host.now(), alert)
+        self.budgets.record_rate_limit_exceeded(
+            agent.id, f"agent {agent.id} ({agent.name})", self._host.now(), emit_alert
+        )
 
-    def _end_budget_wait(self, peer: Peer, alarm: asyncio.Future[None]) -> None:
-        if self._slowed.get(peer) is alarm:
+    def _resume_rate_limited_peer(self, peer: Peer, timer: asyncio.Future[None]) -> None:
+        if self._slowed.get(peer) is timer:
             del self._slowed[peer]
             self._resume_peer(peer)
 
     def _resume_peer(self, peer: Peer) -> None:
         if peer.session.has_backlog:
-            self.continue_later(peer)
+            self.schedule_backlog(peer)
         else:
-            self.resume_reading_if_idle(peer)
+            self.pause_or_resume_reading(peer)
 
-    def disable_budgets(self) -> None:
-        """Reads all peers at full speed from now on, because the node ends and their data would be lost."""
+    def disable_rate_limits(self) -> None:
+        """Switch off the rate limits of all agents, because the node is stopping and unread data would be lost."""
         self._has_budgets = False
         for alarm in self._slowed.values():
-            finish_alarm(alarm)
+            resolve_timer(alarm)
 
     # -- events -------------------------------------------------------------------------------------------------
 
-    def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
-        """Takes events. Events that came over UDP are dropped beyond MAX_UDP_OVERFLOW_BYTES without room, and as in
-        `_should_drop_datagrams`."""
+    def buffer_events(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
+        """Buffer a peer's events for the event sink.
+
+        UDP events are dropped if there is no room for them, or if the agent exceeds its rate limit.
+        """
         if peer.is_udp and self._should_drop_datagrams(peer):
             self.dropped_events += len(events)
             return
@@ -328,52 +377,63 @@ class EventIntake:
             )
             if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
                 log.warning("Message queue is full (%d). Events may be lost.", self._queue_size)
-        self._scheduler.spend(len(events))
-        self._schedule_round()
+        self._scheduler.count_events(len(events))
+        self._schedule_backlog_processing()
         self._events += events
         self._senders.add(peer)
         if self._has_budgets:
-            self._charge_budget(peer, events)
-        if len(self._events) >= MAX_GATHERED:
-            self.pass_on()
+            self._charge_events_to_rate_limit(peer, events)
+        if len(self._events) >= MAX_BATCH_SIZE:
+            self.flush_events()
 
-    def pass_on(self) -> None:
-        """Passes all events to the node. Their senders are not read while the node has no room for more."""
+    def flush_events(self) -> None:
+        """Pass all buffered events to the event sink.
+
+        If the sink is then full, stop reading from their senders until it has room.
+        """
         events, self._events = self._events, []
         senders, self._senders = self._senders, set()
-        self._passed_on += len(events)
-        self._report_event_total()
-        if not events or self._deps.events.offer(events):
+        self._flushed_count += len(events)
+        self._report_received_event_count()
+        if not events or self._deps.events.submit_events(events):
             return
         self.paused |= senders
         for peer in senders:
             peer.pause()
         if not self._is_full:
             self._is_full = True
-            self._task_set.start(self._resume_when_there_is_room(), name="room")
+            self._task_set.start(self._resume_when_event_sink_has_room(), name="room")
 
     def checkpoint(self) -> None:
-        """Passes all events to the node, and confirms them once they are written. No session may be in a step."""
-        self.pass_on()
+        """Pass all buffered events to the event sink.
+
+        Their journal entries are released after the sink has analyzed and written the events.
+
+        Do not call this while a session processes messages.
+        """
+        self.flush_events()
         self._turns_since_checkpoint = 0
         if self.receipts is not None:
-            self.receipts.checkpoint(self._received, self._slowed, self._host.at())
+            self.receipts.checkpoint(self._received, self._slowed, self._host.unix_time())
 
-    def _report_event_total(self) -> None:
-        """Reports the total. A frame that waits counts as one event, because nearly all frames are events."""
-        self._deps.count(self._passed_on + len(self._events) + self._received_frames)
+    def _report_received_event_count(self) -> None:
+        """Report the number of events received since the start.
 
-    async def _resume_when_there_is_room(self) -> None:
+        An unprocessed frame counts as one event, because nearly all frames are events.
+        """
+        self._deps.count(self._flushed_count + len(self._events) + self._received_frames)
+
+    async def _resume_when_event_sink_has_room(self) -> None:
         waits, dropped_before = TaskSet("room"), self.dropped_events
         try:
             room = waits.start(self._deps.events.wait_for_room(), name="room")
-            if await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
+            if await wait_for_first(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 self._on_overload()
             await room
         finally:
             if dropped := self.dropped_events - dropped_before:
                 log.warning("%d events of agents over UDP were lost while the queue was full.", dropped)
-            await waits.end()
+            await waits.cancel_all()
         self._is_full, self._overflow_bytes = False, 0
         paused, self.paused = self.paused, set()
         for peer in paused:

@@ -17,17 +17,17 @@ from garrison.ingest.tcp_peer import PeerHost, TcpPeer
 from garrison.ingest.udp_peer import UdpPeers
 
 RESERVED_FILES = 256
-"""Open files for everything but agents."""
+"""Number of file descriptors that are reserved for everything except agent connections."""
 
 BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted. The reference has 128."""
+"""The listen backlog: connections that the kernel queues until they are accepted. Wazuh uses 128."""
 
 UDP_RECEIVE_BYTES = 4 * 1024 * 1024
-"""The kernel's buffer for peaks of datagrams."""
+"""Size of the kernel's receive buffer for the UDP socket, which absorbs bursts of datagrams."""
 
 
-def max_connections() -> int:
-    """Number of connections that the limit of open files allows. Raises the soft limit to the hard one first."""
+def raise_file_limit_and_get_max_connections() -> int:
+    """Raise the soft limit of open files to the hard limit, and return the number of connections that it allows."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
         with contextlib.suppress(ValueError, OSError):
@@ -36,33 +36,37 @@ def max_connections() -> int:
     return max(64, soft - RESERVED_FILES)
 
 
-def max_agents(connections: int) -> int:
-    """Number of the connections that agents may use. The rest is kept for unidentified peers."""
-    return max(1, connections - max(16, connections // 20))
+def compute_max_agent_connections(connection_limit: int) -> int:
+    """Return how many of the allowed connections agents may use. The others are reserved for unidentified peers."""
+    return max(1, connection_limit - max(16, connection_limit // 20))
 
 
-def open_socket(
-    config: RemoteConfig, options: InternalOptions, kind: socket.SocketKind, *, reuse_port: bool = False
+def open_listening_socket(
+    config: RemoteConfig,
+    options: InternalOptions,
+    socket_type: socket.SocketKind,
+    *,
+    reuse_port: bool = False,
 ) -> socket.socket:
-    """A socket on the configured address; `ConfigError` 1206 when the port is taken.
+    """Return a TCP or UDP socket bound to the configured address. Raises `ConfigError` 1206 if the port is in use.
 
     With `reuse_port` several processes share the port.
     """
     address = config.local_ip or wildcard_address(ipv6=config.ipv6)
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    sock = socket.socket(family, kind)
+    sock = socket.socket(family, socket_type)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if reuse_port:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         if family == socket.AF_INET6:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        if kind == socket.SOCK_STREAM:
+        if socket_type == socket.SOCK_STREAM:
             _enable_tcp_keepalive(sock, options)
         else:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, UDP_RECEIVE_BYTES)
         sock.bind((address, config.port))
-        if kind == socket.SOCK_STREAM:
+        if socket_type == socket.SOCK_STREAM:
             sock.listen(BACKLOG)
         sock.setblocking(False)
     except OSError as error:
@@ -75,7 +79,10 @@ def open_socket(
 
 
 def _enable_tcp_keepalive(sock: socket.socket, options: InternalOptions) -> None:
-    """Enables TCP keepalive, which all connections inherit, so that the loss of a peer's host is noticed."""
+    """Enable TCP keepalive on a listening socket, so that dead peers are detected.
+
+    All accepted connections inherit the setting.
+    """
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, options.remoted_tcp_keepidle_s)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, options.remoted_tcp_keepintvl_s)
@@ -94,7 +101,10 @@ class AgentPort:
         self.is_open = asyncio.Event()
 
     async def open(self, host: PeerHost) -> None:
-        """Opens the sockets that are closed; `ConfigError` 1206 when a port is taken."""
+        """Open the configured TCP and UDP listening sockets that are not open yet.
+
+        Raises `ConfigError` 1206 if the port is in use.
+        """
         loop = asyncio.get_running_loop()
         if "tcp" in self._config.protocols and self._server is None:
             sock = self._open_socket(socket.SOCK_STREAM)
@@ -107,11 +117,11 @@ class AgentPort:
                 raise
             self.datagrams = UdpPeers(host, sock)
 
-    def _open_socket(self, kind: socket.SocketKind) -> socket.socket:
-        return open_socket(self._config, self._options, kind, reuse_port=self._reuse_port)
+    def _open_socket(self, socket_type: socket.SocketKind) -> socket.socket:
+        return open_listening_socket(self._config, self._options, socket_type, reuse_port=self._reuse_port)
 
     def stop_accepting(self) -> None:
-        """Accepts no more connections. Datagrams are still received."""
+        """Stop accepting TCP connections. UDP datagrams are still received."""
         self.is_open.clear()
         if self._server is not None:
             self._server.close()

@@ -1,4 +1,4 @@
-"""The interfaces that the channel uses of the rest of a node, and the events that it delivers."""
+"""The interfaces through which the agent server uses the other parts of a node, and the events that it delivers."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from garrison.wire.keepalive import Keepalive
 class AgentEvent(Struct, frozen=True, gc=False):
     """One event of an agent. `location` is unescaped, `received_at` seconds since 1970.
 
-    It is a struct because one is made for every event, and the constructor of a dataclass runs Python code.
+    This is a msgspec Struct for speed: an instance is created for every event, and a dataclass constructor is slower.
     """
 
     agent: Agent
@@ -33,11 +33,13 @@ class AgentEvent(Struct, frozen=True, gc=False):
     text: bytes
     received_at: float
     id: bytes = b""
-    """Only for a numbered event; see `wire.receipts.event_id`."""
+    """The id of an event that the agent has numbered for receipts (`wire.receipts.compute_event_id`); empty for other
+    events.
+    """
 
 
 AfterWritten = Callable[[Callable[[], None]], None]
-"""Calls back when all events that were offered so far are analyzed and written."""
+"""A function that registers a callback, which runs once all events submitted so far are analyzed and written."""
 
 
 class AgentTraffic(Struct, frozen=True):
@@ -52,15 +54,19 @@ class AgentTraffic(Struct, frozen=True):
 
 
 class IntakeReport(Struct, frozen=True):
-    """The losses of a server since its start by kind, the waits of senders for a budget, and its present problems."""
+    """Statistics of one agent server: the dropped messages by kind, the number of rate limit waits, and the current
+    problems.
+
+    The counts are totals since the server started.
+    """
 
     dropped: Mapping[str, Count] = {}
     waits: Count = 0
     problems: tuple[str, ...] = ()
 
 
-def merge_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
-    """One report for several servers."""
+def merge_intake_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
+    """Combine the intake reports of several servers into one."""
     dropped: Counter[str] = Counter()
     for report in reports:
         dropped.update(report.dropped)
@@ -69,16 +75,16 @@ def merge_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
 
 
 class AgentKeys(Protocol):
-    """The registered agents. The first two methods search in memory, the others in the cluster.
+    """Looks up registered agents. The synchronous methods search in memory; the asynchronous ones query the cluster.
 
-    None from the cluster means that there is no such agent. `GarrisonError` means that the cluster could not be asked.
+    A cluster query returns None if the agent does not exist, and raises `GarrisonError` if the cluster is unreachable.
     """
 
-    def agent(self, identity: str) -> Agent | None: ...
+    def agent(self, agent_id: str) -> Agent | None: ...
 
     def by_address(self, ip: str) -> Agent | None: ...
 
-    async def find(self, identity: str) -> Agent | None: ...
+    async def find(self, agent_id: str) -> Agent | None: ...
 
     async def find_address(self, ip: str) -> Agent | None: ...
 
@@ -90,86 +96,107 @@ class GroupBundle(Protocol):
     def md5(self) -> str: ...
 
     async def read(self) -> bytes:
-        """The content; `GarrisonError` when it cannot be read now."""
+        """Return the content of the bundle. Raises `GarrisonError` if it cannot be read now."""
         ...
 
 
 class Bundles(Protocol):
-    """The bundle for agents of these groups; None when there is none yet."""
+    """Provides the bundle of shared files (`merged.mg`) for a combination of agent groups.
 
-    def bundle(self, groups: tuple[str, ...]) -> GroupBundle | None: ...
+    A lookup returns None if the bundle is not built yet.
+    """
+
+    def get_bundle(self, groups: tuple[str, ...]) -> GroupBundle | None: ...
 
 
 class Statuses(Protocol):
-    """Receives reports about the agents of this node."""
+    """Records status changes of the agents that are connected to this node."""
 
-    def record_startup(self, identity: str, session: str, version: str | None) -> None: ...
+    def record_startup(self, agent_id: str, session: str, version: str | None) -> None: ...
 
-    def record_refusal(self, identity: str, code: int) -> None: ...
+    def record_refusal(self, agent_id: str, code: int) -> None: ...
 
     def record_keepalive(
-        self, identity: str, session: str, keepalive: Keepalive, *, synced: bool
+        self, agent_id: str, session: str, keepalive: Keepalive, *, synced: bool
     ) -> None: ...
 
     def record_seen(self, seen: Sequence[tuple[str, str]]) -> Sequence[str]:
-        """Reports agents, each with its session, that repeated their last keepalive.
+        """Record that agents have repeated their last keepalive unchanged. `seen` holds (agent id, session) pairs.
 
         Returns the ids of agents whose whole keepalive must be reported again.
         """
         ...
 
-    def record_shutdown(self, identity: str, session: str) -> None: ...
+    def record_shutdown(self, agent_id: str, session: str) -> None: ...
 
-    def record_sent_away(self, identity: str, session: str) -> None:
-        """Reports the end of a connection whose agent was asked to move. It is disconnected until it arrives."""
+    def record_sent_away(self, agent_id: str, session: str) -> None:
+        """Record the end of a connection whose agent was asked to move.
+
+        The agent counts as disconnected until it reaches another node.
+        """
         ...
 
-    def record_lost(self, identity: str, session: str) -> None:
-        """Reports the end of a connection. An agent that returns at once stays connected in the status."""
+    def record_lost(self, agent_id: str, session: str) -> None:
+        """Record that an agent's connection has ended.
+
+        If the agent reconnects immediately, its status remains connected.
+        """
         ...
 
 
 class ClusterRequests(Protocol):
-    """Questions to other nodes."""
+    """The requests that the agent server sends to other nodes."""
 
-    async def may_take(self, identity: str) -> bool:
-        """False while another live node holds a fresh connection of the agent."""
+    async def can_serve_agent(self, agent_id: str) -> bool:
+        """Return True if this node may serve the agent.
+
+        Return False while the agent has a recently active connection to another live node.
+        """
         ...
 
-    async def assign_default_group(self, identity: str) -> None:
-        """Puts an agent without a group into `default`."""
+    async def assign_default_group(self, agent_id: str) -> None:
+        """Assign the group `default` to an agent that has no group."""
         ...
 
 
 class AgentClaims(Protocol):
-    """The process that serves an agent, where several processes share the agents of a node."""
+    """Assigns each agent to one process, when several processes share the agents of a node."""
 
-    async def claim(self, identity: str) -> str | None:
-        """Claims the agent for this process. Returns None on success.
+    async def claim(self, agent_id: str) -> str | None:
+        """Claim the agent for this process, and return None on success.
 
-        An empty text means that another process has a fresh connection of the agent. Any other text is the reason why the
-        node does not serve the agent now.
+        Return an empty string if the agent has a recently active connection to another process. Any other string is
+        the reason why the node refuses the agent.
         """
         ...
 
-    def left(self, identity: str, pair: Counters | None) -> None:
-        """Gives the agent back. `pair` holds its last counters where they are checked."""
+    def release_claim(self, agent_id: str, counters: Counters | None) -> None:
+        """Release this process's claim on an agent.
+
+        `counters` are the agent's last message counters, if counters are checked.
+        """
         ...
 
 
 class EventSink(Protocol):
-    """Takes events in order. It accepts every batch, and tells the channel when to stop reading."""
+    """Receives agent events in order.
 
-    def offer(self, batch: Sequence[AgentEvent]) -> bool:
-        """Takes the batch. False when it is full: stop reading until `wait_for_room` returns."""
+    It accepts every batch, and signals backpressure so that the server stops reading.
+    """
+
+    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+        """Accept a batch of events.
+
+        Return False if the sink is now full; the caller then stops reading until `wait_for_room` returns.
+        """
         ...
 
     async def wait_for_room(self) -> None:
-        """Returns when there is room again."""
+        """Wait until the sink has room for more events."""
         ...
 
 
-async def _plain_pong(probe: bytes) -> bytes:
+async def _respond_to_probe_with_pong(probe: bytes) -> bytes:
     return PONG
 
 
@@ -189,15 +216,17 @@ class AgentServerDependencies:
     """Set when several processes share the agents of a node."""
 
     count: Callable[[int], None] = lambda total: None
-    """Gets the number of events taken since the start after each read, so that a killed process leaves a true count."""
+    """Callback that gets the total number of received events after each read, so that the count stays correct if the
+    process is killed.
+    """
 
     journal: WriteAheadLog | None = None
-    """Without it, the server also offers no receipts."""
+    """The event journal (write-ahead log). Without a journal, the server offers no delivery receipts."""
 
     after_written: AfterWritten = lambda callback: None
 
     node_budget: Budget = field(default_factory=Budget)
-    """This server's part of `<limits><eps>`."""
+    """This server's share of the node's event rate limit, `<limits><eps>`."""
 
-    answer_probe: Callable[[bytes], Awaitable[bytes]] = _plain_pong
-    """See `wire.node_probe.encode_answer`."""
+    answer_probe: Callable[[bytes], Awaitable[bytes]] = _respond_to_probe_with_pong
+    """Builds this node's response to a probe that asks for the node's name (`wire.node_probe`)."""

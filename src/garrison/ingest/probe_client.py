@@ -1,4 +1,7 @@
-"""Asks which node answers at an agents' port, for example through a balancer; see `wire.node_probe`."""
+"""Finds out which node responds at an agent port, for example through a load balancer.
+
+The protocol is in `wire.node_probe`.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +16,22 @@ from garrison.wire.agent_frame import FrameReader, encode_frame
 MAX_READ_BYTES = 4096
 
 
-async def probe_node(address: str, port: int, cluster_key: str, within_s: float = 5.0) -> str | None:
+async def probe_node_name(address: str, port: int, cluster_key: str, timeout_s: float = 5.0) -> str | None:
     """Return the name of the node that one new TCP connection to this port reaches.
 
-    None when a manager answers without its name: it has another key, an issued identity or an earlier release.
-    `OSError` without a connection, `TimeoutError` without an answer in time, and `PeerError` when the peer closes the
-    connection or speaks another protocol.
+    Return None if a manager responds without its name. Such a manager has another cluster key, is a restricted worker,
+    or runs an earlier release. Raises `OSError` if the connection fails, and `TimeoutError` if no response arrives in
+    time. Raises `PeerError` if the peer closes the connection or speaks another protocol.
     """
     probe = node_probe.encode_probe(cluster_key, os.urandom(node_probe.NONCE_BYTES))
-    async with asyncio.timeout(within_s):
+    async with asyncio.timeout(timeout_s):
         reader, writer = await open_stream(address, port)
         try:
             writer.write(encode_frame(probe))
             frames = FrameReader()
             while data := await reader.read(MAX_READ_BYTES):
                 if envelopes := frames.feed(data):
-                    return node_probe.decode_answer(envelopes[0], probe, cluster_key)
+                    return node_probe.decode_probe_response(envelopes[0], probe, cluster_key)
         finally:
             writer.close()
     raise PeerError("the connection was closed without an answer")

@@ -11,37 +11,57 @@ from garrison.ingest.wal import WriteAheadLog
 from garrison.wire.receipts import RECEIPT
 
 MAX_CHECKPOINTS = 256
-"""Checkpoints that wait for the alert files."""
+"""Maximum number of checkpoints that wait for their events to be written to the alert files."""
 
 
 class EventReceipts:
-    """Follows each read from the socket to the alert files. `wake` asks for another call of `checkpoint`."""
+    """Journals the data from agents, and sends delivery receipts once its events are written to the alert files.
+
+    The callback `wake` asks the owner to call `checkpoint` again.
+    """
 
     def __init__(self, journal: WriteAheadLog, after_written: AfterWritten, wake: Callable[[], None]) -> None:
         self._journal = journal
         self._after_written = after_written
         self._wake = wake
         self._unprocessed: dict[Peer, int] = {}
-        """The journal's position before the oldest read that a peer's session may still hold; lowest first."""
+        """For each peer, the journal position of its oldest data that may still be unprocessed.
+
+        The entries are ordered by position.
+        """
         self._held: dict[Peer, int] = {}
-        """The same in the journal of held data, for peers that wait for their budget."""
+        """For each rate-limited peer, the position of its waiting messages in the separate journal of held data."""
         self._checkpoints = 0
         self.confirmed = 0
         """The number of checkpoints whose events are written."""
         self._unsent: dict[Peer, bytes] = {}
 
-    def keep(self, peer: Peer, envelopes: list[bytes], at: float, *, is_gathered: bool = False) -> None:
-        """Store one read of a known agent. `is_gathered`: the session has not got the peer's last read yet."""
+    def append_to_journal(
+        self, peer: Peer, envelopes: list[bytes], received_at: float, *, has_buffered_read: bool = False
+    ) -> None:
+        """Append the envelopes of one socket read to the event journal.
+
+        `has_buffered_read` means that the peer's previous read has not reached its session yet.
+        """
         agent = peer.session.agent
         assert agent is not None
         # else a peer that is never idle would stop all releases
-        if not (is_gathered or peer.session.has_backlog):
+        if not (has_buffered_read or peer.session.has_backlog):
             self._unprocessed.pop(peer, None)
         self._unprocessed.setdefault(peer, self._journal.position)
-        self._journal.append(agent.id, at, envelopes, is_sealed=True)
+        self._journal.append(agent.id, received_at, envelopes, is_sealed=True)
 
-    def checkpoint(self, gathered: Container[Peer], slowed: Container[Peer], at: float) -> None:
-        """Call this when the node has all decrypted events. The `gathered` peers have reads that no session has yet."""
+    def checkpoint(
+        self, buffered_peers: Container[Peer], throttled_peers: Container[Peer], timestamp: float
+    ) -> None:
+        """Record how far the event journal has been processed.
+
+        Once those events are written, the journal is released up to that position and the agents get their delivery
+        receipts.
+
+        Call this after all decrypted events were flushed. `buffered_peers` are the peers whose received data has not
+        been passed to their sessions yet.
+        """
         if not (self._unprocessed or self._held) or self._checkpoints >= MAX_CHECKPOINTS:
             return
         receipts = []
@@ -60,33 +80,50 @@ class EventReceipts:
             for peer, position in self._unprocessed.items()
             if not peer.session.closed
             and (
-                peer in gathered
-                or (peer.session.has_backlog and not (peer in slowed and self._move_to_held_wal(peer, at)))
+                peer in buffered_peers
+                or (
+                    peer.session.has_backlog
+                    and not (
+                        peer in throttled_peers and self._move_backlog_to_throttled_journal(peer, timestamp)
+                    )
+                )
             )
         }
         self._checkpoints += 1
         position = next(iter(self._unprocessed.values()), self._journal.position)
-        held_position = next(iter(self._held.values()), self._journal.held().position) if had_held else 0
-        self._after_written(partial(self._confirm_checkpoint, position, held_position, receipts))
+        held_position = (
+            next(iter(self._held.values()), self._journal.throttled_data_journal().position)
+            if had_held
+            else 0
+        )
+        self._after_written(
+            partial(self._release_journal_and_send_receipts, position, held_position, receipts)
+        )
 
-    def _move_to_held_wal(self, peer: Peer, at: float) -> bool:
-        """Move the peer's waiting messages to the journal of held data. False when that journal has no room."""
-        journal, agent = self._journal.held(), peer.session.agent
+    def _move_backlog_to_throttled_journal(self, peer: Peer, timestamp: float) -> bool:
+        """Copy a rate-limited peer's unprocessed messages to the separate journal for throttled data.
+
+        Return False if that journal has no room.
+        """
+        journal, agent = self._journal.throttled_data_journal(), peer.session.agent
         position = journal.position
         assert agent is not None
-        if not (journal.has_room() and journal.append(agent.id, at, peer.session.backlog(), is_sealed=True)):
+        if not (
+            journal.has_room()
+            and journal.append(agent.id, timestamp, peer.session.pending_envelopes(), is_sealed=True)
+        ):
             return False
         self._held.pop(peer, None)
         self._held[peer] = position
         return True
 
-    def _confirm_checkpoint(
-        self, position: int, held_position: int, receipts: list[tuple[Peer, bytes]]
+    def _release_journal_and_send_receipts(
+        self, position: int, throttled_position: int, receipts: list[tuple[Peer, bytes]]
     ) -> None:
         self.confirmed += 1
-        self._journal.release(position)
-        if held_position:
-            self._journal.held().release(held_position)
+        self._journal.release_up_to(position)
+        if throttled_position:
+            self._journal.throttled_data_journal().release_up_to(throttled_position)
         self._unsent.update(receipts)
         self.send_receipts()
         if self._checkpoints == MAX_CHECKPOINTS:
@@ -94,7 +131,10 @@ class EventReceipts:
         self._checkpoints -= 1
 
     def send_receipts(self) -> None:
-        """Send the receipts that are due. Call this regularly, because they wait while a pushed file fills the buffer."""
+        """Send the pending delivery receipts to agents.
+
+        Call this regularly, because a receipt is postponed while the agent's send buffer is full.
+        """
         unsent, self._unsent = self._unsent, {}
         for peer, number in unsent.items():
             if peer.has_room():

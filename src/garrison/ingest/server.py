@@ -1,10 +1,10 @@
-"""The server of port 1514: it opens the port, and answers the questions and orders of its node about agents.
+"""The server of port 1514: it opens the port, and handles its node's queries and commands about agents.
 
-    admission_server    lets agents in
-    intake_server       takes what they send
-    status_server       reports their status, and pushes shared files
-    handover_server     ends their connections, and hands them over to other nodes
-    session_server      carries out the effects of their sessions
+    `admission` admits agents;
+    `intake` receives their data;
+    `status_reporter` reports their status, and pushes shared files;
+    `handover` closes their connections, and hands them over to other nodes;
+    `session_driver` performs the effects of their sessions.
 
 Source: docs/protocol/agent-channel.md 3, 4, 6.5, 7.1, 9, 10.
 """
@@ -16,9 +16,9 @@ import asyncio
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.errors import ConfigError
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import Stop, pause
+from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.ingest.agent_requests import CANNOT_SEND
-from garrison.ingest.handover import ENDING
+from garrison.ingest.handover import NODE_STOPPING_REASON
 from garrison.ingest.listener import AgentPort
 from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport
 from garrison.ingest.session_driver import SessionDriver
@@ -49,18 +49,18 @@ class AgentServer:
     # -- life ---------------------------------------------------------------------------------------------------
 
     async def run(self, stop: Stop) -> None:
-        """Serves until `stop`. Then agents are told to leave, and everything that they sent before is read."""
-        if not self._handover.reasons:
+        """Serve agents until `stop` is set. Then ask them to leave, and read everything that they have already sent."""
+        if not self._handover.refusal_reasons:
             await self._listen()
         try:
-            while await pause(self._deps.clock, 1.0, stop):
-                await self._tick()
+            while await sleep_or_stop(self._deps.clock, 1.0, stop):
+                await self._run_periodic_maintenance()
         finally:
-            self._handover.reasons.add(ENDING)
-            self.driver.intake.disable_budgets()
-            self._handover.end_all()
-            await self._handover.read_to_the_end()
-            await self._end()
+            self._handover.refusal_reasons.add(NODE_STOPPING_REASON)
+            self.driver.intake.disable_rate_limits()
+            self._handover.disconnect_all()
+            await self._handover.wait_until_drained()
+            await self._shut_down()
 
     async def _listen(self) -> None:
         await self._port.open(self.driver)
@@ -70,28 +70,28 @@ class AgentServer:
             log.info(text, self._config.port, protocols, self.max_agents())
         self.listening.set()
 
-    async def _tick(self) -> None:
+    async def _run_periodic_maintenance(self) -> None:
         now = self.driver.now()
-        self.driver.admission.expire(now)
-        self._handover.expire(now)
-        self.driver.intake.budgets.forget_idle(now)
+        self.driver.admission.abort_timed_out_connections(now)
+        self._handover.process_timeouts(now)
+        self.driver.intake.budgets.forget_idle_senders(now)
         self.driver.intake.send_heartbeats(now)
         self.driver.counters.flush()
-        self.driver.log_summaries()
+        self.driver.log_suppressed_line_counts()
         if self.driver.intake.receipts is not None:
             self.driver.intake.receipts.send_receipts()
-        if not self._handover.reasons and not self.listening.is_set():
+        if not self._handover.refusal_reasons and not self.listening.is_set():
             try:
                 await self._listen()
             except ConfigError as error:
                 log.error("%s", error)
 
-    async def _end(self) -> None:
+    async def _shut_down(self) -> None:
         await self._handover.close_all()
         self.driver.intake.checkpoint()
         await asyncio.to_thread(self.driver.counters.flush_all)
-        await self._handover.checks.end()
-        await self.driver.task_set.end()
+        await self._handover.checks.cancel_all()
+        await self.driver.task_set.cancel_all()
 
     # -- figures ------------------------------------------------------------------------------------------------
 
@@ -99,38 +99,38 @@ class AgentServer:
         """Number of agents that may be connected here at a time."""
         return self.driver.admission.max_agents()
 
-    def waiting(self) -> int:
+    def admission_queue_length(self) -> int:
         """Number of connections in the admission queue."""
         return len(self.driver.admission.queue)
 
-    def delayed(self) -> int:
+    def count_delayed_connections(self) -> int:
         """Number of connections that had to wait in the admission queue since the start."""
         return self.driver.admission.queue.delayed
 
-    def connected(self) -> int:
+    def count_connected_agents(self) -> int:
         """Number of agents that are connected here."""
         return len(self.driver.connections)
 
-    def connected_ids(self) -> list[str]:
+    def list_connected_agent_ids(self) -> list[str]:
         """Ids of the agents that are connected here."""
-        return [identity for identity, _ in self.driver.connections.holders()]
+        return [identity for identity, _ in self.driver.connections.list_connections()]
 
-    def departing(self) -> int:
-        """As `AgentHandover.departing`."""
-        return self._handover.departing()
+    def count_draining_connections(self) -> int:
+        """Return the number of connections that are still being drained after their agents were asked to leave."""
+        return self._handover.count_draining_connections()
 
     def dropped_events(self) -> int:
-        """Number of events that came over UDP and found no room."""
+        """Return the number of UDP events that were dropped because a queue was full or a rate limit was exceeded."""
         return self.driver.intake.dropped_events
 
-    def report(self) -> IntakeReport:
-        """The losses, waits and problems of this server."""
+    def intake_report(self) -> IntakeReport:
+        """Return this server's counts of dropped messages and rate limit waits, and its current problems."""
         budgets, journal = self.driver.intake.budgets, self._deps.journal
         problems = budgets.problems(self.driver.now()) + self.driver.reports.pushes.problems(
             self.driver.now()
         )
         if journal is not None:
-            problems += filter(None, (journal.problem, journal.held().problem))
+            problems += filter(None, (journal.problem, journal.throttled_data_journal().problem))
         return IntakeReport(
             {**self.driver.dropped, "agent_events_over_udp": self.dropped_events()},
             budgets.waits,
@@ -139,51 +139,63 @@ class AgentServer:
 
     # -- orders -------------------------------------------------------------------------------------------------
 
-    def hand_over(self, reason: str) -> None:
-        """As `AgentHandover.hand_over`."""
-        self._handover.hand_over(reason)
+    def hand_over_all_agents(self, reason: str) -> None:
+        """Send all agents to other nodes, and accept none until `resume_accepting` is called with the same reason."""
+        self._handover.hand_over_all_agents(reason)
 
     def refuse_new_agents(self, reason: str) -> None:
-        """As `AgentHandover.refuse_new_agents`."""
+        """Accept no new agents until `resume_accepting` is called with the same reason. Connected agents stay."""
         self._handover.refuse_new_agents(reason)
 
-    def take_agents(self, reason: str) -> None:
-        """As `AgentHandover.take_agents`."""
-        self._handover.take_agents(reason)
+    def resume_accepting(self, reason: str) -> None:
+        """Remove one reason for refusing agents. When no reason is left, this server accepts agents again."""
+        self._handover.resume_accepting(reason)
 
-    def move(self, identity: str, refused_for_s: float) -> bool:
-        """As `AgentHandover.move`."""
-        return self._handover.move(identity, refused_for_s)
+    def move_agent(self, agent_id: str, refused_for_s: float) -> bool:
+        """Ask an agent to connect to another node, and refuse it here for `refused_for_s`.
 
-    def agent_changed(self, agent: Agent) -> None:
-        """As `AgentHandover.agent_changed`."""
-        self._handover.agent_changed(agent)
+        Return True if the agent was connected to this server.
+        """
+        return self._handover.move_agent(agent_id, refused_for_s)
 
-    def served_elsewhere(self, identity: str, node: str) -> None:
-        """As `AgentHandover.served_elsewhere`."""
-        self._handover.served_elsewhere(identity, node)
+    def on_agent_changed(self, agent: Agent) -> None:
+        """Disconnect an agent if it was removed from the registry or its key entry has changed."""
+        self._handover.disconnect_if_removed_or_rekeyed(agent)
 
-    async def release_agent(self, identity: str) -> bool:
-        """As `AgentHandover.release`."""
-        return self._handover.release(identity)
+    def close_superseded_connection(self, agent_id: str, node: str) -> None:
+        """Close the agent's connection here, because `node` has a newer connection of the same agent."""
+        self._handover.close_superseded_connection(agent_id, node)
 
-    async def order(self, identity: str, message: bytes) -> bool:
-        """True when the message was sent to the agent."""
-        peer = self.driver.connections.holder(identity)
+    async def release_agent(self, agent_id: str) -> bool:
+        """Release an agent so that another node may serve it, and return True.
+
+        Return False while the agent has a recently active connection here.
+        """
+        return self._handover.try_release_agent(agent_id)
+
+    async def send_to_agent(self, agent_id: str, message: bytes) -> bool:
+        """Send a message to a connected agent, and return True if it was sent."""
+        peer = self.driver.connections.get_connection(agent_id)
         return peer is not None and peer.session.is_greeted and peer.send(message)
 
-    async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes:
-        """The agent's answer to a question, or an `err ...` text."""
-        peer = self.driver.connections.holder(identity)
+    async def send_request(self, agent_id: str, target: str, payload: bytes | None) -> bytes:
+        """Send a request to the agent's module `target`, and return its response or an `err ...` text."""
+        peer = self.driver.connections.get_connection(agent_id)
         if peer is None or not peer.session.is_greeted:
             return CANNOT_SEND
-        return await self.driver.requests.ask(identity, peer.send, target, payload, is_udp=peer.is_udp)
+        return await self.driver.requests.send_request(
+            agent_id, peer.send, target, payload, is_udp=peer.is_udp
+        )
 
-    async def traffic(self, identity: str) -> AgentTraffic | None:
-        """The numbers of messages on the agent's connection; None without one."""
-        peer = self.driver.connections.holder(identity)
-        return None if peer is None else peer.session.messages.traffic()
+    async def get_message_counts(self, agent_id: str) -> AgentTraffic | None:
+        """Return the numbers of messages received on the agent's connection, or None if it is not connected."""
+        peer = self.driver.connections.get_connection(agent_id)
+        return None if peer is None else peer.session.messages.get_message_counts()
 
-    def last_pair(self, identity: str) -> Counters | None:
-        """The agent's last pair of counters, where they are checked."""
-        return self.driver.counters.last(identity) if self._deps.keys.agent(identity) is not None else None
+    def last_counters(self, agent_id: str) -> Counters | None:
+        """Return the counters of the agent's last message, or None if they are unknown or counters are not checked."""
+        return (
+            self.driver.counters.last_counters(agent_id)
+            if self._deps.keys.agent(agent_id) is not None
+            else None
+        )

@@ -1,4 +1,6 @@
-"""Carries out the effects of sessions in order, and gives them time, counters and log lines."""
+"""Performs the I/O effects that agent sessions return, and provides the sessions with time, message counters and
+logging.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +12,9 @@ from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet
 from garrison.core.version import PROTOCOL
 from garrison.ingest.admission import AgentAdmission
-from garrison.ingest.agent_requests import Requests
+from garrison.ingest.agent_requests import AgentRequests
 from garrison.ingest.connection_table import ConnectionTable
-from garrison.ingest.counter_store import AgentCounters, CounterStore, ReceivedStore
+from garrison.ingest.counter_store import AgentCounters, CounterStore, ReceivedCounterStore
 from garrison.ingest.handover import AgentHandover
 from garrison.ingest.intake import EventIntake
 from garrison.ingest.listener import AgentPort
@@ -26,21 +28,23 @@ from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, TcpPeer
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
-from garrison.wire.proxy_header import is_trusted
+from garrison.wire.proxy_header import is_trusted_proxy
 
 MAX_RANDOM_NUMBERS = 512
-"""Random numbers for message headers that are fetched at once."""
+"""Number of random values for message headers that are generated at once."""
 
-STRICT, QUESTION = 1, 2
+VERIFY_STRICT, VERIFY_BY_CHALLENGE = 1, 2
 """Values of `remoted.verify_msg_id`; 0 checks no counters."""
 
-NO_ROOM = "events find no room"
+EVENT_QUEUE_FULL_REASON = "events find no room"
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class SessionDriver:
-    """The owner of all agents' sockets, and of the parts that serve them."""
+    """Owns the sockets of all agents, and connects their sessions to admission, event intake, status reports and
+    handover.
+    """
 
     def __init__(
         self, config: RemoteConfig, options: InternalOptions, deps: AgentServerDependencies, port: AgentPort
@@ -51,8 +55,8 @@ class SessionDriver:
         self._peer_log_limit = PeerLogLimit()
         self._serial = 0
         self._random_numbers: Iterator[int] = iter(())
-        self.rules = self._make_rules(is_udp=False)
-        self.udp_rules = self._make_rules(is_udp=True)
+        self.rules = self._make_session_settings(is_udp=False)
+        self.udp_rules = self._make_session_settings(is_udp=True)
         self.send_buffer_bytes = options.remoted_send_buffer_size
         self.dropped = Counter(
             {"agent_datagrams": 0, "refused_datagrams": 0, "messages_to_agents": 0, "invalid_events": 0}
@@ -60,10 +64,10 @@ class SessionDriver:
         is_shared = deps.claims is not None
         self._sent_counters = CounterStore(deps.counter_file, is_shared=is_shared)
         self.task_set = TaskSet("channel")
-        self.requests = Requests(options, deps.clock, deps.entropy)
+        self.requests = AgentRequests(options, deps.clock, deps.entropy)
         self.connections: ConnectionTable[Peer] = ConnectionTable(config.connection_overtake_time_s)
         self.counters = AgentCounters(
-            ReceivedStore(deps.counter_file.parent, is_shared=is_shared)
+            ReceivedCounterStore(deps.counter_file.parent, is_shared=is_shared)
             if options.remoted_verify_msg_id
             else None,
             self.connections,
@@ -80,8 +84,8 @@ class SessionDriver:
                 "agent", options.garrison_agent_eps, options.garrison_agent_kb_per_s, deps.node_budget
             ),
             peers=lambda: self.handover.peers,
-            on_overload=lambda: self.handover.hand_over(NO_ROOM),
-            on_recovery=lambda: self.handover.take_agents(NO_ROOM),
+            on_overload=lambda: self.handover.hand_over_all_agents(EVENT_QUEUE_FULL_REASON),
+            on_recovery=lambda: self.handover.resume_accepting(EVENT_QUEUE_FULL_REASON),
         )
         self.handover: AgentHandover = AgentHandover(
             self, deps, port, self.connections, self.counters, self.reports, self.intake, self.requests
@@ -98,12 +102,12 @@ class SessionDriver:
             self.task_set,
         )
 
-    def _make_rules(self, *, is_udp: bool) -> Rules:
+    def _make_session_settings(self, *, is_udp: bool) -> Rules:
         return Rules(
             our_version=f"v{PROTOCOL}",
             allow_higher_versions=self._config.allow_higher_versions,
-            verify_counters=self._options.remoted_verify_msg_id == STRICT,
-            asks_on_old_counters=self._options.remoted_verify_msg_id == QUESTION,
+            verify_counters=self._options.remoted_verify_msg_id == VERIFY_STRICT,
+            asks_on_old_counters=self._options.remoted_verify_msg_id == VERIFY_BY_CHALLENGE,
             is_udp=is_udp,
             offers_receipts=self._deps.journal is not None and not is_udp,
         )
@@ -113,108 +117,116 @@ class SessionDriver:
     def now(self) -> float:
         return self._deps.clock.monotonic()
 
-    def at(self) -> float:
+    def unix_time(self) -> float:
         return self._deps.clock.now().timestamp()
 
-    def next_number(self) -> int:
+    def next_connection_number(self) -> int:
         self._serial += 1
         return self._serial
 
-    def seal_numbers(self) -> tuple[Counters, int]:
+    def next_message_header(self) -> tuple[Counters, int]:
         if (number := next(self._random_numbers, None)) is None:
             data = self._deps.entropy.bytes(MAX_RANDOM_NUMBERS * 2)
             self._random_numbers = iter(memoryview(data).cast("H"))
             number = next(self._random_numbers)
-        return self._sent_counters.next(), number
+        return self._sent_counters.next_counters(), number
 
     def trusts_proxy(self, source: str) -> bool:
-        return self._config.proxy_protocol and is_trusted(source, self._config.proxy_trusted)
+        return self._config.proxy_protocol and is_trusted_proxy(source, self._config.proxy_trusted)
 
-    def log_line(self, source: str, level: int, text: str) -> None:
-        if self._peer_log_limit.allows(source, text, self.now()):
+    def log_rate_limited(self, source: str, level: int, text: str) -> None:
+        if self._peer_log_limit.should_log(source, text, self.now()):
             log.log(level, "%s", text)
 
-    def log_summaries(self) -> None:
-        """Logs how many lines about peers were held back."""
-        for text in self._peer_log_limit.summaries(self.now()):
+    def log_suppressed_line_counts(self) -> None:
+        """Log how many log lines about peers the rate limit has suppressed."""
+        for text in self._peer_log_limit.pop_summaries(self.now()):
             log.warning("%s", text)
 
-    def close_later(self, peer: TcpPeer) -> None:
-        self.handover.linger(peer)
+    def schedule_abort(self, peer: TcpPeer) -> None:
+        self.handover.schedule_abort(peer)
 
-    def lost(self, peer: Peer) -> None:
+    def on_connection_lost(self, peer: Peer) -> None:
         if isinstance(peer, TcpPeer):
-            self.admission.forget(peer)
-        self.handover.lost(peer)
+            self.admission.remove_connection(peer)
+        self.handover.clean_up_closed_connection(peer)
 
     # -- effects ------------------------------------------------------------------------------------------------
 
-    def perform(self, peer: Peer, effects: list[Effect]) -> None:
-        """Carries out the effects in order. Answers that are known at once come before the remaining effects."""
+    def perform_effects(self, peer: Peer, effects: list[Effect]) -> None:
+        """Perform a session's effects in order.
+
+        If an effect immediately produces further effects, those are performed before the rest of the list.
+        """
         place = 0
         while place < len(effects):
             effect, place = effects[place], place + 1
-            if answers := self._perform_effect(peer, effect):
-                effects[place:place] = answers
+            if follow_ups := self._perform_effect(peer, effect):
+                effects[place:place] = follow_ups
         session = peer.session
         if not (session.is_bound or session.closed) and isinstance(peer, TcpPeer):
-            if not self.admission.check_memory_limit(peer, session.held_bytes):
+            if not self.admission.reserve_buffer_or_abort(peer, session.buffered_bytes):
                 return
-        self.intake.resume_reading_if_idle(peer)
+        self.intake.pause_or_resume_reading(peer)
 
     def _perform_effect(self, peer: Peer, effect: Effect) -> list[Effect]:
         match effect:
             case effects_of.Deliver(events=events):
-                self.intake.deliver(peer, events)
+                self.intake.buffer_events(peer, events)
             case effects_of.MoreWaiting():
-                self.intake.continue_later(peer)
+                self.intake.schedule_backlog(peer)
             case effects_of.SendMessage(message=message):
                 peer.send(message)
             case effects_of.SendClear(data=data):
-                peer.send_clear(data)
+                peer.send_unencrypted(data)
             case effects_of.AnswerProbe(probe=probe):
-                self.admission.answer_probe(peer, probe)
+                self.admission.respond_to_probe(peer, probe)
             case effects_of.FindAgent():
-                return self.admission.find(peer, effect)
+                return self.admission.look_up_agent(peer, effect)
             case effects_of.ChallengeAgent():
-                return peer.session.challenge(f"{self._deps.entropy.below(1 << 32):x}")
+                return peer.session.start_challenge(f"{self._deps.entropy.below(1 << 32):x}")
             case effects_of.Bind(agent=agent):
-                return self.admission.bind(peer, agent)
+                return self.admission.bind_agent(peer, agent)
             case effects_of.AdmitAgent():
-                self.admission.greet(peer, effect)
+                self.admission.start_admission_after_hello(peer, effect)
             case effects_of.Close():
                 peer.close()
             case _:
-                self._report(peer, effect)
+                self._perform_report_effect(peer, effect)
         return []
 
-    def _report(self, peer: Peer, effect: Effect) -> None:
-        """Carries out an effect that tells the node about an agent or a loss."""
+    def _perform_report_effect(self, peer: Peer, effect: Effect) -> None:
+        """Perform a session effect that only passes information to the node.
+
+        Examples are keepalives, responses to requests, log lines and counts of dropped datagrams.
+        """
         match effect:
             case effects_of.KeepaliveReceived():
-                self.reports.keepalive(peer, effect)
+                self.reports.acknowledge_and_record_keepalive(peer, effect)
             case effects_of.Answered():
-                self._handle_agent_response(peer, effect)
+                self._deliver_response_and_acknowledge(peer, effect)
             case effects_of.AgentEnded(agent=agent):
-                self._handle_agent_shutdown(peer, agent)
+                self._report_agent_shutdown(peer, agent)
             case effects_of.ReleasedElsewhere():
-                self.handover.forget(peer)
+                self.handover.remove_peer(peer)
             case effects_of.ChannelLogLine(level=level, text=text):
                 self.dropped["invalid_events"] += isinstance(effect, effects_of.InvalidEvent)
-                self.log_line(peer.source, level, text)
+                self.log_rate_limited(peer.source, level, text)
             case effects_of.DatagramsRefused(count=count):
                 self.dropped["refused_datagrams"] += count
             case effects_of.RefusedVersion(agent=agent, code=code):
                 self._deps.statuses.record_refusal(agent.id, code)
 
-    def _handle_agent_response(self, peer: Peer, answer: effects_of.Answered) -> None:
-        ack = self.requests.take(answer.agent.id, answer.counter, answer.body, is_udp=peer.is_udp)
+    def _deliver_response_and_acknowledge(self, peer: Peer, response: effects_of.Answered) -> None:
+        ack = self.requests.resolve_pending_request(
+            response.agent.id, response.counter, response.body, is_udp=peer.is_udp
+        )
         if ack is not None:
             peer.send(ack)
 
-    def _handle_agent_shutdown(self, peer: Peer, agent: Agent) -> None:
+    def _report_agent_shutdown(self, peer: Peer, agent: Agent) -> None:
         self._deps.statuses.record_shutdown(agent.id, self.reports.session_name(peer))
         text = f"ossec: Agent stopped: '{agent.name}->{agent.ip}'.".encode()
-        self.intake.deliver(peer, (AgentEvent(agent, "1", b"wazuh-remoted", text, self.at()),))
+        self.intake.buffer_events(peer, (AgentEvent(agent, "1", b"wazuh-remoted", text, self.unix_time()),))
         if peer.is_udp:
-            self.handover.forget(peer)
+            self.handover.remove_peer(peer)

@@ -19,7 +19,10 @@ log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class StatusReporter:
-    """Startups, keepalives and ends of agents. While `is_batching`, keepalives are answered and reported by `flush`."""
+    """Acknowledges the keepalives of agents and records them in the agents' status.
+
+    While `is_batching`, acknowledgments and repeated keepalives wait for `flush`.
+    """
 
     def __init__(
         self,
@@ -34,25 +37,28 @@ class StatusReporter:
         self._server_id = deps.entropy.bytes(4).hex()
         self._assigning: set[str] = set()
         self._unanswered: list[Peer] = []
-        """Peers whose keepalives have no answer yet."""
+        """Peers whose keepalives are not acknowledged yet."""
         self._unchanged: list[tuple[str, str]] = []
         """Agents that repeated their last keepalive, each with its session."""
         self.is_batching = False
 
     def session_name(self, peer: Peer) -> str:
-        """The name of this connection in the agent's status. It is unique, also after a restart of this node."""
+        """Return the name that identifies this connection in the agent's status.
+
+        The name is unique, even across restarts of this node.
+        """
         if not peer.name:
             peer.name = f"{peer.source}.{self._server_id}.{peer.number}"
         return peer.name
 
-    def keepalive(self, peer: Peer, effect: KeepaliveReceived) -> None:
-        """Answers and reports a keepalive, and pushes the shared files when the agent has old ones."""
+    def acknowledge_and_record_keepalive(self, peer: Peer, effect: KeepaliveReceived) -> None:
+        """Acknowledge and record an agent's keepalive, and push the shared files if the agent's copy is outdated."""
         agent = self._deps.keys.agent(effect.agent.id) or effect.agent
         if self.is_batching:
             self._unanswered.append(peer)
         else:
             peer.send(control.ACK)
-        if self._connections.holder(agent.id) is not peer:
+        if self._connections.get_connection(agent.id) is not peer:
             return
         groups = agent.groups
         if not groups:
@@ -60,47 +66,50 @@ class StatusReporter:
             if agent.id not in self._assigning:
                 self._assigning.add(agent.id)
                 self._task_set.start(self._assign_default_group(agent.id), name="assign")
-        bundle = self._deps.bundles.bundle(groups)
+        bundle = self._deps.bundles.get_bundle(groups)
         synced = bundle is None or effect.keepalive.merged_sum == bundle.md5
         if synced and peer.session.reported is effect.keepalive:
             self._unchanged.append((agent.id, self.session_name(peer)))
             if not self.is_batching:
-                self._report_unchanged()
+                self._record_repeated_keepalives()
             return
         if synced:
-            self.pushes.arrived(agent.id)
+            self.pushes.confirm_delivery(agent.id)
         peer.session.reported = effect.keepalive if synced else None
         self._deps.statuses.record_keepalive(
             agent.id, self.session_name(peer), effect.keepalive, synced=synced
         )
         if bundle is not None and not synced and peer.transfer is None:
             peer.transfer = bundle
-            self._task_set.start(self.pushes.push(peer, agent.id, bundle), name="push")
+            self._task_set.start(self.pushes.push_bundle(peer, agent.id, bundle), name="push")
 
     def flush(self) -> None:
-        """Answers and reports the keepalives of a batch."""
+        """Acknowledge and record the keepalives that were collected during a batch."""
         unanswered, self._unanswered = self._unanswered, []
         for peer in unanswered:
             peer.send(control.ACK)
-        self._report_unchanged()
+        self._record_repeated_keepalives()
 
-    def _report_unchanged(self) -> None:
-        """Reports only the ids of agents that repeat their keepalive, and the whole keepalive where the node asks."""
+    def _record_repeated_keepalives(self) -> None:
+        """Update the status of agents whose keepalive is unchanged, passing only their ids and sessions.
+
+        If the status table needs an agent's full keepalive again, record that too.
+        """
         if not self._unchanged:
             return
         unchanged, self._unchanged = self._unchanged, []
         statuses = self._deps.statuses
         for identity in statuses.record_seen(unchanged):
-            peer = self._connections.holder(identity)
+            peer = self._connections.get_connection(identity)
             if peer is not None and peer.session.reported is not None:
                 statuses.record_keepalive(
                     identity, self.session_name(peer), peer.session.reported, synced=True
                 )
 
-    async def _assign_default_group(self, identity: str) -> None:
+    async def _assign_default_group(self, agent_id: str) -> None:
         try:
-            await self._deps.cluster.assign_default_group(identity)
+            await self._deps.cluster.assign_default_group(agent_id)
         except GarrisonError as error:
-            log.debug("The group of agent %s was not assigned: %s", identity, error)
+            log.debug("The group of agent %s was not assigned: %s", agent_id, error)
         finally:
-            self._assigning.discard(identity)
+            self._assigning.discard(agent_id)

@@ -20,8 +20,8 @@ from garrison.core.clock import Clock
 from garrison.core.errors import ConfigError
 from garrison.core.limits.budget import Budget
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import Stop, TaskSet, pause
-from garrison.ingest.listener import open_socket
+from garrison.core.tasks import Stop, TaskSet, sleep_or_stop
+from garrison.ingest.listener import open_listening_socket
 from garrison.ingest.peer_log_limit import PeerLogLimit
 from garrison.ingest.ports import IntakeReport
 from garrison.ingest.sender_budgets import SenderBudgets
@@ -30,20 +30,20 @@ from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream,
 
 MAX_CONNECTIONS = 4_096
 
-MAX_OF_SOURCE = 256
-"""Connections of one address."""
+MAX_CONNECTIONS_PER_SOURCE = 256
+"""Maximum number of TCP connections from one address."""
 
 MAX_DATAGRAMS = 128
-"""Datagrams read in one turn of the event loop."""
+"""Maximum number of datagrams that are read in one iteration of the event loop."""
 
-CHECK_AT_END_S = 0.01
-MAX_CHECKS_AT_END = 100
-"""Senders are read for this long after the stop."""
+SHUTDOWN_POLL_S = 0.01
+MAX_SHUTDOWN_POLLS = 100
+"""Maximum number of polls for the senders' remaining data during shutdown."""
 
-REPORT_EVERY_S = 10.0
+REPORT_INTERVAL_S = 10.0
 
 SILENCE_S = 1.0
-"""A silence that ends a message without a delimiter."""
+"""Idle time after which a TCP message without a delimiter counts as complete."""
 
 MAX_KNOWN_FRAMINGS = 10_000
 """Senders whose framing is remembered, so that it is logged once."""
@@ -58,19 +58,22 @@ _Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 class LineSink(Protocol):
-    """Takes the lines of senders in order."""
+    """Receives the syslog lines of senders in order, and signals backpressure."""
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
-        """Takes the lines. False when it is full: stop reading until `wait_for_room` returns."""
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+        """Accept a sender's lines.
+
+        Return False if the sink is now full; the caller then stops reading until `wait_for_room` returns.
+        """
         ...
 
     async def wait_for_room(self) -> None:
-        """Returns when there is room again."""
+        """Wait until the sink has room for more lines."""
         ...
 
 
-class Access:
-    """The allowed and denied networks. Denied ones are checked first."""
+class SyslogAccessList:
+    """The networks that are allowed or denied to send syslog. A denial takes precedence."""
 
     def __init__(self, config: RemoteConfig) -> None:
         self._denied = [ipaddress.ip_network(text, strict=False) for text in config.denied_ips]
@@ -78,11 +81,11 @@ class Access:
 
     @property
     def is_empty(self) -> bool:
-        """True when nobody is allowed."""
+        """True if no network is allowed to send syslog."""
         return not self._allowed
 
     def allows(self, address: str) -> bool:
-        """True for an address in an allowed network and in no denied one."""
+        """Return True if the address is in an allowed network and is not in a denied network."""
         parsed_address = ipaddress.ip_address(address)
         return _is_in_networks(self._allowed, parsed_address) and not _is_in_networks(
             self._denied, parsed_address
@@ -96,14 +99,14 @@ def _is_in_networks(
 
 
 def normalize_address(text: str) -> str:
-    """The address as events name it: without a zone, and IPv4 addresses never in IPv6 form."""
+    """Return an IP address as events show it: without an IPv6 zone, and an IPv4-mapped address as plain IPv4."""
     address = ipaddress.ip_address(text.partition("%")[0])
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     return str(mapped or address)
 
 
 class SyslogServer:
-    """Serves one `<remote>` block."""
+    """Receives syslog over TCP and UDP for one `<remote>` block."""
 
     def __init__(
         self,
@@ -122,10 +125,10 @@ class SyslogServer:
         self._options = options
         self._sink = sink
         self._clock = clock
-        self._access = Access(config)
+        self._access = SyslogAccessList(config)
         self._peer_log_limit = PeerLogLimit()
         self._task_set = TaskSet("syslog")
-        self._peers: set[_Peer] = set()
+        self._peers: set[_SyslogConnection] = set()
         self._of_source: Counter[str] = Counter()
         self._datagrams: socket.socket | None = None
         self._is_full = False
@@ -138,13 +141,13 @@ class SyslogServer:
 
     @property
     def will_listen(self) -> bool:
-        """False when no sender is allowed: the port stays closed."""
+        """True if at least one sender is allowed; otherwise the port stays closed."""
         return not self._access.is_empty
 
     # -- life
 
     async def run(self, stop: Stop) -> None:
-        """Serves until `stop`. `ConfigError` 1206 when a port is taken."""
+        """Receive syslog messages until `stop` is set. Raises `ConfigError` 1206 if the port is in use."""
         if self._access.is_empty:
             log.error(NOBODY_ALLOWED, self._config.port)
             await stop.wait()
@@ -153,34 +156,38 @@ class SyslogServer:
         server: asyncio.Server | None = None
         try:
             if (sock := self._open_protocol_socket("tcp", socket.SOCK_STREAM)) is not None:
-                server = await loop.create_server(lambda: _Peer(self), sock=sock)
+                server = await loop.create_server(lambda: _SyslogConnection(self), sock=sock)
             self._datagrams = self._open_protocol_socket("udp", socket.SOCK_DGRAM)
             if self._datagrams is not None:
                 loop.add_reader(self._datagrams.fileno(), self._read_datagrams)
             words = ",".join(word.upper() for word in sorted(self._config.protocols - self._unopened))
             log.info("Listening on port %d/%s (syslog).", self._config.port, words)
             self.listening.set()
-            while await pause(self._clock, REPORT_EVERY_S, stop):
-                self._report()
+            while await sleep_or_stop(self._clock, REPORT_INTERVAL_S, stop):
+                self._log_lost_and_truncated_messages()
         finally:
-            self._report()
+            self._log_lost_and_truncated_messages()
             self.listening.clear()
             if server is not None:
                 server.close()
-            await self._read_the_rest()
+            await self._drain_senders()
             if self._datagrams is not None:
                 loop.remove_reader(self._datagrams.fileno())
                 self._datagrams.close()
             for peer in list(self._peers):
                 peer.close()
-            await self._task_set.end()
+            await self._task_set.cancel_all()
 
-    def _open_protocol_socket(self, protocol: str, kind: socket.SocketKind) -> socket.socket | None:
-        """The socket of a configured protocol. One of two default protocols may belong to another program."""
+    def _open_protocol_socket(self, protocol: str, socket_type: socket.SocketKind) -> socket.socket | None:
+        """Open and return the listening socket for TCP or UDP. Return None if that protocol is not configured.
+
+        If the configuration names no protocol, a port conflict is tolerated as long as the other protocol works; the
+        result is then None too.
+        """
         if protocol not in self._config.protocols:
             return None
         try:
-            return open_socket(self._config, self._options, kind)
+            return open_listening_socket(self._config, self._options, socket_type)
         except ConfigError as error:
             self._unopened.add(protocol)
             if not self._config.has_default_protocols or self._unopened == self._config.protocols:
@@ -188,21 +195,24 @@ class SyslogServer:
             log.error("Syslog is not read over %s: %s", protocol.upper(), error)
             return None
 
-    async def _read_the_rest(self) -> None:
-        """Reads the data that was sent before the stop. A sender that never stops is cut off after some time."""
+    async def _drain_senders(self) -> None:
+        """Read the senders' remaining data during shutdown.
+
+        Give up after `MAX_SHUTDOWN_POLLS` polls if a sender keeps sending.
+        """
         self._is_ending = True
         for peer in list(self._peers):
-            peer.end_budget_wait()
+            peer.end_rate_limit_pause()
             peer.half_close()
-        for _ in range(MAX_CHECKS_AT_END):
+        for _ in range(MAX_SHUTDOWN_POLLS):
             if self._read_datagrams() and not self._peers:
                 return
-            await asyncio.sleep(CHECK_AT_END_S)
+            await asyncio.sleep(SHUTDOWN_POLL_S)
 
-    def _report(self) -> None:
-        """Logs the losses since the last report."""
-        self._count_losses()
-        self._budgets.forget_idle(self._clock.monotonic())
+    def _log_lost_and_truncated_messages(self) -> None:
+        """Log how many datagrams were lost and how many messages were truncated since the last call."""
+        self._update_lost_datagram_count()
+        self._budgets.forget_idle_senders(self._clock.monotonic())
         if lost := self.lost_datagrams - self._reported_lost:
             log.warning(
                 "%d datagrams of syslog senders were lost on port %d: they came faster than they were analyzed.",
@@ -217,11 +227,11 @@ class SyslogServer:
                 MAX_MESSAGE_BYTES,
             )
         self._reported_lost, self._reported_cut = self.lost_datagrams, self.cut_messages
-        for text in self._peer_log_limit.summaries(self._clock.monotonic()):
+        for text in self._peer_log_limit.pop_summaries(self._clock.monotonic()):
             log.warning("%s", text)
 
-    def report(self) -> IntakeReport:
-        """The losses, waits and problems of this server."""
+    def intake_report(self) -> IntakeReport:
+        """Return this server's counts of dropped messages and rate limit waits, and its current problems."""
         dropped = {
             "syslog_datagrams": self.lost_datagrams,
             "syslog_over_budget": self._over_budget,
@@ -234,15 +244,15 @@ class SyslogServer:
         ]
         return IntakeReport(dropped, self._budgets.waits, tuple(problems))
 
-    def _count_losses(self) -> None:
-        """Reads the kernel's count of lost datagrams."""
+    def _update_lost_datagram_count(self) -> None:
+        """Update `lost_datagrams` from the kernel's count of dropped datagrams."""
         if self._datagrams is not None:
             self.lost_datagrams = max(self.lost_datagrams, count_dropped_datagrams(self._datagrams))
 
     # -- TCP and UDP
 
-    def admits(self, address: str) -> bool:
-        """True when `address` may send. Refusals are logged within limits."""
+    def is_sender_allowed(self, address: str) -> bool:
+        """Return True if the access list allows `address` to send syslog. Refusals are logged with a rate limit."""
         if self._access.allows(address):
             return True
         self._log_rate_limited(
@@ -251,51 +261,54 @@ class SyslogServer:
         return False
 
     def _log_rate_limited(self, address: str, text: str) -> None:
-        """Logs a line that the sender caused, within limits."""
-        if self._peer_log_limit.allows(address, text, self._clock.monotonic()):
+        """Log a warning that a sender caused, unless the log rate limit suppresses it."""
+        if self._peer_log_limit.should_log(address, text, self._clock.monotonic()):
             log.warning("%s", text)
 
-    def deliver(self, sender: str, lines: Sequence[bytes]) -> None:
-        """Passes lines to the node. No sender is read while the node has no room for more."""
-        if lines and not self._sink.offer_lines(sender, lines) and not self._is_full:
+    def deliver_lines(self, sender: str, lines: Sequence[bytes]) -> None:
+        """Pass a sender's syslog lines to the line sink.
+
+        If the sink is then full, stop reading from all senders until it has room.
+        """
+        if lines and not self._sink.submit_syslog_lines(sender, lines) and not self._is_full:
             self._is_full = True
             for peer in self._peers:
                 peer.pause()
             if self._datagrams is not None:
                 asyncio.get_running_loop().remove_reader(self._datagrams.fileno())
-            self._task_set.start(self._wait_for_room(), name="room")
+            self._task_set.start(self._resume_when_sink_has_room(), name="room")
 
-    def spend(self, sender: str, lines: Sequence[bytes]) -> float:
-        """Counts the lines, and returns the seconds that their sender has to wait for its budget."""
+    def charge_lines_to_rate_limit(self, sender: str, lines: Sequence[bytes]) -> float:
+        """Charge the lines to their sender's rate limit, and return the seconds that the sender must wait."""
         now = self._clock.monotonic()
         if self._is_ending or not (
-            wait_s := self._budgets.spend(sender, len(lines), sum(map(len, lines)), now)
+            wait_s := self._budgets.charge(sender, len(lines), sum(map(len, lines)), now)
         ):
             return 0.0
 
-        def alert(text: str) -> None:
+        def emit_alert(text: str) -> None:
             log.warning("Syslog sender %s sends more than its budget allows.", sender)
-            self.deliver(sender, [text.encode()])
+            self.deliver_lines(sender, [text.encode()])
 
-        self._budgets.record_excess(sender, f"syslog sender {sender}", now, alert)
+        self._budgets.record_rate_limit_exceeded(sender, f"syslog sender {sender}", now, emit_alert)
         return wait_s
 
     def log_framing_once(self, sender: str, framing: Framing) -> None:
-        """Logs the delimiter of a sender's messages once."""
+        """Log how a syslog sender delimits its TCP messages, once per sender and framing method."""
         if (sender, framing) in self._framings:
             return
         if len(self._framings) >= MAX_KNOWN_FRAMINGS:
             self._framings.clear()
         self._framings.add((sender, framing))
         text = f"Syslog sender {sender} delimits its messages over TCP by {framing}."
-        if self._peer_log_limit.allows(sender, text, self._clock.monotonic()):
+        if self._peer_log_limit.should_log(sender, text, self._clock.monotonic()):
             log.info("%s", text)
 
-    def alarm(self, seconds: float) -> asyncio.Future[None]:
-        """A future that is done after this time."""
-        return self._clock.alarm(seconds)
+    def start_timer(self, seconds: float) -> asyncio.Future[None]:
+        """Return a future that completes after `seconds`."""
+        return self._clock.start_timer(seconds)
 
-    async def _wait_for_room(self) -> None:
+    async def _resume_when_sink_has_room(self) -> None:
         await self._sink.wait_for_room()
         self._is_full = False
         for peer in self._peers:
@@ -306,7 +319,7 @@ class SyslogServer:
     # -- UDP
 
     def _read_datagrams(self) -> bool:
-        """Reads datagrams. True when none is left."""
+        """Read and deliver up to MAX_DATAGRAMS datagrams. Return True if the socket has no more."""
         datagrams = self._datagrams
         if datagrams is None:
             return True
@@ -321,23 +334,23 @@ class SyslogServer:
                 log.debug("A syslog datagram could not be read: %s", error)
                 return True
             address = normalize_address(sender[0])
-            if not self.admits(address):
+            if not self.is_sender_allowed(address):
                 continue
             lines = parse_datagram(raw)
-            if not self._is_ending and self._budgets.is_over(address, self._clock.monotonic()):
+            if not self._is_ending and self._budgets.is_over_budget(address, self._clock.monotonic()):
                 self._over_budget += len(lines)
             else:
-                self.deliver(address, lines)
-                self.spend(address, lines)
+                self.deliver_lines(address, lines)
+                self.charge_lines_to_rate_limit(address, lines)
         return False
 
     # -- TCP
 
-    def enter(self, peer: _Peer, address: str) -> bool:
-        """Adds a connection. False when it is refused."""
-        if not self.admits(address):
+    def register_connection(self, peer: _SyslogConnection, address: str) -> bool:
+        """Register a new TCP connection. Return False if its address is not allowed or too many connections are open."""
+        if not self.is_sender_allowed(address):
             return False
-        if len(self._peers) >= MAX_CONNECTIONS or self._of_source[address] >= MAX_OF_SOURCE:
+        if len(self._peers) >= MAX_CONNECTIONS or self._of_source[address] >= MAX_CONNECTIONS_PER_SOURCE:
             self._refused += 1
             self._log_rate_limited(
                 address, f"Connection of syslog sender '{address}' refused: too many are open."
@@ -347,8 +360,8 @@ class SyslogServer:
         self._of_source[address] += 1
         return True
 
-    def leave(self, peer: _Peer, address: str) -> None:
-        """Removes a closed connection."""
+    def unregister_connection(self, peer: _SyslogConnection, address: str) -> None:
+        """Unregister a TCP connection that has closed."""
         if peer in self._peers:
             self._peers.remove(peer)
             self._of_source[address] -= 1
@@ -357,11 +370,11 @@ class SyslogServer:
 
     @property
     def is_full(self) -> bool:
-        """True while no sender is read."""
+        """True while the line sink is full, so that no sender is read."""
         return self._is_full
 
 
-class _Peer(asyncio.Protocol):
+class _SyslogConnection(asyncio.Protocol):
     """One TCP connection of a sender."""
 
     def __init__(self, server: SyslogServer) -> None:
@@ -372,14 +385,14 @@ class _Peer(asyncio.Protocol):
         self._framing: Framing | None = None
         self._silence: asyncio.Future[None] | None = None
         self._wait: asyncio.Future[None] | None = None
-        """Set while the sender waits for its budget."""
+        """The timer that ends this sender's rate limit pause, or None if the sender is not paused."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # A node runs on uvloop, whose transports are no subclass of asyncio.Transport.
         self._transport = cast(asyncio.Transport, transport)
         name = transport.get_extra_info("peername")
         self._address = normalize_address(name[0]) if name else ""
-        if not name or not self._server.enter(self, self._address):
+        if not name or not self._server.register_connection(self, self._address):
             self._transport.abort()
         elif self._server.is_full:
             self.pause()
@@ -387,65 +400,72 @@ class _Peer(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         lines = self._stream.feed(data)
         self._deliver_lines(lines)
-        if wait_s := self._server.spend(self._address, lines):
-            self._wait = self._server.alarm(wait_s)
-            self._wait.add_done_callback(lambda _: self.end_budget_wait())
+        if wait_s := self._server.charge_lines_to_rate_limit(self._address, lines):
+            self._wait = self._server.start_timer(wait_s)
+            self._wait.add_done_callback(lambda _: self.end_rate_limit_pause())
             self.pause()
-        self._start_silence_timer()
+        self._restart_idle_timer()
 
-    def _start_silence_timer(self) -> None:
-        """Starts the time for the end of a message. It does not run while this node stops the sender in a line."""
+    def _restart_idle_timer(self) -> None:
+        """Restart the idle timer. When it expires, a buffered message that has no delimiter counts as complete.
+
+        The timer does not run while reading is paused.
+        """
         if self._silence is not None:
             self._silence.cancel()
             self._silence = None
-        if self._stream.is_waiting and self._transport is not None and self._transport.is_reading():
-            self._silence = self._server.alarm(SILENCE_S)
-            self._silence.add_done_callback(self._flush_after_silence)
+        if (
+            self._stream.has_unterminated_message
+            and self._transport is not None
+            and self._transport.is_reading()
+        ):
+            self._silence = self._server.start_timer(SILENCE_S)
+            self._silence.add_done_callback(self._flush_partial_message_when_idle)
 
-    def end_budget_wait(self) -> None:
-        """Ends the wait for the budget."""
+    def end_rate_limit_pause(self) -> None:
+        """End this connection's rate limit pause, and resume reading."""
         if self._wait is not None:
             self._wait = None
             self.resume()
 
-    def _flush_after_silence(self, alarm: asyncio.Future[None]) -> None:
-        if not alarm.cancelled():
-            self._deliver_lines(self._stream.pause())
+    def _flush_partial_message_when_idle(self, timer: asyncio.Future[None]) -> None:
+        if not timer.cancelled():
+            self._deliver_lines(self._stream.flush_after_idle())
 
     def _deliver_lines(self, lines: Sequence[bytes]) -> None:
-        self._server.cut_messages += self._stream.cut
-        self._stream.cut = 0
+        self._server.cut_messages += self._stream.truncated
+        self._stream.truncated = 0
         if self._stream.framing is not None and self._stream.framing is not self._framing:
             self._framing = self._stream.framing
             self._server.log_framing_once(self._address, self._framing)
-        self._server.deliver(self._address, lines)
+        self._server.deliver_lines(self._address, lines)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._silence is not None:
             self._silence.cancel()
-        self._deliver_lines(self._stream.end())
-        self._server.leave(self, self._address)
+        self._deliver_lines(self._stream.flush_at_eof())
+        self._server.unregister_connection(self, self._address)
 
     def pause(self) -> None:
-        """Stops reading."""
+        """Stop reading from this sender's TCP connection until `resume` is called."""
         if self._transport is not None and not self._transport.is_closing():
             self._transport.pause_reading()
-            self._start_silence_timer()
+            self._restart_idle_timer()
 
     def resume(self) -> None:
-        """Reads again, unless the node has no room or the sender is over its budget."""
+        """Resume reading, unless the line sink is full or the sender is over its rate limit."""
         if self._wait is not None or self._server.is_full:
             return
         if self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
-            self._start_silence_timer()
+            self._restart_idle_timer()
 
     def half_close(self) -> None:
-        """Ends our direction of the stream. The sender's data is still read."""
+        """Shut down the sending side of the connection. The sender's data is still read."""
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write_eof()
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Close the sender's TCP connection."""
         if self._transport is not None:
             self._transport.close()

@@ -19,25 +19,32 @@ from garrison.ingest.protocol.effects import Deliver, Effect
 from garrison.ingest.protocol.message_reader import Rules
 from garrison.ingest.protocol.session import ChannelSession
 from garrison.wire import agent_message
-from garrison.wire.address import normalize_source
+from garrison.wire.address import normalize_source_address
 from garrison.wire.agent_frame import encode_frame
-from garrison.wire.agent_message import seal_envelope
+from garrison.wire.agent_message import encrypt_envelope
 from garrison.wire.counters import Counters
 from garrison.wire.health_check import FRAMED_PING
 from garrison.wire.proxy_header import HeaderReader
 
 MAX_PACED_BYTES = 16 * 1024
-"""Unsent data of a transfer, in this process and again in the kernel. Other messages to the agent wait behind it."""
+"""Maximum amount of unsent data during a file transfer.
+
+The limit applies separately to this process's write buffer and to the kernel's send buffer.
+
+Other messages to the agent wait behind this data.
+"""
 
 SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
 
-def count_dropped_datagrams(opened: socket.socket) -> int:
-    """Number of datagrams that found the socket's buffer full; 0 where the system cannot tell."""
-    if sys.platform != "linux" or opened.fileno() < 0:
+def count_dropped_datagrams(sock: socket.socket) -> int:
+    """Return the number of datagrams that the kernel dropped because the socket's buffer was full; 0 if the system does
+    not report it.
+    """
+    if sys.platform != "linux" or sock.fileno() < 0:
         return 0
-    numbers = opened.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, MEMINFO_BYTES)
+    numbers = sock.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, MEMINFO_BYTES)
     return int(struct.unpack("=9I", numbers)[MEMINFO_DROPS]) if len(numbers) == MEMINFO_BYTES else 0
 
 
@@ -59,69 +66,82 @@ class Peer(Protocol):
         """True while the send buffer is not full."""
         ...
 
-    def pace(self, *, is_on: bool) -> None:
-        """Keeps the kernel's unsent data small during a transfer, so that other messages do not wait behind it."""
+    def set_pacing(self, *, is_on: bool) -> None:
+        """Switch the limit on unsent data in the kernel on or off.
+
+        The limit is on during a file transfer, so that other messages are not stuck behind the file.
+        """
         ...
 
-    def congestion(self) -> asyncio.Future[None] | None:
-        """A future that ends when the link takes data again or is closed; None when it takes data now."""
+    def congestion_waiter(self) -> asyncio.Future[None] | None:
+        """Return a future that completes when the congested connection is writable again or closed.
+
+        Return None if it is writable now.
+        """
         ...
 
     def send(self, message: bytes) -> bool:
-        """Encrypts and sends a message. False when it cannot be sent."""
+        """Encrypt a message and send it to the agent. Return False if it cannot be sent."""
         ...
 
-    def send_clear(self, data: bytes) -> None: ...
+    def send_unencrypted(self, data: bytes) -> None: ...
 
-    def is_acknowledged(self) -> bool:
-        """True when the agent's host has received everything that was sent, or when this is not known."""
+    def is_sent_data_acknowledged(self) -> bool:
+        """Return True if the agent's host has acknowledged all sent data at the TCP level.
+
+        Also return True if the system cannot report acknowledgments.
+        """
         ...
 
     def close(self) -> None: ...
 
     def half_close(self) -> None:
-        """Ends our direction of the stream. The peer's data is still read."""
+        """Shut down the sending side of the connection. The peer's data is still read."""
         ...
 
     def pause(self) -> None:
-        """Stops reading until `resume`."""
+        """Stop reading from this peer until `resume` is called."""
         ...
 
     def resume(self) -> None: ...
 
 
 class PeerAdmission(Protocol):
-    """See `AgentAdmission`."""
+    """The part of `AgentAdmission` that a TCP connection uses: accepting it, and queueing it for admission."""
 
-    def opened(self, peer: TcpPeer) -> bool: ...
+    def accept_connection(self, peer: TcpPeer) -> bool: ...
 
-    def admits(self, peer: TcpPeer, early: bytes) -> bool: ...
+    def admit_or_enqueue(self, peer: TcpPeer, first_data: bytes) -> bool: ...
 
 
 class PeerIntake(Protocol):
-    """See `EventIntake`."""
+    """The part of `EventIntake` to which a connection passes its received data and events."""
 
     def receive(self, peer: TcpPeer, data: bytes) -> None: ...
 
-    def process_received(self) -> None: ...
+    def process_buffered_data(self) -> None: ...
 
-    def keep_early(self, peer: Peer) -> None: ...
+    def journal_messages_read_before_bind(self, peer: Peer) -> None: ...
 
-    def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None: ...
+    def journal_datagram(self, peer: Peer, envelope: bytes, received_at: float) -> None: ...
 
-    def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None: ...
+    def buffer_events(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None: ...
 
-    def is_spent(self) -> bool: ...
+    def is_iteration_quota_spent(self) -> bool: ...
 
 
 class PeerHost(Protocol):
-    """The owner of the sockets. See `SessionDriver`."""
+    """The services that agent connections need from their server: time, message counters, logging and performing
+    effects.
+
+    `SessionDriver` implements it.
+    """
 
     rules: Rules
     udp_rules: Rules
     send_buffer_bytes: int
     dropped: Counter[str]
-    """Losses since the start, by kind; see `IntakeReport`."""
+    """The numbers of dropped messages since the start, by kind."""
 
     @property
     def admission(self) -> PeerAdmission: ...
@@ -130,67 +150,75 @@ class PeerHost(Protocol):
     def intake(self) -> PeerIntake: ...
 
     def now(self) -> float:
-        """Monotonic seconds."""
+        """Return the monotonic time in seconds."""
         ...
 
-    def at(self) -> float:
-        """Seconds since 1970."""
+    def unix_time(self) -> float:
+        """Return the wall-clock time in seconds since 1970."""
         ...
 
-    def next_number(self) -> int:
-        """The number of a new connection."""
+    def next_connection_number(self) -> int:
+        """Return the serial number for a new connection."""
         ...
 
-    def seal_numbers(self) -> tuple[Counters, int]:
-        """The counters of the next message, and a random number for its header."""
+    def next_message_header(self) -> tuple[Counters, int]:
+        """Return the counters and a random number for the header of the next outgoing message."""
         ...
 
     def trusts_proxy(self, source: str) -> bool:
-        """True for a balancer that may name the address of an agent."""
+        """Return True if `source` is a trusted load balancer, which may give an agent's address in a PROXY protocol
+        header.
+        """
         ...
 
-    def log_line(self, source: str, level: int, text: str) -> None:
-        """Logs a line that a peer caused, within limits."""
+    def log_rate_limited(self, source: str, level: int, text: str) -> None:
+        """Log a line that the peer at `source` caused, unless the log rate limit suppresses it."""
         ...
 
-    def perform(self, peer: Peer, effects: list[Effect]) -> None:
-        """Carries out the effects in order."""
+    def perform_effects(self, peer: Peer, effects: list[Effect]) -> None:
+        """Perform the effects that a peer's session has returned, in order."""
         ...
 
-    def close_later(self, peer: TcpPeer) -> None:
-        """Closes the connection after the peer has received everything."""
+    def schedule_abort(self, peer: TcpPeer) -> None:
+        """Schedule the abort of a closing connection, in case the peer never accepts the remaining data."""
         ...
 
-    def lost(self, peer: Peer) -> None:
-        """Forgets a connection that is closed."""
+    def on_connection_lost(self, peer: Peer) -> None:
+        """Remove all state of a closed connection."""
         ...
 
 
 def encrypt_message(host: PeerHost, peer: Peer, message: bytes) -> bytes | None:
-    """The encrypted envelope of a message, with the agent's own cipher; None for a message that is too long."""
-    numbers, random = host.seal_numbers()
+    """Encrypt a message with the agent's key and cipher, and return the envelope.
+
+    If the message is too long, log an error and return None.
+    """
+    numbers, random = host.next_message_header()
     session = peer.session
     try:
-        return seal_envelope(message, session.key, session.method, numbers, random, level=6)
+        return encrypt_envelope(message, session.key, session.method, numbers, random, level=6)
     except PeerError as error:
-        host.log_line(
+        host.log_rate_limited(
             peer.source, logging.ERROR, f"(1217): Error creating encrypted message: {error.reason}."
         )
         return None
 
 
 class TcpPeer(asyncio.Protocol):
-    """One TCP connection."""
+    """One TCP connection on the agent port.
+
+    It passes received data to its `ChannelSession` and sends encrypted messages to the agent.
+    """
 
     __slots__ = (
         "_congestion",
         "_early",
         "_header",
         "_host",
+        "_is_admitted",
         "_is_behind_balancer",
         "_is_finishing",
         "_is_half_closed",
-        "_is_in",
         "_is_paused",
         "_transport",
         "is_udp",
@@ -212,9 +240,9 @@ class TcpPeer(asyncio.Protocol):
         self._congestion: asyncio.Future[None] | None = None
         self._is_finishing = False
         self._is_half_closed = False
-        self._is_in = False
+        self._is_admitted = False
         self._is_paused = False
-        self.number = host.next_number()
+        self.number = host.next_connection_number()
         self.name = ""
         self.source = ""
         self.is_udp = False
@@ -227,12 +255,12 @@ class TcpPeer(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         peer = transport.get_extra_info("peername")
-        self.source = normalize_source(str(peer[0])) if peer else "unknown"
+        self.source = normalize_source_address(str(peer[0])) if peer else "unknown"
         self.session = ChannelSession(self._host.rules, self.source, self.number)
         if not peer:
             self.abort()  # reset before it was accepted, as by the health check of a balancer
             return
-        if self._host.admission.opened(self) and self._host.trusts_proxy(self.source):
+        if self._host.admission.accept_connection(self) and self._host.trusts_proxy(self.source):
             self._header = HeaderReader()
 
     def data_received(self, data: bytes) -> None:
@@ -242,39 +270,42 @@ class TcpPeer(asyncio.Protocol):
                 return
             data = rest
         host = self._host
-        if not self._is_in:
+        if not self._is_admitted:
             if not data:
                 return
             data = self._early + data
             if data == FRAMED_PING:  # the admission queue must not make a busy node look dead
-                self.send_clear(agent_message.PONG)
+                self.send_unencrypted(agent_message.PONG)
                 return
-            if not host.admission.admits(self, data):
+            if not host.admission.admit_or_enqueue(self, data):
                 self._early = data
                 self.pause()
                 return
-            self._is_in, self._early = True, b""
+            self._is_admitted, self._early = True, b""
         if self.session.is_bound:
             host.intake.receive(self, data)
         else:
-            self.process(self.session.split(data), host.now(), host.at())
+            self.process_envelopes(self.session.split_frames(data), host.now(), host.unix_time())
 
-    def process(self, envelopes: list[bytes], now: float, at: float) -> None:
-        """Processes frames of the peer. Times as in `ChannelSession.receive`."""
+    def process_envelopes(self, envelopes: list[bytes], now: float, received_at: float) -> None:
+        """Pass received frames to the session and perform its effects.
+
+        `now` is monotonic time, and `received_at` is Unix seconds.
+        """
         host = self._host
-        later = self.session.is_bound and host.intake.is_spent()
-        effects = self.session.take(envelopes, now, at, later=later)
+        later = self.session.is_bound and host.intake.is_iteration_quota_spent()
+        effects = self.session.receive_envelopes(envelopes, now, received_at, defer=later)
         if len(effects) == 1 and isinstance(only := effects[0], Deliver):
-            host.intake.deliver(self, only.events)  # most reads are events and nothing else
+            host.intake.buffer_events(self, only.events)  # most reads are events and nothing else
         else:
-            host.perform(self, effects)
+            host.perform_effects(self, effects)
 
-    def admitted(self) -> None:
-        """Processes the first data of a peer that waited for admission."""
-        data, self._early, self._is_in = self._early, b"", True
+    def process_data_held_for_admission(self) -> None:
+        """Mark the connection as admitted, and process the data that it sent while it waited in the admission queue."""
+        data, self._early, self._is_admitted = self._early, b"", True
         if self._transport is not None and not self._transport.is_closing():
             host = self._host
-            host.perform(self, self.session.receive(data, host.now(), host.at()))
+            host.perform_effects(self, self.session.receive(data, host.now(), host.unix_time()))
 
     def _strip_proxy_header(self, data: bytes) -> bytes | None:
         assert self._header is not None
@@ -282,7 +313,7 @@ class TcpPeer(asyncio.Protocol):
             parsed = self._header.feed(data, self.source)
         except PeerError as error:
             text = f"Connection of balancer {self.source} closed: {error.reason}"
-            self._host.log_line(self.source, logging.WARNING, text)
+            self._host.log_rate_limited(self.source, logging.WARNING, text)
             self.close()
             return None
         if parsed is None:
@@ -294,22 +325,22 @@ class TcpPeer(asyncio.Protocol):
         return rest
 
     def _process_remaining_data(self) -> None:
-        """Processes the remaining data of a bound agent at once, because its connection ends.
+        """Process all of an authenticated agent's buffered data immediately, because its connection is ending.
 
-        Processing may close the connection; the rest is then dropped.
+        If a message causes the session to close, the remaining data is dropped.
         """
         host, session = self._host, self.session
         if self._is_finishing or not session.is_bound:
             return
         self._is_finishing = True
-        host.intake.process_received()
+        host.intake.process_buffered_data()
         while session.has_backlog and not (session.closed or session.is_waiting):
-            host.perform(self, session.process_backlog(host.now(), host.at()))
+            host.perform_effects(self, session.process_backlog(host.now(), host.unix_time()))
 
     def connection_lost(self, error: Exception | None) -> None:
         self._process_remaining_data()
         self.session.closed = True
-        self._host.lost(self)
+        self._host.on_connection_lost(self)
         self._transport = None
         self.resume_writing()
 
@@ -321,10 +352,10 @@ class TcpPeer(asyncio.Protocol):
             self._congestion.set_result(None)
             self._congestion = None
 
-    def congestion(self) -> asyncio.Future[None] | None:
+    def congestion_waiter(self) -> asyncio.Future[None] | None:
         return self._congestion
 
-    def pace(self, *, is_on: bool) -> None:
+    def set_pacing(self, *, is_on: bool) -> None:
         transport = self._transport
         if (
             transport is None
@@ -345,7 +376,7 @@ class TcpPeer(asyncio.Protocol):
             return False
         if not self.has_room():
             self._host.dropped["messages_to_agents"] += 1
-            self._host.log_line(
+            self._host.log_rate_limited(
                 self.source, logging.WARNING, "Package dropped. Could not append data into buffer."
             )
             return False
@@ -355,7 +386,7 @@ class TcpPeer(asyncio.Protocol):
         transport.write(encode_frame(envelope))
         return True
 
-    def send_clear(self, data: bytes) -> None:
+    def send_unencrypted(self, data: bytes) -> None:
         if self._transport is None or self._transport.is_closing() or self._is_half_closed:
             return
         if not self.has_room():
@@ -363,7 +394,7 @@ class TcpPeer(asyncio.Protocol):
             return
         self._transport.write(encode_frame(data))
 
-    def is_acknowledged(self) -> bool:
+    def is_sent_data_acknowledged(self) -> bool:
         transport = self._transport
         if transport is None or self._is_behind_balancer or transport.get_write_buffer_size():
             return False  # a balancer acknowledges in the place of an agent that is gone
@@ -382,7 +413,7 @@ class TcpPeer(asyncio.Protocol):
             return
         transport.close()
         if transport.get_write_buffer_size():
-            self._host.close_later(self)
+            self._host.schedule_abort(self)
 
     def half_close(self) -> None:
         transport = self._transport
@@ -393,7 +424,7 @@ class TcpPeer(asyncio.Protocol):
                 transport.write_eof()
 
     def abort(self) -> None:
-        """Ends the connection at once. Data that the peer has not received is lost."""
+        """Close the connection immediately. Data that the peer has not received is lost."""
         self.session.closed = True
         if self._transport is not None:
             self._transport.abort()

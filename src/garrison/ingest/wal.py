@@ -1,10 +1,13 @@
-"""The event journal: the data that a process has read, until its events are written. It survives a killed process.
+"""The event journal: a write-ahead log that holds received data until its events are written.
+
+It survives a killed process.
 
     FOLDER/SERIAL-WRITER       | format | released | replayed | replaying | record | record ...
     record                     | length | CRC-32 | WalRecord in msgpack
 
-Numbers are u32, little-endian. Records before the offset `released` are done. The next two count the events behind it
-during a replay. Agents' messages are stored as they came, encrypted, because they wait 25 ms for their decryption.
+Numbers are u32, little-endian. Records before the offset `released` are fully processed. `replayed` and `replaying`
+count events after that offset, to track the progress of a replay. Agents' messages are stored as they came, encrypted,
+because they wait 25 ms for their decryption.
 """
 
 from __future__ import annotations
@@ -25,31 +28,38 @@ from typing import NamedTuple
 import msgspec
 
 from garrison.config.home import Home
-from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
+from garrison.config.memory_names_store import SHARED_MEMORY, derive_shared_memory_paths
 from garrison.config.model import WalMode
 from garrison.core.clock import Clock
 from garrison.core.files import sync_folder
-from garrison.core.tasks import first_of, start
+from garrison.core.tasks import start_task, wait_for_first
 
 JOURNAL_FORMAT = 1
 
 SEGMENT_BYTES = 256 << 10
-"""One file of the log. Small files make an event that kills the process easier to find."""
+"""Size of one file of the journal. Small files make it easier to find an event that kills the process."""
 
 MAX_UNRELEASED_BYTES = 8 << 20
-"""Data of one writer whose events are not written yet. The node then reads no more until half of it is written."""
+"""Maximum size of one writer's journal records whose events are not written yet.
 
-MAX_DATAGRAM_BYTES = 24 << 20
-"""The same for agents over UDP, which cannot be slowed down: their events are then dropped and counted. All writers
-together fit into the 64 MiB of shared memory that a container has."""
+At this size the node stops reading until half of them are written.
+"""
+
+MAX_UNRELEASED_BYTES_FOR_UDP = 24 << 20
+"""Size of the unprocessed journal records at which UDP events are dropped and counted.
+
+UDP needs this separate limit because its senders cannot be slowed down.
+
+With this limit, the journals of all writers fit into a container's default 64 MiB of shared memory.
+"""
 
 RETRY_S = 10.0
 """Pause after a failed write, before the journal tries that folder again."""
 
-CHECK_EVERY_S = 1.0
+FILE_CHECK_INTERVAL_S = 1.0
 """Time between checks that the open file still exists."""
 
-SYNC_EVERY_S = 0.025
+SYNC_INTERVAL_S = 0.025
 """Time between two syncs. A power failure loses the events since the last one."""
 
 _HEADER, _RECORD = struct.Struct("<IIII"), struct.Struct("<II")
@@ -58,7 +68,11 @@ log = logging.getLogger(__name__)
 
 
 class WalRecord(NamedTuple):
-    """One read: envelopes with the agent's id as `source`, or lines with their location."""
+    """One journal record, which holds the data of one socket read.
+
+    If `is_sealed`, it holds encrypted agent messages and `source` is the agent id. Otherwise it holds plain log lines
+    and `source` is their location.
+    """
 
     is_sealed: bool
     source: str
@@ -71,14 +85,20 @@ _decode = msgspec.msgpack.Decoder(WalRecord).decode
 
 
 def journal_folder(home: Home, mode: int) -> Path:
-    """The folder of all journals of a node; on the disk where the system has no shared memory."""
+    """Return the folder for a node's event journals.
+
+    The folder is in shared memory, unless `mode` requires a disk or shared memory is not writable.
+    """
     if mode > WalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
         return home.event_journal
-    return memory_paths(home, SHARED_MEMORY).journal
+    return derive_shared_memory_paths(home, SHARED_MEMORY).journal
 
 
-def check_owner(folder: Path) -> None:
-    """Raise `OSError` unless the folder is ours, because every user can create names in shared memory."""
+def require_folder_owned_by_current_user(folder: Path) -> None:
+    """Raise `PermissionError` unless the path is a real directory that the current user owns.
+
+    This matters in shared memory, where any user could have created the path.
+    """
     folder_stat = folder.lstat()
     if not stat.S_ISDIR(folder_stat.st_mode) or folder_stat.st_uid != os.geteuid():
         raise PermissionError(f"{folder} is no folder of this user")
@@ -88,13 +108,14 @@ def check_owner(folder: Path) -> None:
 class _WrittenSegment:
     path: Path
     begin: int
-    """The journal's position at the first record."""
+    """The journal position of the first record in this file."""
 
 
 class WriteAheadLog:
-    """The journal of one writer. The writer stops reading while `has_room` is false.
+    """The event journal of one writer. The writer stops reading input while `has_room` is false.
 
-    When shared memory fails, the journal goes on in `queue/`. When no folder works, it has no room. `problem` says both.
+    If writing to shared memory fails, the journal continues on disk in `queue/`. If no folder is writable, `has_room`
+    returns False. `problem` describes either failure.
     """
 
     def __init__(self, home: Home, mode: int, writer: str, clock: Clock) -> None:
@@ -115,80 +136,92 @@ class WriteAheadLog:
         self._has_released = asyncio.Event()
         self._held: WriteAheadLog | None = None
         self.position = 0
-        """The bytes of all records so far."""
+        """The total size in bytes of all records appended so far."""
         self.problem = ""
 
-    def held(self) -> WriteAheadLog:
-        """The journal for data that waits for its sender's budget. Here it would keep all later records from release."""
+    def throttled_data_journal(self) -> WriteAheadLog:
+        """Return the separate journal for the data of rate-limited senders.
+
+        Such data is processed late, so in the main journal it would prevent the deletion of all later records.
+        """
         if self._held is None:
             self._held = WriteAheadLog(self._home, self._mode, f"held-{self._writer}", self._clock)
         return self._held
 
-    def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> bool:
-        """Store one read, also without room; see `WalRecord`. `at` is in seconds since 1970. True on success."""
+    def append(self, source: str, received_at: float, messages: Sequence[bytes], *, is_sealed: bool) -> bool:
+        """Append the messages of one socket read as a `WalRecord`, even if the journal is over its size limit.
+
+        Return True on success. `received_at` is in Unix seconds. `is_sealed` means that the messages are encrypted.
+        """
         if self._is_off:
             return False
-        body = _encode((is_sealed, source, at, messages))
+        body = _encode((is_sealed, source, received_at, messages))
         record = _RECORD.pack(len(body), zlib.crc32(body)) + body
         while True:
             try:
-                if abs(at - self._checked_at) >= CHECK_EVERY_S:
-                    self._checked_at = at
-                    self._handle_deleted_segment()
-                if self.position >= self._full_at and not self._begin_segment():
+                if abs(received_at - self._checked_at) >= FILE_CHECK_INTERVAL_S:
+                    self._checked_at = received_at
+                    self._close_segment_if_deleted()
+                if self.position >= self._full_at and not self._open_new_segment():
                     return False
                 if os.write(self._descriptor, record) < len(record):
                     raise OSError("No space left on device")
                 break
             except OSError as error:
-                self._handle_write_error(error)  # the next turn takes another folder, or finds none
+                self._mark_folder_as_failed(error)  # the next iteration takes another folder, or finds none
         if self._syncs and self._syncing is None:
-            self._syncing = start(self._sync_segments(self.position), name="journal")
+            self._syncing = start_task(self._sync_segments(self.position), name="journal")
         self.position += len(record)
         return True
 
     @property
     def unreleased_bytes(self) -> int:
-        """The bytes of the records whose events are not written yet."""
+        """The total size in bytes of the journal records whose events are not written yet."""
         return self.position - self._released
 
     def has_room(self) -> bool:
-        """True while the writer may read more."""
+        """Return True if the journal is writable and below its size limit, so that the writer may read more input."""
         return self.position - self._released < MAX_UNRELEASED_BYTES and (
             not self._retry_at or self._is_writable()
         )
 
     async def wait_for_room(self) -> None:
-        """Return when the journal works and is at most half full, so that readers do not start and stop all the time."""
+        """Wait until the journal is writable and at most half full.
+
+        The margin prevents reading from pausing and resuming in rapid succession.
+        """
         while self.unreleased_bytes > MAX_UNRELEASED_BYTES // 2 or not self.has_room():
             self._has_released.clear()
-            await first_of(self._has_released.wait(), self._clock.sleep(RETRY_S))
+            await wait_for_first(self._has_released.wait(), self._clock.sleep(RETRY_S))
 
     def _is_writable(self) -> bool:
         try:
-            return self._descriptor >= 0 or self._begin_segment()
+            return self._descriptor >= 0 or self._open_new_segment()
         except OSError as error:
-            self._handle_write_error(error)
+            self._mark_folder_as_failed(error)
             return self._is_writable()
 
-    def _handle_deleted_segment(self) -> None:
+    def _close_segment_if_deleted(self) -> None:
         if self._descriptor >= 0 and not os.fstat(self._descriptor).st_nlink:
             text = "Another program deleted the event journal in %s. Check RemoveIPC in logind.conf."
             log.warning(text, self._folder)
             self._close_segment()
             self._segments.clear()
 
-    def _begin_segment(self) -> bool:
-        """Open a new file in the first folder that may work; False when there is none."""
+    def _open_new_segment(self) -> bool:
+        """Open a new journal file in the first folder that has not failed recently.
+
+        Return False if all folders have failed recently.
+        """
         now = self._clock.monotonic()
         folder = next((folder for folder in self._folders if now >= self._retry_at.get(folder, now)), None)
         if folder is None:
             return False
         self._close_segment()
         self._folder = folder
-        self._delete_released()
+        self._delete_released_segments()
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        check_owner(self._folder)
+        require_folder_owned_by_current_user(self._folder)
         self._serial += 1
         path = self._folder / f"{self._serial:020}-{self._writer}"
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
@@ -203,14 +236,17 @@ class WriteAheadLog:
             self._retry_at.clear()
         return True
 
-    def release(self, position: int) -> None:
-        """Forget the records before `position`, because their events are written."""
+    def release_up_to(self, position: int) -> None:
+        """Mark the journal records before `position` as processed, and delete the files that hold only such records.
+
+        Call this once their events are written.
+        """
         if position <= self._released:
             return
         self._released = position
         self._has_released.set()
         try:
-            self._delete_released()
+            self._delete_released_segments()
             if not self._segments:
                 return
             header = _HEADER.pack(JOURNAL_FORMAT, position - self._segments[0].begin, 0, 0)
@@ -219,29 +255,29 @@ class WriteAheadLog:
             else:
                 _write_header(self._segments[0].path, header)
         except OSError as error:
-            self._handle_write_error(error)
+            self._mark_folder_as_failed(error)
 
-    def _delete_released(self) -> None:
+    def _delete_released_segments(self) -> None:
         segments = self._segments
         while len(segments) > (self._descriptor >= 0):  # the open one stays
             if self._released < (segments[1].begin if len(segments) > 1 else self.position):
                 return
             segments.popleft().path.unlink(missing_ok=True)
 
-    async def _sync_segments(self, synced: int) -> None:
+    async def _sync_segments(self, synced_position: int) -> None:
         try:
-            while synced < self.position:
-                await self._clock.sleep(SYNC_EVERY_S)
-                older = [segment.path for segment in self._segments if segment.begin < synced]
-                new = [segment.path for segment in self._segments if segment.begin >= synced]
-                synced = self.position
+            while synced_position < self.position:
+                await self._clock.sleep(SYNC_INTERVAL_S)
+                older = [segment.path for segment in self._segments if segment.begin < synced_position]
+                new = [segment.path for segment in self._segments if segment.begin >= synced_position]
+                synced_position = self.position
                 await asyncio.to_thread(_sync_files, older[-1:] + new, self._folder if new else None)
         except OSError as error:
-            self._handle_write_error(error)
+            self._mark_folder_as_failed(error)
         finally:
             self._syncing = None
 
-    def _handle_write_error(self, error: OSError) -> None:
+    def _mark_folder_as_failed(self, error: OSError) -> None:
         self._close_segment()
         self._retry_at[self._folder] = self._clock.monotonic() + RETRY_S
         if self._folder == self._folders[-1]:
@@ -265,15 +301,15 @@ class WriteAheadLog:
             self._syncing.cancel()
         try:
             self._close_segment()
-            self._delete_released()
+            self._delete_released_segments()
         except OSError as error:
-            self._handle_write_error(error)
+            self._mark_folder_as_failed(error)
 
 
-class LeftSegment:
-    """A file of a process that has ended. All methods raise `OSError`.
+class LeftoverSegment:
+    """A journal file that a stopped or killed process left behind, loaded for replay. All methods may raise `OSError`.
 
-    The events from `replayed` to `replaying` were in the analysis when an earlier replay ended.
+    The events with an index from `replayed` to `replaying` were being analyzed when an earlier replay was interrupted.
     """
 
     def __init__(self, path: Path) -> None:
@@ -294,8 +330,11 @@ class LeftSegment:
                 place += _RECORD.size + length
         self.damaged_bytes: int = max(0, len(content) - place)
 
-    def note(self, replayed: int, replaying: int) -> None:
-        """Store the progress of the replay."""
+    def save_progress(self, replayed: int, replaying: int) -> None:
+        """Write the replay progress to the file's header.
+
+        `replayed` counts the finished events, and `replaying` also counts those that are being analyzed.
+        """
         self.replayed, self.replaying = replayed, replaying
         _write_header(self.path, _HEADER.pack(JOURNAL_FORMAT, self._released, replayed, replaying))
 

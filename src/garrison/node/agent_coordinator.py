@@ -23,10 +23,10 @@ from garrison.registry.store import Registry
 
 
 class AgentCoordinator:
-    """Answers the questions of the agents' server about the cluster (see `garrison.ingest.ports.ClusterRequests`).
+    """Handles the agent server's requests to the cluster; it implements `garrison.ingest.ports.ClusterRequests`.
 
-    `master` is set on a node with an issued identity, because such a node cannot write to the registry. With
-    `guesses_groups` a new agent gets the groups whose files it already has.
+    `master` is set on a restricted worker, which cannot write to the agent registry itself. With `guesses_groups`, a
+    new agent is assigned to the groups whose shared files it already has.
     """
 
     def __init__(
@@ -53,97 +53,117 @@ class AgentCoordinator:
         self._guesses_groups = guesses_groups
         self._conflicts = TaskSet("conflict")
         self._contested: set[str] = set()
-        """Agents with a task in `_conflicts`."""
+        """The ids of the agents for which a connection conflict with another node is being resolved."""
         self.agents: ConnectedAgents | None = None
         """The agents' server. It is set later, because that server is built with this object."""
 
-    def follow_changes(self) -> None:
-        """Act on every change of an agent's registration or status from now on."""
-        self._registry.on_change(self.agent_changed)
-        self._status_table.on_change(self.status_changed)
+    def subscribe_to_agent_changes(self) -> None:
+        """Register callbacks that keep this node's agent connections consistent with changes in the agent registry and
+        the status table.
+        """
+        self._registry.add_change_listener(self.on_agent_changed)
+        self._status_table.add_change_listener(self.detect_duplicate_connection)
 
     async def run(self, stop: Stop) -> None:
-        """Own the tasks that settle conflicts with other nodes, until `stop`."""
+        """Wait until `stop` is set, then cancel the tasks that resolve conflicts with other nodes over agents."""
         try:
             await stop.wait()
         finally:
-            await self._conflicts.end()
+            await self._conflicts.cancel_all()
 
-    async def may_take(self, identity: str) -> bool:
-        """Return False while another live node has a fresh connection of the agent."""
+    async def can_serve_agent(self, agent_id: str) -> bool:
+        """Return True if this node may serve the agent.
+
+        Return False while the agent has a recently active connection to another live node.
+        """
         return await may_claim_agent(
-            identity, self._status_table, self._link, self._restricted_nodes, self._presence.is_live
+            agent_id, self._status_table, self._link, self._restricted_nodes, self._presence.is_live
         )
 
-    async def release(self, identity: str) -> bool:
-        """Return True when the agent has no fresh connection here; a silent connection is closed."""
-        return self.agents is None or await self.agents.release_agent(identity)
+    async def release_agent(self, agent_id: str) -> bool:
+        """Release an agent for another node, and close its stale connection.
 
-    def other_node_of(self, identity: str) -> str | None:
-        """Return the other live node that serves the agent."""
-        status = self._status_table.get(identity)
+        Return False if the agent has a recently active connection here.
+        """
+        return self.agents is None or await self.agents.release_agent(agent_id)
+
+    def find_other_serving_node(self, agent_id: str) -> str | None:
+        """Return the name of the other live node to which the agent is connected, or None if there is no such node."""
+        status = self._status_table.get(agent_id)
         if status is None or not status.is_live or status.node in ("", self._link.node_name):
             return None
         return status.node if self._presence.is_live(status.node) else None
 
-    async def assign_default_group(self, identity: str) -> None:
-        """Give the agent its first groups, unless it has groups already."""
-        agent = self._registry.agent(identity)
+    async def assign_default_group(self, agent_id: str) -> None:
+        """Assign the initial groups to an agent that has no group yet."""
+        agent = self._registry.agent(agent_id)
         if agent is None or agent.groups:
             return
-        status = self._status_table.get(identity)
+        status = self._status_table.get(agent_id)
         merged_sum = status.merged_sum if status is not None else None
         if self._master is not None:
-            await self._master.assign_default_group(identity, merged_sum)
+            await self._master.assign_default_group(agent_id, merged_sum)
         else:
-            await self._registry.assign_groups(identity, self.first_groups(merged_sum))
+            await self._registry.assign_groups_if_ungrouped(agent_id, self.initial_groups(merged_sum))
 
-    def first_groups(self, merged_sum: str | None) -> tuple[str, ...]:
-        """Return the groups for an agent without groups. `merged_sum` is the MD5 sum of the files that it has."""
+    def initial_groups(self, merged_sum: str | None) -> tuple[str, ...]:
+        """Return the groups to assign to an agent that has none.
+
+        `merged_sum` is the MD5 of the agent's `merged.mg` bundle, from which the groups may be guessed.
+        """
         if not self._guesses_groups:
             return (DEFAULT_GROUP,)
         used = (agent.groups for agent in self._registry.agents())
-        known = [*((group,) for group in self._shared.groups()), *used]
-        return choose_initial_groups(merged_sum, known, self._shared.bundle)
+        candidates = [*((group,) for group in self._shared.list_groups()), *used]
+        return choose_initial_groups(merged_sum, candidates, self._shared.get_bundle)
 
-    def agent_changed(self, agent: Agent) -> None:
-        """Apply a changed registration to the agent's connection and status."""
+    def on_agent_changed(self, agent: Agent) -> None:
+        """Apply a change in the agent registry to this node.
+
+        Disconnect the agent if it was removed or has a new key, and delete a removed agent's status.
+        """
         if self.agents is not None:
-            self.agents.agent_changed(agent)
+            self.agents.on_agent_changed(agent)
         if agent.removed:
-            self._status_table.forget(agent.id)
-        connected = self.agents.connected() if self.agents is not None else 0
+            self._status_table.delete_agent_status(agent.id)
+        connected = self.agents.count_connected_agents() if self.agents is not None else 0
         if connected != self._presence.node_info().agents:
-            self._presence.change(agents=connected)
+            self._presence.update_node_info(agents=connected)
 
-    def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None:
-        """Settle the conflict when another node reports an agent that may be connected here."""
+    def detect_duplicate_connection(self, before: AgentStatus | None, after: AgentStatus) -> None:
+        """Start resolving a conflict if another node reports a connection of an agent that may also be connected here."""
         if self.agents is None or not after.is_live or after.node in ("", self._link.node_name):
             return
         # A node with an issued identity may be stolen, so its status closes no connection here.
         if self._restricted_nodes.is_restricted(after.node) or after.id in self._contested:
             return
-        if self._status_table.has_served(after.id):
-            own = before if before is not None and before.node == self._link.node_name else None
+        if self._status_table.has_served_agent(after.id):
+            local_status = before if before is not None and before.node == self._link.node_name else None
             self._contested.add(after.id)
-            self._conflicts.start(self._resolve_conflict(self.agents, after.id, own), name=after.id)
+            self._conflicts.start(
+                self._resolve_duplicate_connection(self.agents, after.id, local_status), name=after.id
+            )
 
-    async def _resolve_conflict(
-        self, agents: ConnectedAgents, identity: str, own: AgentStatus | None
+    async def _resolve_duplicate_connection(
+        self, agents: ConnectedAgents, agent_id: str, local_status: AgentStatus | None
     ) -> None:
-        """Keep the agent if it answers here and the other node releases it; else close its connection here.
+        """Decide which node serves an agent that both this node and another node report as connected.
 
-        The other node's report may be late: it was written after an outage of the engine, or after that node thawed.
+        This node wins if the agent responds here and the other node releases it. Otherwise the local connection is
+        closed.
+
+        The other node's status may be stale, because it may have been written late after a NATS outage or after that
+        node was frozen.
         """
-        ask = partial(agents.send_request, identity)
+        ask = partial(agents.send_request, agent_id)
         try:
             if (
-                own is not None
+                local_status is not None
                 and await is_agent_responsive(ask, self._clock)
-                and await self.may_take(identity)
+                and await self.can_serve_agent(agent_id)
             ):
-                self._status_table.reclaim(own)
-            elif (status := self._status_table.get(identity)) and status.node != self._link.node_name:
-                agents.served_elsewhere(identity, status.node)
+                self._status_table.reassert_local_session(local_status)
+            elif (status := self._status_table.get(agent_id)) and status.node != self._link.node_name:
+                agents.close_superseded_connection(agent_id, status.node)
         finally:
-            self._contested.discard(identity)
+            self._contested.discard(agent_id)

@@ -1,10 +1,10 @@
-"""The analysis of events and the writing of alerts: in this process, or in an analyzer process of its own."""
+"""Assembles event analysis and alert writing, either in the main process or in a separate analyzer process."""
 
 from __future__ import annotations
 
 from functools import partial
 
-from garrison.alerts.plan import sink_plan
+from garrison.alerts.plan import build_sink_plan
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.compile import compile_program
@@ -12,15 +12,15 @@ from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.errors import RuleError
 from garrison.node.context import NodeContext
-from garrison.pipeline.alert_context import alert_context
+from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
-from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
+from garrison.pipeline.event_counts_store import AGENTLESS, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.listeners import AnalysisListeners
-from garrison.pipeline.response_orders import RuleOrders
+from garrison.pipeline.response_orders import ActiveResponseTrigger
 from garrison.pipeline.ruleset_reloader import RulesetReloader
 from garrison.processes.analyzer.client import AnalyzerClient
 from garrison.processes.analyzer.events import AnalyzerEvents
@@ -29,30 +29,30 @@ from garrison.registry.statuses.store import AgentStatusTable
 
 
 def make_alert_context(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:
-    """Return the facts about this node and its agents that alerts contain."""
+    """Return the context that adds metadata about this node and its agents, such as addresses and labels, to alerts."""
 
-    def address_of(identity: str) -> str | None:
-        status = status_table.by_id.get(identity)
+    def get_agent_address(agent_id: str) -> str | None:
+        status = status_table.by_id.get(agent_id)
         return status.address if status is not None else None
 
-    def labels_of(identity: str) -> str | None:
-        status = status_table.by_id.get(identity)
+    def get_agent_labels(agent_id: str) -> str | None:
+        status = status_table.by_id.get(agent_id)
         return status.labels if status is not None else None
 
-    return alert_context(config, host_name, address_of, labels_of)
+    return build_alert_context(config, host_name, get_agent_address, get_agent_labels)
 
 
 def read_ruleset(home: Home) -> Source:
-    """Return the ruleset of the current files, for tests of rules before a reload."""
-    return _load_configured_ruleset(home, load_manager(home).config)
+    """Load the ruleset as it is on disk now, so that rules can be tested before a reload."""
+    return _load_configured_ruleset(home, load_manager_config(home).config)
 
 
-def ruleset_errors(home: Home, config: ManagerConfig) -> tuple[str, ...]:
-    """Return the errors of the ruleset that `config` names. Blocking."""
+def find_ruleset_errors(home: Home, config: ManagerConfig) -> tuple[str, ...]:
+    """Compile the ruleset that `config` names, and return its error messages. This call blocks."""
     try:
         compile_program(_load_configured_ruleset(home, config))
     except RuleError as error:
-        return tuple(str(fault) for fault in error.faults if not fault.is_warning)
+        return tuple(str(diagnostic) for diagnostic in error.faults if not diagnostic.is_warning)
     return ()
 
 
@@ -62,7 +62,10 @@ def _load_configured_ruleset(home: Home, config: ManagerConfig) -> Source:
 
 
 class Analysis:
-    """The parts from an event to its alert. `process` is the analyzer process, None when this process analyzes."""
+    """The components that analyze events and write alerts.
+
+    `process` is the analyzer process, or None if the main process analyzes.
+    """
 
     def __init__(
         self,
@@ -71,17 +74,17 @@ class Analysis:
         counts: EventCounts,
         listeners: AnalysisListeners,
         *,
-        has_process: bool,
+        use_child_process: bool,
     ) -> None:
         config, home, host_name, clock = context.config, context.home, context.host_name, context.clock
         self._home = home
-        self._rule_orders: RuleOrders | None = None
+        self._rule_orders: ActiveResponseTrigger | None = None
         self._tap: AlertTap | AnalyzerClient
         self.process: AnalyzerClient | None = None
         self.ruleset_reloader: RulesetReloader | AnalyzerRuleset
         self.outputs: AlertSink | AnalyzerClient
         self.pipeline: EventPipeline | AnalyzerEvents
-        if has_process:
+        if use_child_process:
             process = AnalyzerClient(
                 home, config, host_name, status_table, clock, context.entropy, counts, listeners
             )
@@ -89,9 +92,13 @@ class Analysis:
             self.ruleset_reloader, self.pipeline = process.ruleset, process.events
             return
         ruleset_reloader = RulesetReloader(home, config, host_name)
-        facts = make_alert_context(config, host_name, status_table)
-        outputs = AlertSink(home.logs, sink_plan(config), facts, clock, unwritten=home.unwritten_alerts)
-        self._rule_orders = RuleOrders(config, outputs.line_of, listeners.on_response, clock)
+        alert_metadata = make_alert_context(config, host_name, status_table)
+        outputs = AlertSink(
+            home.logs, build_sink_plan(config), alert_metadata, clock, unwritten_path=home.unwritten_alerts
+        )
+        self._rule_orders = ActiveResponseTrigger(
+            config, outputs.format_alert_line, listeners.on_response, clock
+        )
         pipeline = EventPipeline(
             ruleset_reloader.analyzer,
             outputs,
@@ -99,8 +106,8 @@ class Analysis:
             self._rule_orders,
             on_events=listeners.on_events,
             on_dump_request=listeners.on_dump_request,
-            on_written=partial(counts.note, WRITTEN),
-            on_agentless=partial(counts.note, HUB),
+            on_written=partial(counts.set_count, WRITTEN),
+            on_agentless=partial(counts.set_count, AGENTLESS),
         )
         pipeline.recent.load(home.recent_event_ids)
         ruleset_reloader.swap = pipeline.replace_analyzer
@@ -109,26 +116,33 @@ class Analysis:
 
     @property
     def dropped_responses(self) -> int:
-        """The number of responses that the analysis did not order; see `RuleOrders.dropped`."""
+        """The number of active responses that the analysis dropped instead of triggering them."""
         if self.process is not None:
-            return self.process.events.figures.dropped_responses
+            return self.process.events.metrics.dropped_responses
         return self._rule_orders.dropped if self._rule_orders else 0
 
     def watch_alerts(self, min_level: int | None) -> None:
-        """See `AlertTap`."""
+        """Pass alerts of at least `min_level` to the `on_alerts` listener from now on. None switches this off."""
         self._tap.watch_alerts(min_level)
 
-    def ban(self, event_id: bytes) -> None:
-        """Skip an event that ended this process. `AnalyzerEvents` drops those that end an analyzer process."""
+    def skip_fatal_event(self, event_id: bytes) -> None:
+        """Mark an event that crashed this process, so that the analysis skips it.
+
+        This has no effect if a separate analyzer process is used; `AnalyzerEvents` then tracks such events.
+        """
         if isinstance(self.pipeline, EventPipeline):
             self.pipeline.recent.fatal.add(event_id)
 
-    def end(self) -> None:
-        """Save the ids of recent events after the outputs have ended. An analyzer process does this itself."""
-        if isinstance(self.pipeline, EventPipeline):
-            self.pipeline.save_recent(self._home.recent_event_ids)
+    def save_recent_event_ids(self) -> None:
+        """Save the ids of recently processed events to disk.
 
-    def use_responses(self, config: ManagerConfig) -> None:
-        """Order the active responses of `config` from the next event on."""
+        Call this after the alert outputs have stopped. It has no effect with a separate analyzer process, which saves
+        the ids itself.
+        """
+        if isinstance(self.pipeline, EventPipeline):
+            self.pipeline.save_recent_event_ids(self._home.recent_event_ids)
+
+    def configure_active_responses(self, config: ManagerConfig) -> None:
+        """Use the active responses of `config` from the next event on."""
         if self._rule_orders is not None:
-            self._rule_orders.use(config)
+            self._rule_orders.apply_config(config)

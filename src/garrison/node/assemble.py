@@ -2,7 +2,8 @@
 
     context ◀── data ◀── events ◀── features ◀── config_reload ◀── duties ◀── status ◀── commands, API
 
-Each group of parts gets the groups on its left. A part that calls one on its right gets a function.
+Each group of components depends on the groups to its left. A component that must call a group to its right is given a
+callback.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.server import ControlServer
 from garrison.cluster.drain.commands import DrainCommands
 from garrison.cluster.drift.commands import DriftCommands
-from garrison.cluster.drift.file_commands import FileCommands
+from garrison.cluster.drift.file_commands import FileDiffCommands
 from garrison.cluster.failover_commands import FailoverCommands
 from garrison.cluster.group_commands import GroupCommands
 from garrison.cluster.keys.identity_commands import IdentityCommands
@@ -40,7 +41,7 @@ from garrison.config.reader import Loaded
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.rpc import Via
-from garrison.node.analysis import read_ruleset, ruleset_errors
+from garrison.node.analysis import find_ruleset_errors, read_ruleset
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_duties import ClusterDuties
 from garrison.node.config_reload import ConfigReload
@@ -50,10 +51,10 @@ from garrison.node.features import Features
 from garrison.node.status import NodeStatus
 from garrison.node.supervised_parts import SupervisedParts
 from garrison.outputs.commands import OutputCommands
-from garrison.vulnerabilities.audit import audit_entry
+from garrison.vulnerabilities.audit import build_audit_log_entry
 
 if TYPE_CHECKING:
-    from garrison.api.backend.service import ApiPart
+    from garrison.api.backend.service import ApiService
     from garrison.api.http.application import Application
     from garrison.api.http.settings import ApiSettings
     from garrison.console.http_server import ConsoleServer
@@ -62,17 +63,24 @@ log = logging.getLogger(__name__)
 
 
 class Node:
-    """All parts of one node. A wrong configuration raises `GarrisonError` here, before any port is open."""
+    """Builds and holds all components of one node.
+
+    An invalid configuration makes the constructor raise `GarrisonError`, before any port is opened.
+    """
 
     def __init__(self, home: Home, loaded: Loaded[ManagerConfig], clock: Clock, entropy: Entropy) -> None:
         self.context = context = NodeContext(home, loaded, clock, entropy)
         self.supervised = SupervisedParts(clock)
         self.data = data = ClusterData(context)
         self.events = events = EventPath(context, data)
-        self.features = Features(context, data, events, lambda request, who: self.audit.run(request, who))
+        self.features = Features(
+            context, data, events, lambda request, account: self.audit.run_and_audit(request, account)
+        )
         self.config_reload = ConfigReload(context, data, events, self.features.outputs)
         pushed = self.config_reload.pushed
-        self.duties = ClusterDuties(context, data, events, pushed, lambda: self.recovery.restore_own())
+        self.duties = ClusterDuties(
+            context, data, events, pushed, lambda: self.recovery.seed_engine_from_local_data()
+        )
         self.status = NodeStatus(
             context,
             data,
@@ -82,11 +90,13 @@ class Node:
             self.config_reload,
             self.supervised,
             backup=lambda: self.backup,
-            users_alarm=lambda: self.api.store.alarm() if self.api is not None else "",
+            users_alarm=lambda: self.api.store.data_loss_alarm() if self.api is not None else "",
         )
         deps = self._command_dependencies()
-        self.audit: AuditCommands = AuditCommands(deps, AuditLog(data.link, entropy), clock, [audit_entry])
-        self.backup: BackupCommands = BackupCommands(deps, clock, may_write=not data.is_restricted)
+        self.audit: AuditCommands = AuditCommands(
+            deps, AuditLog(data.link, entropy), clock, [build_audit_log_entry]
+        )
+        self.backup: BackupCommands = BackupCommands(deps, clock, may_add_agents=not data.is_restricted)
         self.recovery: RecoveryCommands = RecoveryCommands(
             deps,
             pushed,
@@ -96,9 +106,13 @@ class Node:
             lambda: self.api.store if self.api is not None else None,
             may_write=not data.is_restricted,
         )
-        data.dispatcher.add(*self._command_sets(deps), events.hosts.replica, events.hosts.replica.snapshots)
-        self.api: ApiPart | None = self._make_api(deps)
-        self.control = ControlServer(home.control_socket, data.dispatcher.served(Via.SOCKET), self.audit.run)
+        data.dispatcher.add(
+            *self._make_command_handlers(deps), events.hosts.replica, events.hosts.replica.snapshots
+        )
+        self.api: ApiService | None = self._make_api(deps)
+        self.control = ControlServer(
+            home.control_socket, data.dispatcher.list_served_requests(Via.SOCKET), self.audit.run_and_audit
+        )
 
     def _command_dependencies(self) -> CommandDependencies:
         context, data = self.context, self.data
@@ -115,16 +129,20 @@ class Node:
             shared=data.shared,
             drains=data.drains,
             known_nodes=data.known_nodes,
-            members=self.duties.membership.current,
+            members=self.duties.membership.current_members,
             agents=self.events.agents,
             reload=self.config_reload.reload,
             status=self.status.status,
         )
 
-    def _command_sets(self, deps: CommandDependencies) -> tuple[object, ...]:
-        """Return the handlers of every topic, for tools on this host and for other nodes."""
+    def _make_command_handlers(self, deps: CommandDependencies) -> tuple[object, ...]:
+        """Return the objects that handle commands from local tools and from other nodes."""
         data, duties, pushed = self.data, self.duties, self.config_reload.pushed
-        clock, entropy, first_groups = self.context.clock, self.context.entropy, data.coordinator.first_groups
+        clock, entropy, first_groups = (
+            self.context.clock,
+            self.context.entropy,
+            data.coordinator.initial_groups,
+        )
         return (
             NodeCommands(deps),
             AgentCommands(deps),
@@ -134,25 +152,27 @@ class Node:
             DrainCommands(deps, data.drains, duties.draining, clock),
             BalanceCommands(deps, duties.balancer),
             FailoverCommands(deps, clock),
-            FileCommands(deps),
+            FileDiffCommands(deps),
             OutputCommands(deps, self.features.outputs),
             HistoryCommands(deps, self.status.history, clock),
             IdentityCommands(deps, data.restricted_nodes, data.cluster_keys, clock, entropy, first_groups),
             self.backup,
-            ConfigCommands(deps, pushed, clock, partial(ruleset_errors, self.context.home)),
+            ConfigCommands(deps, pushed, clock, partial(find_ruleset_errors, self.context.home)),
             self.audit,
-            DriftCommands(deps, pushed, entropy, self.config_reload.unapplied),
-            StatusCommands(deps, clock, self.status.report),
+            DriftCommands(deps, pushed, entropy, self.config_reload.describe_unapplied_changes),
+            StatusCommands(deps, clock, self.status.build_report),
             NetworkCommands(deps, duties.current_placement, data.cluster_keys.credentials.files),
             MemberCommands(deps, duties.membership),
             self.recovery,
             RotationCommands(deps, data.cluster_keys, data.restricted_nodes, clock, entropy),
         )
 
-    def _make_api(self, command_deps: CommandDependencies) -> ApiPart | None:
-        """Return None without `api.yaml`, and on a restricted node, which must not hold the key of the API's tokens.
+    def _make_api(self, command_deps: CommandDependencies) -> ApiService | None:
+        """Return the REST API, or None if `api.yaml` is missing or the node is restricted.
 
-        The API and the console are imported late, because they take some megabytes.
+        A restricted node must not hold the key of the API's tokens.
+
+        The API and the console are imported only when needed, because their modules use several megabytes of memory.
         """
         context, events = self.context, self.events
         if not context.home.api_yaml.is_file():
@@ -160,7 +180,7 @@ class Node:
         if self.data.is_restricted:
             log.warning("The API is not served on nodes with an issued identity: ask another node")
             return None
-        from garrison.api.backend.service import ApiDependencies, ApiPart
+        from garrison.api.backend.service import ApiDependencies, ApiService
 
         def make_console(application: Application, settings: ApiSettings) -> ConsoleServer:
             from garrison.node.console import make_console_server
@@ -175,16 +195,16 @@ class Node:
             status=self.status.status,
             reload=self.config_reload.reload,
             read_ruleset=partial(read_ruleset, context.home),
-            ruleset_config=lambda: self.config_reload.in_use.ruleset,
+            ruleset_config=lambda: self.config_reload.active_config.ruleset,
             restart=context.restart,
             waiting_bytes=lambda: events.analysis.outputs.pending_bytes,
-            alert_counts=events.analysis.outputs.counts,
+            alert_counts=events.analysis.outputs.alert_counts,
             journal=self.audit,
             alerts=self.features.alert_search,
-            clear_hosts=events.hosts.clear,
+            clear_hosts=events.hosts.clear_tables,
             stream=events.alert_stream,
             make_console=make_console,
         )
-        api = ApiPart(command_deps, deps, context.clock, context.entropy)
-        api.store.is_loss_expected = self.duties.joining.is_founding
+        api = ApiService(command_deps, deps, context.clock, context.entropy)
+        api.store.is_loss_expected = self.duties.joining.is_seeding_new_cluster
         return api

@@ -5,8 +5,8 @@ from __future__ import annotations
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.keys.worker_claims import WorkerClaims
-from garrison.cluster.network.own_entry import announced_address
+from garrison.cluster.keys.worker_claims import WorkerClaimValidator
+from garrison.cluster.network.own_entry import choose_announced_address
 from garrison.cluster.network.placement import resolve_placement
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.coordination.client import EngineLink
@@ -19,41 +19,47 @@ from garrison.coordination.presence import Presence
 from garrison.filesync.sync import SharedFiles
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.context import NodeContext
-from garrison.node.engine_connection import make_engine, make_link, make_node_info
+from garrison.node.engine_connection import make_link, make_nats_server, make_node_info
 from garrison.registry.statuses.store import AgentStatusTable
-from garrison.registry.store import GATHER_S, Registry
+from garrison.registry.store import WRITE_BATCH_DELAY_S, Registry
 
 LEADER_STREAMS = ("lease", "nodes", "agents", "manifest", "status")
-"""Streams of the engine whose leader is kept near the master, but on another host."""
+"""The JetStream streams whose leader is moved to the master, because the master writes to them most."""
 
 
 class ClusterData:
-    """The engine member, the connection, and the tables that every node follows."""
+    """This node's NATS server, its connection to the cluster, and its local copies of the cluster's tables."""
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         config, home, clock, entropy = context.config, context.home, context.clock, context.entropy
         self.placement = resolve_placement(config, home, entropy)
         self.cluster_keys = ClusterKeys(home, self.placement, entropy, lambda: self.engine)
-        self.engine: NatsServer | None = make_engine(
+        self.engine: NatsServer | None = make_nats_server(
             config, home, self.placement, self.cluster_keys.credentials, clock, entropy
         )
         self.link = link = self.make_link()
-        admit = self.engine.admit if self.engine is not None else lambda restricted_nodes: None
+        admit = self.engine.set_allowed_nodes if self.engine is not None else lambda restricted_nodes: None
         self.restricted_nodes = RestrictedNodeStore(link, clock, admit)
         self.presence = self._make_presence()
         self.status_table = AgentStatusTable(
             link, context.node_name, clock, self.restricted_nodes.is_restricted
         )
         self.registry = Registry(
-            link, home, clock, entropy, self.status_table.get, self.presence.turn, GATHER_S
+            link,
+            home,
+            clock,
+            entropy,
+            self.status_table.get,
+            self.presence.rank_and_node_count,
+            WRITE_BATCH_DELAY_S,
         )
-        self.registry.suspended = self._why_enrollment_is_suspended
-        self.lease = self._make_lease()
+        self.registry.enrollment_block_reason = self._enrollment_suspension_reason
+        self.lease = self._make_master_lease()
         self.dispatcher = Dispatcher(link, self.lease, clock)
         quiet_s = float(config.internal.remoted_shared_reload_s)
         self.shared = SharedFiles(
-            link, home.root, clock, self.lease.is_held, entropy, quiet_s, self.lease.may_resume
+            link, home.root, clock, self.lease.is_held, entropy, quiet_s, self.lease.may_become_master_again
         )
         self.known_nodes = KnownNodes(link, self.presence, clock, home.known_nodes, self.lease.is_held)
         self.drains = DrainMarks(link, clock, home.drain_mark)
@@ -69,19 +75,25 @@ class ClusterData:
             master=self.master_proxy,
             guesses_groups=bool(config.internal.remoted_guess_agent_group),
         )
-        self.gateway = None if self.is_restricted else self._open_gateway()
+        self.gateway = None if self.is_restricted else self._make_restricted_worker_gateway()
 
     @property
     def is_restricted(self) -> bool:
-        """True for a node with an issued worker's identity: it reaches the engine through a gateway only."""
+        """True if this node is a restricted worker.
+
+        Such a node has a certificate instead of the cluster key, and reaches NATS JetStream only through a gateway.
+        """
         return self.cluster_keys.credentials.is_issued
 
-    def is_cut_off(self) -> bool:
-        """Return True while the node can neither look up nor enroll agents. It still serves the agents that it knows."""
-        return self.presence.is_cut_off() or self.registry.kept() > 0
+    def is_cut_off_from_cluster(self) -> bool:
+        """Return True while this node can neither look up nor enroll agents in the cluster.
+
+        The node still serves the agents that it already knows.
+        """
+        return self.presence.is_cut_off_from_cluster() or self.registry.count_agents_needing_recovery() > 0
 
     def make_link(self) -> EngineLink:
-        """Return a new connection to the engine, which does not run yet."""
+        """Return a new connection to the cluster engine (NATS). The connection is not started yet."""
         context = self._context
         return make_link(
             context.config, self.placement, self.cluster_keys.credentials, context.clock, context.entropy
@@ -89,23 +101,26 @@ class ClusterData:
 
     def _make_presence(self) -> Presence:
         context, placement = self._context, self.placement
-        own = make_node_info(
+        node_info = make_node_info(
             context.config, context.loaded.digest, placement, context.instance, context.host_name
         )
-        presence = Presence(self.link, context.clock, own)
+        presence = Presence(self.link, context.clock, node_info)
         if placement.follows_route:
-            self.link.on_local_address = lambda address: presence.change(
-                address=announced_address(context.config, placement.address, address)
+            self.link.on_local_address = lambda address: presence.update_node_info(
+                address=choose_announced_address(context.config, placement.address, address)
             )
         return presence
 
-    def _why_enrollment_is_suspended(self) -> str:
-        """The engine lost agents that another node still has on its disk, and new agents would get their ids.
+    def _enrollment_suspension_reason(self) -> str:
+        """Return the reason why enrollment must be suspended, or an empty string.
 
-        A node with an issued identity does not count, because a stolen one could block all enrollment.
+        Enrollment is suspended if NATS JetStream has lost agents that a node still has on disk. New agents would
+        otherwise reuse their ids.
+
+        Restricted workers are ignored, because a compromised worker could otherwise block all enrollment.
         """
-        for node in self.presence.nodes():
-            is_trusted = not self.restricted_nodes.of_node(node.name)
+        for node in self.presence.list_live_nodes():
+            is_trusted = not self.restricted_nodes.list_node_identities(node.name)
             if node.kept_agents > self.registry.count() and is_trusted:
                 return (
                     f"{node.name} keeps {node.kept_agents} agents that the cluster engine lost: "
@@ -113,8 +128,11 @@ class ClusterData:
                 )
         return ""
 
-    def _make_lease(self) -> Lease:
-        """A node without a cluster is its own master."""
+    def _make_master_lease(self) -> Lease:
+        """Return the lease that elects the master.
+
+        If clustering is disabled, this node is always a candidate for master.
+        """
         context, cluster = self._context, self._context.config.cluster
         # The first master publishes its files and has the first passwords, so the operator must know which node it will
         # be.
@@ -127,18 +145,18 @@ class ClusterData:
             context.instance,
             is_candidate=cluster.node_type == "master" or cluster.disabled,
             stream_leaders=LEADER_STREAMS,
-            gives_way=gives_way,
+            defers_first_term=gives_way,
         )
 
-    def _open_gateway(self) -> Gateway:
+    def _make_restricted_worker_gateway(self) -> Gateway:
         clock = self._context.clock
-        claims = WorkerClaims(
+        claims = WorkerClaimValidator(
             self.link,
             clock,
             self.restricted_nodes,
-            is_live=self.presence.is_live,
-            release=self.coordinator.release,
+            is_node_live=self.presence.is_live,
+            release_local_agent=self.coordinator.release_agent,
         )
-        gateway = Gateway(self.link, clock, self._context.entropy, claims.checked)
-        self.link.open_gateway(gateway.answer)
+        gateway = Gateway(self.link, clock, self._context.entropy, claims.validate_status)
+        self.link.set_gateway_handler(gateway.handle_request)
         return gateway

@@ -9,30 +9,38 @@ from functools import partial
 from garrison.cluster.admission.plan import AdmissionLimits
 from garrison.cluster.admission.service import Admission
 from garrison.cluster.balance.commands import move_agents_off_node
-from garrison.cluster.balance.load_report import LoadReport
+from garrison.cluster.balance.load_report import LoadReporter
 from garrison.cluster.balance.service import Balancer, BalancerDependencies
-from garrison.cluster.drain.commands import list_neighbors
-from garrison.cluster.drain.service import Draining
-from garrison.cluster.joining.origin_store import choose_engine_data
-from garrison.cluster.joining.plan import Place, count_members
-from garrison.cluster.joining.renaming import Renaming
-from garrison.cluster.joining.service import Joining, JoiningDependencies
-from garrison.cluster.members.service import Membership, MembershipDependencies, store_nodes
+from garrison.cluster.drain.commands import list_drain_destination_nodes
+from garrison.cluster.drain.service import NodeDrainer
+from garrison.cluster.joining.origin_store import prepare_engine_data_folder
+from garrison.cluster.joining.plan import Place, count_engine_members
+from garrison.cluster.joining.renaming import NodeRenameMigration
+from garrison.cluster.joining.service import ClusterJoiner, JoiningDependencies
+from garrison.cluster.members.service import (
+    Membership,
+    MembershipDependencies,
+    write_members_to_config_in_thread,
+)
 from garrison.cluster.network.own_entry_watch import OwnEntryWatch
 from garrison.cluster.network.placement import Placement, resolve_placement
 from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.status.agent_watch import AgentWatch
-from garrison.cluster.status.old_agents import OldAgents
-from garrison.coordination.nats.conf import replicas
+from garrison.cluster.status.old_agents import OldAgentRemover
+from garrison.coordination.nats.conf import choose_replica_count
 from garrison.coordination.peers_client import EnginePeers
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.node.event_path import EventPath
-from garrison.node.group_faults import GroupFaults
+from garrison.node.group_faults import GroupConfigChecker
 
 
 class ClusterDuties:
-    """`restore_own` fills a new engine with this node's data. `admission` is None without a port for agents."""
+    """The components for this node's cluster duties: membership, joining, admission, draining and balancing.
+
+    `restore_local_data` fills a new cluster engine with this node's data. `admission` is None without a port for
+    agents.
+    """
 
     def __init__(
         self,
@@ -40,39 +48,43 @@ class ClusterDuties:
         data: ClusterData,
         events: EventPath,
         pushed: PushedConfig,
-        restore_own: Callable[[], Awaitable[bool]],
+        restore_local_data: Callable[[], Awaitable[bool]],
     ) -> None:
         self._context = context
         self._data = data
         config, home, clock, agents = context.config, context.home, context.clock, events.agents
         pipeline = events.analysis.pipeline
-        self.admission = self._make_admission(events)
-        self.draining = Draining(
+        self.admission = self._make_agent_admission_control(events)
+        self.draining = NodeDrainer(
             data.drains,
             agents,
             clock,
-            node_of=data.coordinator.other_node_of,
-            neighbors=lambda: list_neighbors(data.presence.nodes(), data.drains.all(), context.node_name),
+            find_agent_node=data.coordinator.find_other_serving_node,
+            list_other_nodes=lambda: list_drain_destination_nodes(
+                data.presence.list_live_nodes(), data.drains.get_marks_by_node(), context.node_name
+            ),
             set_draining=self.admission.set_draining
             if self.admission is not None
             else lambda is_draining: None,
-            is_flushed=lambda: events.is_handed_on() and events.analysis.outputs.pending_bytes == 0,
+            is_flushed=lambda: events.are_acceptors_drained() and events.analysis.outputs.pending_bytes == 0,
         )
         self.membership = self._make_membership()
-        self.joining = self._make_joining(pushed, restore_own)
-        data.registry.sync.is_loss_expected = data.shared.is_loss_expected = self.joining.is_founding
+        self.joining = self._make_cluster_joiner(pushed, restore_local_data)
+        data.registry.sync.is_loss_expected = data.shared.is_loss_expected = (
+            self.joining.is_seeding_new_cluster
+        )
         self.own_entry = OwnEntryWatch(
             data.placement,
             lambda: resolve_placement(context.config, home, context.entropy),
             clock,
             context.restart,
         )
-        self.balancer = self._make_balancer(events)
-        self.group_faults = GroupFaults(home, data.lease.is_held)
-        self.load = LoadReport(
+        self.balancer = self._make_agent_balancer(events)
+        self.group_faults = GroupConfigChecker(home, data.lease.is_held)
+        self.load = LoadReporter(
             data.presence,
             clock,
-            agents=lambda: agents.connected() if agents is not None else 0,
+            agents=lambda: agents.count_connected_agents() if agents is not None else 0,
             max_agents=lambda: agents.max_agents() if agents is not None else 0,
             events=lambda: pipeline.received,
         )
@@ -84,24 +96,24 @@ class ClusterDuties:
             data.lease.is_held,
             pipeline.emit_internal_event,
         )
-        self.old_agents = OldAgents(
+        self.old_agents = OldAgentRemover(
             config.internal.monitord_delete_old_agents_min * 60.0,
             clock,
-            statuses=data.status_table.all,
-            agent_of=data.registry.agent,
-            count=data.registry.count,
-            remove=lambda identity: data.registry.remove(identity, config.auth.purge),
+            list_statuses=data.status_table.list_statuses,
+            find_agent=data.registry.agent,
+            count_agents=data.registry.count,
+            remove_agent=lambda agent_id: data.registry.remove(agent_id, config.auth.purge),
             is_master=data.lease.is_held,
-            emit=pipeline.emit_internal_event,
+            emit_event=pipeline.emit_internal_event,
         )
 
     def current_placement(self) -> Placement:
-        """Return the placement with the members and the node's address as they are now."""
-        placement, members = self.own_entry.placement, self.membership.current()
+        """Return this node's `Placement`, updated with the current cluster members and the node's current address."""
+        placement, members = self.own_entry.placement, self.membership.current_members()
         own = placement.own if placement.own in members else None
         return replace(placement, members=members, own=own, address=self._data.presence.node_info().address)
 
-    def _make_admission(self, events: EventPath) -> Admission | None:
+    def _make_agent_admission_control(self, events: EventPath) -> Admission | None:
         if events.agents is None:
             return None
         context, data, internal = self._context, self._data, self._context.config.internal
@@ -114,11 +126,13 @@ class ClusterDuties:
             context.home.logs,
             limits,
             context.clock,
-            outputs_work=events.analysis.outputs.healthy,
-            engine_works=lambda: not data.is_cut_off(),
-            publish=lambda reason: data.presence.change(closed=reason),
+            outputs_work=events.analysis.outputs.is_healthy,
+            engine_works=lambda: not data.is_cut_off_from_cluster(),
+            publish=lambda reason: data.presence.update_node_info(closed=reason),
             failed_lookups=lambda: data.registry.lookup.failures,
-            is_health_checked=lambda: events.enrollment is not None and events.enrollment.is_health_checked(),
+            is_health_checked=lambda: (
+                events.enrollment is not None and events.enrollment.has_recent_health_check()
+            ),
         )
 
     def _make_membership(self) -> Membership:
@@ -130,26 +144,28 @@ class ClusterDuties:
             cluster_keys=data.cluster_keys,
             peers=EnginePeers(context.node_name, context.clock, context.entropy, context.home.engine),
         )
-        return Membership(deps, data.placement.members, context.clock, self._apply_members)
+        return Membership(deps, data.placement.members, context.clock, self._apply_cluster_member_list)
 
-    async def _apply_members(self, wanted: tuple[str, ...]) -> None:
-        """Apply a new list of members to the connection, the engine and `etc/ossec.conf`."""
+    async def _apply_cluster_member_list(self, members: tuple[str, ...]) -> None:
+        """Apply a new list of cluster members to the connection, the local NATS server and `etc/ossec.conf`."""
         context, data = self._context, self._data
-        addresses, own = data.placement.engine_addresses(wanted)
-        data.link.set_members(addresses, own, replicas=replicas(wanted))
+        addresses, own = data.placement.engine_addresses(members)
+        data.link.set_members(addresses, own, replicas=choose_replica_count(members))
         if data.engine is not None and own is not None:
-            data.engine.change_members(wanted)
+            data.engine.change_members(members)
         elif data.engine is not None:
-            data.engine.retire()
-        data.presence.change(is_member=own is not None)
-        context.config = replace(context.config, cluster=replace(context.config.cluster, nodes=wanted))
-        await store_nodes(context.home, wanted)
+            data.engine.stop_permanently()
+        data.presence.update_node_info(is_member=own is not None)
+        context.config = replace(context.config, cluster=replace(context.config.cluster, nodes=members))
+        await write_members_to_config_in_thread(context.home, members)
 
-    def _make_joining(self, pushed: PushedConfig, restore_own: Callable[[], Awaitable[bool]]) -> Joining:
+    def _make_cluster_joiner(
+        self, pushed_config: PushedConfig, restore_local_data: Callable[[], Awaitable[bool]]
+    ) -> ClusterJoiner:
         context, data = self._context, self._data
 
-        def place() -> Place:
-            members = self.membership.current()
+        def current_place() -> Place:
+            members = self.membership.current_members()
             return Place(
                 node_name=context.node_name,
                 members=members,
@@ -157,45 +173,54 @@ class ClusterDuties:
                 authorities=data.cluster_keys.credentials.authority_digests,
             )
 
-        def is_following() -> bool:
-            has_data = data.registry.caught_up.is_set() and data.known_nodes.is_caught_up and pushed.is_known
-            has_master = data.link.is_connected() and data.lease.holder() is not None
-            return has_data and has_master and not (data.registry.alarm() or data.shared.alarm())
+        def is_in_sync_with_cluster() -> bool:
+            has_data = (
+                data.registry.caught_up.is_set() and data.known_nodes.is_caught_up and pushed_config.is_known
+            )
+            has_master = data.link.is_connected() and data.lease.get_holder() is not None
+            return (
+                has_data
+                and has_master
+                and not (data.registry.data_loss_alarm() or data.shared.data_loss_alarm())
+            )
 
         def has_other_nodes() -> bool:
-            nodes = (*data.known_nodes.all().values(), *data.presence.nodes())
+            nodes = (*data.known_nodes.get_all().values(), *data.presence.list_live_nodes())
             return any(not other.is_member or other.address != data.placement.address for other in nodes)
 
         deps = JoiningDependencies(
             link=data.link,
             make_link=data.make_link,
-            place=place,
+            place=current_place,
             has_other_nodes=has_other_nodes,
             has_seen_all_members=lambda: (
                 data.known_nodes.is_caught_up
-                and count_members(data.known_nodes.all().values()) >= len(self.membership.current())
+                and count_engine_members(data.known_nodes.get_all().values())
+                >= len(self.membership.current_members())
             ),
-            is_following=is_following,
-            restore_own=restore_own,
-            rename=Renaming(data.presence, data.known_nodes, data.drains, pushed, context.clock).step,
+            is_following=is_in_sync_with_cluster,
+            restore_own=restore_local_data,
+            rename=NodeRenameMigration(
+                data.presence, data.known_nodes, data.drains, pushed_config, context.clock
+            ).try_migrate,
             restart=context.restart,
         )
         origin = context.origin
         if origin is not None and data.is_restricted:  # it may not write the entries of its former name
             origin = replace(origin, place=replace(origin.place, node_name=context.node_name))
         if origin is not None:
-            origin = choose_engine_data(context.home, origin, place())
+            origin = prepare_engine_data_folder(context.home, origin, current_place())
         is_candidate = context.config.cluster.node_type == "master"
-        return Joining(context.home, origin, deps, context.clock, is_candidate=is_candidate)
+        return ClusterJoiner(context.home, origin, deps, context.clock, is_candidate=is_candidate)
 
-    def _make_balancer(self, events: EventPath) -> Balancer:
+    def _make_agent_balancer(self, events: EventPath) -> Balancer:
         data = self._data
         deps = BalancerDependencies(
             lease=data.lease,
             presence=data.presence,
             marks=data.drains,
             status_table=data.status_table,
-            members=self.membership.current,
+            members=self.membership.current_members,
             is_connected=data.link.is_connected,
             order=partial(move_agents_off_node, data.link, events.agents),
         )

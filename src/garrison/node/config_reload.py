@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from garrison.agent.responses import decode_table
+from garrison.agent.responses import parse_ar_conf
 from garrison.cluster.rpc.nodes import ReloadOutcome
 from garrison.cluster.settings.service import PushedConfig
 from garrison.config.model import ManagerConfig
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.core.errors import ConfigError, GarrisonError
 from garrison.node.cluster_data import ClusterData
@@ -23,23 +23,23 @@ log = logging.getLogger(__name__)
 SECTIONS = (
     "global_ alerts cluster auth remotes ruleset labels feeds history rule_test responding outputs internal"
 ).split()
-SHOWN_NAMES = {
+SECTION_NAMES_IN_OSSEC_CONF = {
     "global_": "global",
     "remotes": "remote",
     "internal": "internal options",
     "responding": "active-response",
 }
-"""Sections whose name in `etc/ossec.conf` differs from ours."""
+"""The names in `etc/ossec.conf` of those sections whose attribute in `ManagerConfig` has another name."""
 
 MAX_NAMES_CHARS = 260
-"""Names of sources in one problem, so that the whole text fits into the status. Further names begin another problem."""
+"""Maximum length of the list of source names in one status message. Further names go into another message."""
 
-RELOADED = ("ruleset", "alerts", "responding", "outputs")
+RELOADABLE_SECTIONS = ("ruleset", "alerts", "responding", "outputs")
 """Sections that a reload applies; all others need a restart."""
 
 
 class ConfigReload:
-    """The configuration of the running node, compared with its files."""
+    """Reloads the configuration of the running node, and reports the changes in its files that are not applied yet."""
 
     def __init__(
         self, context: NodeContext, data: ClusterData, events: EventPath, outputs: OutputSet
@@ -52,81 +52,95 @@ class ConfigReload:
         self.pushed = PushedConfig(data.link, context.home, context.clock, self._apply_pushed_config)
 
     @property
-    def in_use(self) -> ManagerConfig:
+    def active_config(self) -> ManagerConfig:
         """The configuration whose ruleset, alerts and active responses are in use."""
         return self._loaded.config
 
-    def _changed_sections(self, config: ManagerConfig) -> list[str]:
-        """Return the sections that differ from the node's configuration at its start."""
+    def _list_sections_changed_since_start(self, config: ManagerConfig) -> list[str]:
+        """Return the sections of `config` that differ from the configuration with which the node started."""
         return [name for name in SECTIONS if getattr(config, name) != getattr(self._context.config, name)]
 
     async def reload(self) -> ReloadOutcome:
-        """Apply the changed files."""
-        loaded = await asyncio.to_thread(load_manager, self._context.home)
+        """Reload the configuration files and apply the changes.
+
+        Return the reloaded sections and those that need a restart.
+        """
+        loaded = await asyncio.to_thread(load_manager_config, self._context.home)
         if errors := find_new_tolerated_errors(loaded.warnings, self._loaded.warnings):
             raise ConfigError(errors)
         self._loaded = loaded
-        changed = self._changed_sections(loaded.config)
+        changed = self._list_sections_changed_since_start(loaded.config)
         reloaded = self._apply_active_responses(loaded.config)
         if await self._events.analysis.ruleset_reloader.reload(loaded.config):
             reloaded.append("ruleset")
-        if await self._outputs.use(loaded.config.outputs):
+        if await self._outputs.apply_config(loaded.config.outputs):
             reloaded.append("outputs")
-        self._data.presence.change(config_digest=loaded.digest)
+        self._data.presence.update_node_info(config_digest=loaded.digest)
         return ReloadOutcome(
             reloaded=reloaded,
-            needs_restart=[name.rstrip("_") for name in changed if name not in RELOADED],
-            faults=list(self._events.analysis.ruleset_reloader.faults),
+            needs_restart=[name.rstrip("_") for name in changed if name not in RELOADABLE_SECTIONS],
+            faults=list(self._events.analysis.ruleset_reloader.ruleset_errors),
         )
 
     def _apply_active_responses(self, config: ManagerConfig) -> list[str]:
-        """Apply the active responses, even when the ruleset has faults; return the changed sections."""
-        self._events.analysis.use_responses(config)
-        self._events.responding.use(config.responding)
+        """Apply the active response settings of `config`, even if the ruleset has errors.
+
+        Return `["active-response"]` if the agents' `ar.conf` changes, and an empty list otherwise.
+        """
+        self._events.analysis.configure_active_responses(config)
+        self._events.responding.apply_config(config.responding)
         table = encode_ar_conf(config.responding)
         is_new, self._data.shared.response_table = self._data.shared.response_table != table, table
         return ["active-response"] if is_new else []
 
     async def _apply_pushed_config(self) -> str:
-        """Reload after a new pushed configuration; return the new fault of the ruleset, or an empty text."""
+        """Reload the configuration after a new version was pushed to this node.
+
+        Return the ruleset error that the new version caused, or an empty string.
+        """
         reloader = self._events.analysis.ruleset_reloader
-        former = reloader.fault
+        former = reloader.error_message
         outcome = await self.reload()
-        if reloader.fault and not former:
-            return reloader.fault
+        if reloader.error_message and not former:
+            return reloader.error_message
         if outcome.needs_restart:
-            sections = ", ".join(f"<{SHOWN_NAMES.get(name, name)}>" for name in outcome.needs_restart)
+            sections = ", ".join(
+                f"<{SECTION_NAMES_IN_OSSEC_CONF.get(name, name)}>" for name in outcome.needs_restart
+            )
             log.warning("The pushed configuration is loaded; a restart applies %s.", sections)
         return ""
 
-    async def unapplied(self) -> list[str]:
-        """Return one text for each section of the files that is not in use, or for a fault of the files."""
+    async def describe_unapplied_changes(self) -> list[str]:
+        """Return a message for each changed configuration section that needs a reload or a restart.
+
+        If the configuration files are invalid, return a single error message instead.
+        """
         try:
-            config = (await asyncio.to_thread(load_manager, self._context.home)).config
+            config = (await asyncio.to_thread(load_manager_config, self._context.home)).config
         except GarrisonError as error:
             return [f"the files have faults, a restart would fail: {str(error).splitlines()[0][:300]}"]
         texts = [
-            f"<{SHOWN_NAMES.get(name, name)}> needs a restart"
-            for name in self._changed_sections(config)
-            if name not in RELOADED
+            f"<{SECTION_NAMES_IN_OSSEC_CONF.get(name, name)}> needs a restart"
+            for name in self._list_sections_changed_since_start(config)
+            if name not in RELOADABLE_SECTIONS
         ]
         texts += [
-            f"<{name}> needs a reload"
-            for name in RELOADED
-            if getattr(config, name) != getattr(self.in_use, name)
+            f"<{SECTION_NAMES_IN_OSSEC_CONF.get(name, name)}> needs a reload"
+            for name in RELOADABLE_SECTIONS
+            if getattr(config, name) != getattr(self.active_config, name)
         ]
         return texts
 
     def problems(self) -> list[str]:
-        """Return the faults of the pushed configuration, the newest version first."""
-        faults = [self.pushed.state().refused]
+        """Return status messages about errors in the pushed configuration, the newest version first."""
+        errors = [self.pushed.used_version().refused]
         if self._loaded.refused:
-            faults.append(f"it conflicts with etc/ossec.conf and is not used: {self._loaded.refused[0]}")
-        return [f"the pushed configuration: {fault}" for fault in faults if fault]
+            errors.append(f"it conflicts with etc/ossec.conf and is not used: {self._loaded.refused[0]}")
+        return [f"the pushed configuration: {error}" for error in errors if error]
 
-    def unread_sources(self) -> list[str]:
-        """Return problems that together name each source of events that is configured and not read."""
-        names = [name.replace(": ", " ") for name in self.in_use.unread_sources]
+    def describe_unread_sources(self) -> list[str]:
+        """Return status messages that list the configured event sources that this node does not read."""
+        names = [name.replace(": ", " ") for name in self.active_config.unread_sources]
         remedy = "let an agent or another collector read them, and remove them from etc/ossec.conf"
         groups: list[str] = []
         for name in sorted(names, key=lambda name: name.startswith("<localfile>")):
@@ -136,14 +150,20 @@ class ConfigReload:
                 groups.append(name)
         return [f"it does not read the configured sources {group}: {remedy}" for group in groups]
 
-    def not_honored(self) -> list[str]:
-        """Return a problem that names the options that are not used as written."""
-        names = ", ".join(self.in_use.not_honored)
+    def describe_unsupported_options(self) -> list[str]:
+        """Return a status message that lists the configured options that this node ignores or interprets differently.
+
+        Return an empty list if there are none.
+        """
+        names = ", ".join(self.active_config.not_honored)
         return [f"it does not use the options {names} as written: run garrison check-config"] if names else []
 
-    def unknown_responses(self) -> str:
-        """Return a problem when rules order responses that agents do not know, because the master has none of them."""
-        responses = self.in_use.responding.responses
+    def describe_unknown_active_responses(self) -> str:
+        """Return a status message that names this node's active responses that are missing from the master's `ar.conf`.
+
+        Agents cannot run those responses. Return an empty string if none are missing.
+        """
+        responses = self.active_config.responding.responses
         if self._data.lease.is_held() or not responses:
             return ""
         text = (
@@ -151,8 +171,8 @@ class ConfigReload:
             if self._context.home.ar_conf.is_file()
             else ""
         )
-        known = {entry.name for entry in decode_table(text)}
-        names = sorted({response.name for response in responses} - known)
+        shared_names = {entry.name for entry in parse_ar_conf(text)}
+        names = sorted({response.name for response in responses} - shared_names)
         if not names:
             return ""
         return f"agents do not know the active responses {', '.join(names[:5])}: the master has none"

@@ -1,4 +1,7 @@
-"""The console of a node. Its pages call the API in the same process, which checks them like any other caller."""
+"""Builds a node's web console.
+
+Console pages call the REST API within the same process, and the API checks these calls like any other request.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,17 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 
 
-class OwnApi:
-    """Implements `garrison.console.ports.AskApi`."""
+class InProcessApi:
+    """Calls this node's REST API within the process, on behalf of the web console.
+
+    It implements `garrison.console.ports.ApiCaller`.
+    """
 
     def __init__(self, application: Application) -> None:
         self._application = application
 
     async def __call__(self, call: ApiCall) -> ApiAnswer:
-        async def read(maximum: int) -> bytes:
+        async def read_body(maximum: int) -> bytes:
             if len(call.content) > maximum:
                 raise ApiError(413, f"the body is longer than {maximum} bytes", 413)
             return call.content
@@ -34,7 +40,7 @@ class OwnApi:
             address=call.address,
             is_counted=call.is_counted,
         )
-        reply = await self._application.answer(head, read)
+        reply = await self._application.handle_request(head, read_body)
         return ApiAnswer(
             status=reply.status,
             content=reply.body,
@@ -47,9 +53,14 @@ class OwnApi:
 def make_console_server(
     application: Application, settings: ApiSettings, node: str, clock: Clock, entropy: Entropy
 ) -> ConsoleServer:
-    """Return the console for `api.yaml`, on the API's hosts unless it names others."""
+    """Return the web console's server as `api.yaml` configures it.
+
+    By default it listens on the same addresses as the API.
+    """
     is_secure = settings.get("https.enabled")
-    console = Console(OwnApi(application), all_page_routes(), clock, entropy, node=node, is_secure=is_secure)
+    console = Console(
+        InProcessApi(application), all_page_routes(), clock, entropy, node=node, is_secure=is_secure
+    )
     hosts = settings.get("console.host") or settings.get("host")
     return ConsoleServer(
         console, hosts, settings.get("console.port"), settings.get("access.trusted_proxies"), clock

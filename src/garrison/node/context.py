@@ -14,7 +14,11 @@ from garrison.core.tasks import Stop
 
 
 class NodeContext:
-    """`config` is the configuration at the start, with the present members in `<nodes>`."""
+    """The state that all parts of a node share.
+
+    `config` is the configuration that was loaded at startup. Only its list of cluster members (`<nodes>`) is updated
+    later.
+    """
 
     def __init__(self, home: Home, loaded: Loaded[ManagerConfig], clock: Clock, entropy: Entropy) -> None:
         self.home = home
@@ -25,13 +29,13 @@ class NodeContext:
         self.node_name = loaded.config.cluster.node_name
         self.host_name = os.uname().nodename
         self.instance = entropy.bytes(8).hex()
-        """Tells this run of the node from earlier ones."""
+        """A random id that distinguishes this run of the node from earlier runs."""
         self.origin = load_origin(home)  # before the parts, which overwrite the certificates
         self.stop = Stop()
         self.is_ready = False
         self.restart_requested = False
 
     def restart(self) -> None:
-        """Stop the node; its process then starts it anew."""
+        """Stop the node and request that its process starts it again."""
         self.restart_requested = True
         self.stop.set()

@@ -1,4 +1,6 @@
-"""This node's engine member, its connection to the cluster, and its entry in the list of nodes."""
+"""Builds this node's NATS server (its member of the cluster engine), its connection to the cluster, and its entry in
+the list of nodes.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +13,15 @@ from garrison.config.model import ManagerConfig
 from garrison.coordination.client import EngineLink
 from garrison.coordination.gateway.client import GatewayLink
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.coordination.nats.conf import EngineSettings, inbox_subject, replicas
-from garrison.coordination.nats.program import find_server
+from garrison.coordination.nats.conf import EngineSettings, choose_replica_count, inbox_subject
+from garrison.coordination.nats.program import find_nats_server_executable
 from garrison.coordination.nats.server import NatsServer
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 
 
-def make_engine(
+def make_nats_server(
     config: ManagerConfig,
     home: Home,
     placement: Placement,
@@ -27,7 +29,7 @@ def make_engine(
     clock: Clock,
     entropy: Entropy,
 ) -> NatsServer | None:
-    """Return the engine member of this node; None on a node that is not a member."""
+    """Return this node's NATS server, or None if the node is not a member of the cluster engine."""
     cluster = config.cluster
     if placement.own is None:
         return None
@@ -42,14 +44,14 @@ def make_engine(
         folder=home.engine,
         log_path=home.engine_log,
     )
-    program = find_server(cluster.engine_path)
+    program = find_nats_server_executable(cluster.engine_path)
     return NatsServer(settings, credentials.files, clock=clock, entropy=entropy, program=program)
 
 
 def make_link(
     config: ManagerConfig, placement: Placement, credentials: Credentials, clock: Clock, entropy: Entropy
 ) -> EngineLink:
-    """Return the connection to the engine. A node with an issued identity goes through a gateway."""
+    """Return a new connection to the cluster engine (NATS). A restricted worker connects through a gateway."""
     name, is_issued = config.cluster.node_name, credentials.is_issued
     addresses, own = placement.engine_addresses(placement.members)
     return (GatewayLink if is_issued else EngineLink)(
@@ -57,18 +59,18 @@ def make_link(
         addresses,
         config.cluster.port,
         credentials.files,
-        replicas=replicas(placement.members),
+        replicas=choose_replica_count(placement.members),
         clock=clock,
         entropy=entropy,
         inbox=inbox_subject(name) if is_issued else None,
-        own=own,
+        local_member=own,
     )
 
 
 def make_node_info(
-    config: ManagerConfig, digest: str, placement: Placement, instance: str, host_name: str
+    config: ManagerConfig, config_digest: str, placement: Placement, instance: str, host_name: str
 ) -> NodeInfo:
-    """Return the entry that the other nodes see. `digest` is that of the configuration."""
+    """Return this node's entry in the cluster's list of nodes."""
     remote = config.secure_remote
     can_enroll = not config.auth.disabled and config.auth.remote_enrollment
     return NodeInfo(
@@ -85,6 +87,6 @@ def make_node_info(
         takes_udp=remote is not None and "udp" in remote.protocols,
         is_member=placement.own is not None,
         protocol=version.NODE_PROTOCOL,
-        config_digest=digest,
+        config_digest=config_digest,
         host_name=host_name[:128],
     )

@@ -6,67 +6,75 @@ from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 
-from garrison.cluster.control.delivery_client import Delivery
+from garrison.cluster.control.delivery_client import AgentMessageSender
 from garrison.core.limits.budget import Budget
-from garrison.enrollment.server import MAX_CLIENTS, MAX_SILENT, EnrollmentDependencies, EnrollmentServer
+from garrison.enrollment.server import (
+    MAX_CLIENTS,
+    MAX_SILENT_CONNECTIONS,
+    EnrollmentDependencies,
+    EnrollmentServer,
+)
 from garrison.history.search.alert_stream import AlertStream
 from garrison.hosts.replication.service import HostDependencies, HostStates
 from garrison.hosts.store.batch import QUEUES
-from garrison.ingest.listener import max_connections
+from garrison.ingest.listener import raise_file_limit_and_get_max_connections
 from garrison.ingest.ports import AgentServerDependencies
-from garrison.ingest.sender_budgets import node_budget
+from garrison.ingest.sender_budgets import make_node_rate_limit
 from garrison.ingest.server import AgentServer
 from garrison.ingest.syslog_server import SyslogServer
 from garrison.node.analysis import Analysis
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.pipeline.event_batch import Event
-from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, EventCounts, KillLoss
+from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, CrashLossReport, EventCounts
 from garrison.pipeline.listeners import AnalysisListeners
 from garrison.pipeline.response_sender import ResponseSender, encode_ar_conf
-from garrison.pipeline.wal_replay import NodeWals
+from garrison.pipeline.wal_replay import EventJournals
 from garrison.processes.acceptor.client import AcceptorPool
 from garrison.processes.limits import plan_processes
-from garrison.processes.limits_reader import read_limits
+from garrison.processes.limits_reader import read_machine_limits
 from garrison.wire import node_probe
 from garrison.wire.event_line import extract_agent_id
 from garrison.wire.response_order import REFUSAL_LOCATION
 
 
 class EventPath:
-    """`agents` and `enrollment` are None where the configuration has no such port."""
+    """The components that an event passes through: ports, event journals, analysis, host states and active responses.
+
+    `agents` and `enrollment` are None if their port is not configured.
+    """
 
     def __init__(self, context: NodeContext, data: ClusterData) -> None:
         self._context = context
         self._data = data
         config, home, clock = context.config, context.home, context.clock
         self.counts = EventCounts(home.root)
-        unwritten = self.counts.begin()
-        self.plan = plan_processes(read_limits(), config.internal)
+        unwritten = self.counts.reset_at_startup()
+        self.plan = plan_processes(read_machine_limits(), config.internal)
         listeners = AnalysisListeners(
             on_events=self._pass_to_host_states,
-            on_dump_request=lambda request: self.responding.request_dump(request),
-            on_response=lambda order: self.responding.take(order),
+            on_dump_request=lambda request: self.responding.request_sca_dump(request),
+            on_response=lambda order: self.responding.submit_response(order),
             on_alerts=lambda batch: self.alert_stream.publish(batch),
         )
         self.analysis = Analysis(
-            context, data.status_table, self.counts, listeners, has_process=bool(self.plan.analyzers)
+            context, data.status_table, self.counts, listeners, use_child_process=bool(self.plan.analyzers)
         )
         self.alert_stream: AlertStream = AlertStream(data.link, clock, self.analysis.watch_alerts)
-        self.wals = NodeWals(
+        self.wals = EventJournals(
             home,
             config.internal.garrison_event_journal,
             self.analysis.pipeline,
             data.registry.agent,
-            self.analysis.ban,
+            self.analysis.skip_fatal_event,
             clock,
         )
-        self.kill_loss = KillLoss(max(0, unwritten - self.wals.recover()), clock.monotonic())
-        """The events that were lost when the last process was killed."""
-        budget = node_budget(config.global_.eps)
+        self.kill_loss = CrashLossReport(max(0, unwritten - self.wals.schedule_replay()), clock.monotonic())
+        """Report of how many events were lost when the node's previous process was killed."""
+        budget = make_node_rate_limit(config.global_.eps)
         self.agents = self._make_agent_server(budget)
         self.acceptor_pool = self.agents if isinstance(self.agents, AcceptorPool) else None
-        self._delivery = Delivery(data.link, data.status_table, self.agents)
+        self._delivery = AgentMessageSender(data.link, data.status_table, self.agents)
         self.responding: ResponseSender = ResponseSender(
             home.root, self._delivery, data.status_table, clock, context.restart
         )
@@ -76,30 +84,32 @@ class EventPath:
             for remote in config.remotes
             if remote.connection == "syslog"
         ]
-        self.enrollment = self._make_enrollment()
-        self._follow_cluster_data()
+        self.enrollment = self._make_enrollment_server()
+        self._subscribe_to_cluster_data()
 
-    def is_handed_on(self) -> bool:
-        """Return True when no acceptor process holds events that the analysis lacks."""
-        return self.acceptor_pool is None or self.acceptor_pool.is_handed_on()
+    def are_acceptors_drained(self) -> bool:
+        """Return True if the acceptor processes have passed all their events to the analysis."""
+        return self.acceptor_pool is None or self.acceptor_pool.has_forwarded_all_events()
 
-    def _follow_cluster_data(self) -> None:
+    def _subscribe_to_cluster_data(self) -> None:
         data, responding = self._data, self._context.config.responding
-        self.responding.use(responding)
+        self.responding.apply_config(responding)
         data.shared.response_table = encode_ar_conf(responding)
-        data.shared.on_change(self._shared_file_changed)
-        data.registry.on_change(lambda agent: self.hosts.remove(agent.id) if agent.removed else None)
+        data.shared.add_change_listener(self._notify_if_ruleset_files_changed)
+        data.registry.add_change_listener(
+            lambda agent: self.hosts.schedule_agent_removal(agent.id) if agent.removed else None
+        )
         if data.gateway is not None:
-            data.gateway.take_host_states = self.hosts.append_from_restricted_node
+            data.gateway.on_host_states = self.hosts.append_from_restricted_node
         data.coordinator.agents = self.agents
-        data.coordinator.follow_changes()
+        data.coordinator.subscribe_to_agent_changes()
         if self.analysis.process is not None:
-            data.registry.on_change(self.analysis.process.agent_changed)
-            data.status_table.on_change(self.analysis.process.status_changed)
+            data.registry.add_change_listener(self.analysis.process.on_agent_changed)
+            data.status_table.add_change_listener(self.analysis.process.on_status_changed)
 
-    def _shared_file_changed(self, kind: str) -> None:
-        if kind in ("rules", "decoders", "lists"):
-            self.analysis.ruleset_reloader.files_changed()
+    def _notify_if_ruleset_files_changed(self, file_category: str) -> None:
+        if file_category in ("rules", "decoders", "lists"):
+            self.analysis.ruleset_reloader.notify_files_changed()
 
     def _make_agent_server(self, budget: Budget) -> AgentServer | AcceptorPool | None:
         context, data, pipeline = self._context, self._data, self.analysis.pipeline
@@ -115,11 +125,11 @@ class EventPath:
             clock=context.clock,
             entropy=context.entropy,
             counter_file=context.home.sender_counter,
-            count=partial(self.counts.note, SERVER),
+            count=partial(self.counts.set_count, SERVER),
             journal=self.wals.agents,
-            after_written=pipeline.after_written,
+            after_written=pipeline.call_when_written,
             node_budget=budget,
-            answer_probe=self._answer_probe,
+            answer_probe=self._respond_to_probe,
         )
         options = replace(context.config.internal, garrison_max_agents=self.plan.max_agents)
         if not self.plan.acceptors:
@@ -130,18 +140,20 @@ class EventPath:
             deps,
             context.home,
             self.plan.acceptors,
-            take=pipeline.offer_batch,
+            on_batch=pipeline.submit_encoded_batch,
             has_room=pipeline.has_room,
-            taken=lambda number: self.counts.read(FIRST_ACCEPTOR + number),
-            recover=self.wals.recover,
+            count_received=lambda number: self.counts.read(FIRST_ACCEPTOR + number),
+            recover_wal=self.wals.schedule_replay,
             eps=context.config.global_.eps,
         )
 
-    async def _answer_probe(self, probe: bytes) -> bytes:
+    async def _respond_to_probe(self, probe: bytes) -> bytes:
         nonce = self._context.entropy.bytes(node_probe.NONCE_BYTES)
-        return node_probe.encode_answer(probe, self._data.cluster_keys.key(), self._context.node_name, nonce)
+        return node_probe.encode_probe_response(
+            probe, self._data.cluster_keys.active_key(), self._context.node_name, nonce
+        )
 
-    def _make_enrollment(self) -> EnrollmentServer | None:
+    def _make_enrollment_server(self) -> EnrollmentServer | None:
         context, data = self._context, self._data
         auth, remote = context.config.auth, context.config.secure_remote
         if auth.disabled or not auth.remote_enrollment:
@@ -155,55 +167,64 @@ class EventPath:
             address=data.placement.address,
             proxies=remote.proxy_trusted if remote is not None and remote.proxy_protocol else (),
             may_make_password=lambda: data.lease.is_held() and data.shared.settled.is_set(),
-            is_cut_off=data.is_cut_off,
+            is_cut_off=data.is_cut_off_from_cluster,
             takes_agents=lambda: self.agents is not None and self.agents.listening.is_set(),
         )
-        connections = max_connections()
+        connections = raise_file_limit_and_get_max_connections()
         return EnrollmentServer(
             auth,
             deps,
-            max_silent=min(MAX_SILENT, connections // 6),
+            max_silent=min(MAX_SILENT_CONNECTIONS, connections // 6),
             max_clients=min(MAX_CLIENTS, connections // 3),
         )
 
     def _make_host_states(self) -> HostStates:
         context, data, registry = self._context, self._data, self._data.registry
 
-        def peers() -> list[str]:
-            names = (node.name for node in data.presence.nodes() if node.name != context.node_name)
+        def list_trusted_peers() -> list[str]:
+            names = (node.name for node in data.presence.list_live_nodes() if node.name != context.node_name)
             is_known = data.restricted_nodes.is_caught_up
-            return [name for name in names if is_known and not data.restricted_nodes.of_node(name)]
+            return [
+                name for name in names if is_known and not data.restricted_nodes.list_node_identities(name)
+            ]
 
-        async def send(agent: str, message: bytes) -> None:
-            if self.agents is None or not await self.agents.order(agent, message):
+        async def send_to_agent(agent: str, message: bytes) -> None:
+            if self.agents is None or not await self.agents.send_to_agent(agent, message):
                 await self._delivery.send([agent], message)
 
-        def session_of(agent: str) -> str:
+        def get_agent_session(agent: str) -> str:
             status = data.status_table.get(agent)
             return status.session if status and status.is_live and not status.lost_at else ""
 
-        def may_delete() -> bool:
-            is_complete = registry.caught_up.is_set() and not (registry.alarm() or registry.suspended())
+        def is_master_with_complete_registry() -> bool:
+            is_complete = registry.caught_up.is_set() and not (
+                registry.data_loss_alarm() or registry.enrollment_block_reason()
+            )
             return is_complete and data.lease.is_held()
 
         deps = HostDependencies(
             link=data.link,
             clock=context.clock,
             entropy=context.entropy,
-            peers=peers,
-            send=send,
+            peers=list_trusted_peers,
+            send=send_to_agent,
             node_of=lambda agent: status.node if (status := data.status_table.get(agent)) else "",
             is_registered=lambda agent: registry.agent(agent) is not None,
-            is_reserved=lambda agent: (record := registry.record(agent)) is not None and record.removed,
-            session_of=session_of,
-            may_delete=may_delete,
+            is_reserved=lambda agent: (
+                (record := registry.get_including_removed(agent)) is not None and record.removed
+            ),
+            session_of=get_agent_session,
+            may_delete=is_master_with_complete_registry,
         )
         return HostStates(context.home.root, context.config.history.hosts_max_age_s, deps)
 
     def _pass_to_host_states(self, events: Iterable[Event]) -> None:
-        """Also notes the responses that agents refused."""
+        """Queue the events that carry host state (inventory, FIM, SCA) for replication.
+
+        Also record the events in which an agent refuses an active response.
+        """
         for event in events:
             if event[0] in QUEUES and (agent := extract_agent_id(event[1])):
-                self.hosts.take(agent, event[0], event[2], event[3])
+                self.hosts.enqueue_message(agent, event[0], event[2], event[3])
             elif event[1].endswith(REFUSAL_LOCATION) and (agent := extract_agent_id(event[1])):
                 self.responding.record_refusal_event(agent, event[2])

@@ -1,4 +1,6 @@
-"""The parts of a node that work on its results: vulnerabilities, outputs, the history, jobs and the log test."""
+"""Assembles the node's features that build on event analysis: vulnerability detection, outputs, alert history, jobs and
+the log test.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +14,9 @@ from garrison.history.keeper import HistoryKeeper
 from garrison.history.rehearsal.cluster_jobs import ClusterJobs
 from garrison.history.rehearsal.node_jobs import NodeJobs
 from garrison.history.rehearsal.orders import JobOrder, ProcessOrder
-from garrison.history.search.cluster_client import deletions_of, describe_down_node
+from garrison.history.search.cluster_client import describe_down_node, list_retention_deletions
 from garrison.history.search.rpc_server import AlertSearch, SearchedNodes
-from garrison.hosts.schema import agent_number
+from garrison.hosts.schema import agent_id_to_number
 from garrison.node.analysis import make_alert_context, read_ruleset
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
@@ -24,14 +26,17 @@ from garrison.outputs.states.ports import StateSources
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
-from garrison.vulnerabilities.exports import to_state_document
+from garrison.vulnerabilities.exports import to_vulnerability_index_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 from garrison.vulnerabilities.rpc import FindingFilter, ListFindings
 from garrison.vulnerabilities.service import VulnerabilityService
 
 
 class Features:
-    """`run_audited` runs a command for an account, and records it in the audit log."""
+    """The node's vulnerability detection, outputs, alert history, jobs and log test.
+
+    `run_audited` runs a command for an account and records it in the audit log.
+    """
 
     def __init__(
         self,
@@ -61,41 +66,44 @@ class Features:
             )
         )
         self.outputs = OutputSet(
-            home, context.node_name, context.host_name, clock, entropy, self._state_sources()
+            home, context.node_name, context.host_name, clock, entropy, self._make_state_index_sources()
         )
-        self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.undelivered)
+        self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.find_undelivered_files)
         self.history_copies = HistoryCopies(data.link, home.logs, config.history, clock)
-        self.alert_search = AlertSearch(data.link, home.logs, clock, self._searched_nodes)
-        self.jobs = NodeJobs(self._prepare_job, clock)
-        self.logtest = self._make_logtest()
+        self.alert_search = AlertSearch(data.link, home.logs, clock, self._list_nodes_to_search)
+        self.jobs = NodeJobs(self._build_job_process_request, clock)
+        self.logtest = self._make_logtest_server()
         cluster_jobs = ClusterJobs(
             self.jobs, data.dispatcher, clock, entropy, nodes=self._node_names, agents=data.registry.agents
         )
         data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies, self.alert_search)
 
-    def _searched_nodes(self) -> SearchedNodes:
-        live, absent = self._data.presence.nodes(), self._data.known_nodes.absent()
+    def _list_nodes_to_search(self) -> SearchedNodes:
+        live, absent = self._data.presence.list_live_nodes(), self._data.known_nodes.list_absent()
         missing = {
             node.name: describe_down_node(node.name, node.history_since, node.left_at) for node in absent
         }
-        return SearchedNodes([node.name for node in live], missing, deletions_of(live))
+        return SearchedNodes([node.name for node in live], missing, list_retention_deletions(live))
 
     def _node_names(self) -> list[str]:
-        """This node comes first, then all others, including those that are down."""
-        own, nodes = self._context.node_name, (*self._data.presence.nodes(), *self._data.known_nodes.absent())
-        return [own, *sorted({node.name for node in nodes} - {own})]
+        """Return the names of all nodes, including those that are down, with this node first."""
+        this_node, nodes = (
+            self._context.node_name,
+            (*self._data.presence.list_live_nodes(), *self._data.known_nodes.list_absent()),
+        )
+        return [this_node, *sorted({node.name for node in nodes} - {this_node})]
 
-    def _prepare_job(self, order: JobOrder) -> ProcessOrder:
+    def _build_job_process_request(self, job_order: JobOrder) -> ProcessOrder:
         context = self._context
         return ProcessOrder(
-            order=order,
+            order=job_order,
             ruleset=read_ruleset(context.home),
             logs=str(context.home.logs),
             host_name=context.host_name,
             memory_bytes=context.config.internal.garrison_detection_memory_mb << 20,
         )
 
-    def _make_logtest(self) -> LogTestServer | None:
+    def _make_logtest_server(self) -> LogTestServer | None:
         context, config = self._context, self._context.config
         if not config.rule_test.enabled:
             return None
@@ -104,34 +112,37 @@ class Features:
         path, read = context.home.logtest_socket, partial(read_ruleset, context.home)
         return LogTestServer(path, sessions, read, context.clock, context.entropy)
 
-    def _state_sources(self) -> StateSources:
-        """Return the sources of `wazuh-states-*`. Without a cluster, the host's name stands for it, as in 4.x."""
+    def _make_state_index_sources(self) -> StateSources:
+        """Return the data sources for the `wazuh-states-*` indices.
+
+        Without a cluster, the host name serves as the cluster name, as in Wazuh 4.x.
+        """
         context, data = self._context, self._data
 
-        def agent_cells(identity: str) -> dict[str, str | None]:
-            agent, status = data.registry.agent(identity), data.status_table.get(identity)
+        def get_agent_fields(agent_id: str) -> dict[str, str | None]:
+            agent, status = data.registry.agent(agent_id), data.status_table.get(agent_id)
             return {
                 "agent_name": agent.name if agent else None,
                 "agent_version": (status.version or "").rpartition(" ")[2] if status else None,
                 "agent_host_ip": status.address if status else None,
             }
 
-        async def revisions() -> dict[str, str] | None:
+        async def get_finding_revisions() -> dict[str, str] | None:
             if not self.vulnerabilities.has_feed:
                 return None
-            return await self.vulnerabilities.revisions()
+            return await self.vulnerabilities.get_finding_digests_by_agent()
 
-        async def findings(identity: str) -> Iterable[Document]:
-            page = await self.vulnerabilities.ask(
-                ListFindings(FindingFilter(agents=[agent_number(identity)]))
+        async def list_finding_documents(agent_id: str) -> Iterable[Document]:
+            page = await self.vulnerabilities.query_findings(
+                ListFindings(FindingFilter(agents=[agent_id_to_number(agent_id)]))
             )
-            return map(to_state_document, page.items)
+            return map(to_vulnerability_index_document, page.items)
 
         cluster = context.config.cluster
         return StateSources(
             cluster=cluster.name if cluster.present and not cluster.disabled else context.host_name,
             is_sender=lambda: context.is_ready and data.lease.is_held(),
-            agent_cells=agent_cells,
-            finding_revisions=revisions,
-            findings=findings,
+            agent_cells=get_agent_fields,
+            finding_revisions=get_finding_revisions,
+            findings=list_finding_documents,
         )

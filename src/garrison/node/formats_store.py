@@ -20,24 +20,31 @@ log = logging.getLogger(__name__)
 
 
 class HomeFormats(Struct, frozen=True):
-    """The release that last ran in a home, and the versions that it wrote."""
+    """The Garrison release that last ran in a home folder, and the versions of the data formats that it wrote."""
 
     release: str
     formats: dict[str, int]
 
 
-def claim_formats(home: Home, ours: Mapping[str, int] = version.DATA_FORMATS) -> None:
-    """Record that this release writes the home's data. `StoreError` when it cannot read some; nothing changes then."""
+def validate_and_record_data_formats(
+    home: Home, current_formats: Mapping[str, int] = version.DATA_FORMATS
+) -> None:
+    """Check that this release can read the data in the home folder, and record its format versions.
+
+    Raises `StoreError` and changes nothing if a data format is too old or too new.
+    """
     path = home.queue / "formats.json"
     try:
         stored = decode(path.read_bytes(), HomeFormats)
     except FileNotFoundError:
-        stored = HomeFormats("0.2.0", dict.fromkeys(ours, 1) if home.registry_view.exists() else {})
+        stored = HomeFormats(
+            "0.2.0", dict.fromkeys(current_formats, 1) if home.registry_view.exists() else {}
+        )
     except OSError as error:
         raise StoreError(str(path), str(error.strerror)) from error
     except PeerError as error:
         raise StoreError(str(path), f"{error.reason}; delete it if no newer release ran here") from error
-    for name, number in ours.items():
+    for name, number in current_formats.items():
         if (written := stored.formats.get(name, number)) not in (number - 1, number):
             remedy = (
                 "install that release again" if written > number else "upgrade one minor release at a time"
@@ -47,12 +54,12 @@ def claim_formats(home: Home, ours: Mapping[str, int] = version.DATA_FORMATS) ->
                 f"Garrison {stored.release} wrote '{name}' in format {written}, "
                 f"and {version.GARRISON} uses format {number}: {remedy}",
             )
-    claimed = HomeFormats(version.GARRISON, {**stored.formats, **ours})
+    claimed = HomeFormats(version.GARRISON, {**stored.formats, **current_formats})
     if claimed != stored or not path.exists():
         try:
             write_atomic(path, encode(claimed))
         except StoreError as error:
-            if any(stored.formats.get(name, number) != number for name, number in ours.items()):
+            if any(stored.formats.get(name, number) != number for name, number in current_formats.items()):
                 raise
             # No version changes, so a full disk need not stop the start.
             log.warning("The versions of the data are not recorded: %s", error)

@@ -14,16 +14,16 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from garrison.alerts.closing_store import names_by_month
-from garrison.alerts.rotation import ALERTS_JSON, COMPRESSED, DayFile
+from garrison.alerts.closing_store import list_file_names_by_month
+from garrison.alerts.rotation import ALERTS_JSON, GZIP_SUFFIX, DayFile
 from garrison.core.errors import StoreError
-from garrison.history.search.days import find_day_files
+from garrison.history.search.days import find_daily_alert_files
 from garrison.outputs.cursor import FileMark, OutputCursor
 
 log = logging.getLogger(__name__)
 
 MAX_LINE_BYTES = 16 << 20
-"""Longer lines come in pieces."""
+"""Maximum length of a line that is read whole. Longer lines are returned in chunks."""
 
 HEAD_BYTES = 64
 """Bytes of the first line that identify a file."""
@@ -31,99 +31,120 @@ HEAD_BYTES = 64
 _GZIP_SIZES = 1 << 32  # a gzip file states its plain size modulo this number
 
 
-class FollowedFiles:
+class AlertFiles:
     """The JSON alert files below `logs`. All methods raise `StoreError`."""
 
     def __init__(self, logs: Path) -> None:
         self._logs = logs
 
-    def path_of(self, mark: FileMark) -> Path:
-        """Return the path of the plain file."""
-        return self._logs / DayFile(stream=ALERTS_JSON, day=mark.day, part=mark.part).path
+    def alert_file_path(self, position: FileMark) -> Path:
+        """Return the path of the alert file that `position` refers to, without the `.gz` suffix."""
+        return self._logs / DayFile(stream=ALERTS_JSON, day=position.day, part=position.part).path
 
-    def current(self) -> int:
+    def current_inode(self) -> int:
         """Return the inode of the file that the node writes to; 0 if there is none."""
         return _read_inode(self._logs / ALERTS_JSON.link_path)
 
-    def marks(self, cursor: OutputCursor) -> list[FileMark]:
-        """Return the cursor's place in each file that may have unread lines, oldest first.
+    def list_read_positions(self, cursor: OutputCursor) -> list[FileMark]:
+        """Return the cursor's position in each alert file that may have unread lines, oldest file first.
 
-        The current file is always among them, even if the node's clock went back before the cursor's first day.
+        The file that is currently written is always included, even if the node's clock was set back to before the
+        cursor's first day.
         """
-        known, current = (
+        cursor_marks, current = (
             {(file_mark.day, file_mark.part): file_mark for file_mark in cursor.marks},
-            self.current(),
+            self.current_inode(),
         )
-        with _handle_read_errors(folder := self._logs / ALERTS_JSON.folder):
+        with _ignore_missing_and_wrap_errors(folder := self._logs / ALERTS_JSON.folder):
             first = min([cursor.since, *(file_mark.day for file_mark in cursor.marks)])
-            files = self._files_since(folder, first)
+            files = self._list_alert_files_since(folder, first)
             marks = [
-                known.get(file) or FileMark(*file)
+                cursor_marks.get(file) or FileMark(*file)
                 for file in files
-                if file in known or file[0] >= cursor.since
+                if file in cursor_marks or file[0] >= cursor.since
             ]
             if current and not any(
-                _read_inode(self.path_of(file_mark)) == current for file_mark in reversed(marks)
+                _read_inode(self.alert_file_path(file_mark)) == current for file_mark in reversed(marks)
             ):
-                earlier = (FileMark(*file) for file in self._files_since(folder, date.min))
+                earlier = (FileMark(*file) for file in self._list_alert_files_since(folder, date.min))
                 marks += [
-                    file_mark for file_mark in earlier if _read_inode(self.path_of(file_mark)) == current
+                    file_mark
+                    for file_mark in earlier
+                    if _read_inode(self.alert_file_path(file_mark)) == current
                 ]
             return marks
         return []
 
-    def _files_since(self, folder: Path, day: date) -> list[tuple[date, int]]:
-        months = names_by_month(folder, lambda month: month >= (day.year, day.month))
-        return [(log_file.day, log_file.part) for log_file in reversed(find_day_files(months, day, date.max))]
+    def _list_alert_files_since(self, folder: Path, day: date) -> list[tuple[date, int]]:
+        months = list_file_names_by_month(folder, lambda month: month >= (day.year, day.month))
+        return [
+            (log_file.day, log_file.part)
+            for log_file in reversed(find_daily_alert_files(months, day, date.max))
+        ]
 
-    def bytes_after(self, mark: FileMark) -> int:
-        """Return the plain bytes behind `mark`: negative if the file is shorter, modulo 4 GiB if it is compressed."""
-        with _handle_read_errors(path := self.path_of(mark)):
-            return path.stat().st_size - mark.offset
-        with _handle_read_errors(packed := _compressed_path(path)), packed.open("rb") as file:
+    def count_bytes_after_position(self, position: FileMark) -> int:
+        """Return the number of uncompressed bytes that follow `position` in its alert file.
+
+        The result is negative if an uncompressed file ends before that position. For a gzip file, the result is exact
+        only modulo 4 GiB.
+        """
+        with _ignore_missing_and_wrap_errors(path := self.alert_file_path(position)):
+            return path.stat().st_size - position.offset
+        with _ignore_missing_and_wrap_errors(packed := _compressed_path(path)), packed.open("rb") as file:
             file.seek(-4, os.SEEK_END)
-            return (int.from_bytes(file.read(4), "little") - mark.offset) % _GZIP_SIZES
+            return (int.from_bytes(file.read(4), "little") - position.offset) % _GZIP_SIZES
         return 0
 
     def unread_bytes(self, cursor: OutputCursor) -> int:
-        """Return the plain bytes behind `cursor` in all files."""
-        return sum(max(0, self.bytes_after(mark)) for mark in self.marks(cursor))
+        """Return the number of uncompressed bytes after `cursor` in all alert files."""
+        return sum(max(0, self.count_bytes_after_position(mark)) for mark in self.list_read_positions(cursor))
 
-    def end(self, today: date) -> OutputCursor:
-        """Return a cursor behind all records that are written now."""
+    def cursor_at_end(self, today: date) -> OutputCursor:
+        """Return a cursor that points after all alerts written so far."""
         marks = []
-        for mark in self.marks(OutputCursor(today)):
-            size = self.bytes_after(mark)
-            with _handle_read_errors(path := self.path_of(mark)), _open_plain_or_gzip(path) as file:
+        for mark in self.list_read_positions(OutputCursor(today)):
+            size = self.count_bytes_after_position(mark)
+            with (
+                _ignore_missing_and_wrap_errors(path := self.alert_file_path(mark)),
+                _open_plain_or_gzip(path) as file,
+            ):
                 marks.append(replace(mark, offset=size, head=_first_line_checksum(file)))
         return OutputCursor(today, tuple(marks))
 
 
 class AlertFileReader:
-    """Returns each line behind a cursor once. The caller saves its own cursor after it has processed the lines."""
+    """Reads each line of the alert files after a cursor once.
 
-    def __init__(self, files: FollowedFiles, cursor: OutputCursor) -> None:
+    The caller saves its own cursor after it has processed the lines.
+    """
+
+    def __init__(self, files: AlertFiles, cursor: OutputCursor) -> None:
         self._files = files
         self._cursor = cursor
         self._queue: list[FileMark] = []
         self._listed_for = 0
         self._unpacking: io.BufferedIOBase | None = None
-        """The first file of the queue, if it is compressed. It stays open, because a seek unpacks from the start."""
+        """The open gzip file that is being read, if any.
+
+        It stays open between reads, because seeking in a gzip file decompresses it from the start.
+        """
 
     def read(self, size_bytes: int) -> tuple[FileMark, bytes] | None:
-        """Return about `size_bytes` of whole lines of one file, and their end; None if nothing is new.
+        """Read about `size_bytes` of whole lines from one alert file.
 
-        The lines are empty when only the place changed, because the file lost its end. Raises `StoreError`.
+        Return their end position and the lines, or None if nothing is new.
+
+        If the file was truncated, the result may have a new position and no lines. Raises `StoreError` on a read error.
         """
-        current = self._files.current()
+        current = self._files.current_inode()
         if not self._queue or current != self._listed_for:
             self.close()
-            self._queue, self._listed_for = self._files.marks(self._cursor), current
+            self._queue, self._listed_for = self._files.list_read_positions(self._cursor), current
         while self._queue:
             mark, is_last = self._queue[0], len(self._queue) == 1
             end, lines, is_current = self._read_file(mark, size_bytes, is_last)
             if lines or end.offset != mark.offset:
-                self._queue[0], self._cursor = end, self._cursor.moved_to(end)
+                self._queue[0], self._cursor = end, self._cursor.with_file_position(end)
                 return end, lines
             if is_current and is_last:
                 break
@@ -131,31 +152,40 @@ class AlertFileReader:
             del self._queue[0]
         return None
 
-    def _read_file(self, mark: FileMark, size_bytes: int, is_last: bool) -> tuple[FileMark, bytes, bool]:
-        """Return the new mark, the lines before it, and whether the node writes to this file."""
-        path = self._files.path_of(mark)
+    def _read_file(
+        self, position: FileMark, size_bytes: int, is_last_file: bool
+    ) -> tuple[FileMark, bytes, bool]:
+        """Read whole lines from an alert file, starting at `position`.
+
+        Return the new position, the lines, and whether the node still writes to this file.
+        """
+        path = self._files.alert_file_path(position)
         file, self._unpacking = self._unpacking, None
-        with _handle_read_errors(path):
+        with _ignore_missing_and_wrap_errors(path):
             try:
                 if file is None:
                     file = _open_plain_or_gzip(path)
-                    if isinstance(file, gzip.GzipFile) and mark.offset and not self._files.bytes_after(mark):
-                        return mark, b"", False
-                    mark = _seek_to_mark(file, mark, path)
+                    if (
+                        isinstance(file, gzip.GzipFile)
+                        and position.offset
+                        and not self._files.count_bytes_after_position(position)
+                    ):
+                        return position, b"", False
+                    position = _seek_to_saved_position(file, position, path)
                 is_current = os.fstat(file.fileno()).st_ino == self._listed_for
                 lines = file.read(size_bytes) + file.readline(MAX_LINE_BYTES)
                 if isinstance(file, gzip.GzipFile):
                     self._unpacking, is_current = file, False
-                elif (is_current or is_last) and len(lines) < MAX_LINE_BYTES:
+                elif (is_current or is_last_file) and len(lines) < MAX_LINE_BYTES:
                     lines = lines[: lines.rfind(b"\n") + 1]  # the node may still write the rest
-                if not mark.offset:
-                    mark = replace(mark, head=_first_line_checksum(io.BytesIO(lines)))
-                return replace(mark, offset=mark.offset + len(lines)), lines, is_current
+                if not position.offset:
+                    position = replace(position, head=_first_line_checksum(io.BytesIO(lines)))
+                return replace(position, offset=position.offset + len(lines)), lines, is_current
             finally:
                 if file is not None and self._unpacking is None:
                     file.close()
-        log.warning("%s was deleted; a reader had come to byte %d", path, mark.offset)
-        return mark, b"", False
+        log.warning("%s was deleted; a reader had come to byte %d", path, position.offset)
+        return position, b"", False
 
     def close(self) -> None:
         """Close the open file; `read` opens it again."""
@@ -164,19 +194,22 @@ class AlertFileReader:
             self._unpacking = None
 
 
-def _seek_to_mark(file: io.BufferedIOBase, mark: FileMark, path: Path) -> FileMark:
-    """Go to `mark` and return the place: the start of a replaced file, or the end of one that a power failure cut."""
-    offset = mark.offset if _first_line_checksum(file) == mark.head else 0
+def _seek_to_saved_position(file: io.BufferedIOBase, position: FileMark, path: Path) -> FileMark:
+    """Seek to a saved read position in an alert file, and return the position that was actually reached.
+
+    If the file was replaced, that is its start. If a power failure truncated the file, that is its end.
+    """
+    offset = position.offset if _first_line_checksum(file) == position.head else 0
     if not isinstance(file, gzip.GzipFile):
         offset = min(offset, os.fstat(file.fileno()).st_size)
     offset = file.seek(offset)
-    if offset != mark.offset:
+    if offset != position.offset:
         log.warning("%s was replaced or cut; reading continues at byte %d", path, offset)
-    return replace(mark, offset=offset)
+    return replace(position, offset=offset)
 
 
 def _read_inode(path: Path) -> int:
-    with _handle_read_errors(path):
+    with _ignore_missing_and_wrap_errors(path):
         return path.stat().st_ino
     return 0
 
@@ -186,7 +219,7 @@ def _first_line_checksum(file: io.BufferedIOBase) -> int:
 
 
 def _compressed_path(path: Path) -> Path:
-    return path.with_name(path.name + COMPRESSED)
+    return path.with_name(path.name + GZIP_SUFFIX)
 
 
 def _open_plain_or_gzip(path: Path) -> io.BufferedIOBase:
@@ -197,8 +230,8 @@ def _open_plain_or_gzip(path: Path) -> io.BufferedIOBase:
 
 
 @contextmanager
-def _handle_read_errors(path: Path) -> Iterator[None]:
-    """End the block if a file is missing; raise `StoreError` for all other failures."""
+def _ignore_missing_and_wrap_errors(path: Path) -> Iterator[None]:
+    """Suppress `FileNotFoundError` in the block, and convert all other read errors to `StoreError`."""
     try:
         yield
     except FileNotFoundError:

@@ -1,6 +1,6 @@
 """Makes the destination of an output.
 
-Each import stands in its branch, so that a node loads only the libraries it uses.
+Each destination is imported in its own branch, so that a node loads only the libraries it uses.
 """
 
 from __future__ import annotations
@@ -11,11 +11,14 @@ from garrison.config.outputs import kinds, mail, stock
 from garrison.outputs.destination import Destination, OutputContext
 
 _LIBRARIES = ("aiokafka", "httpcore2")
-"""These libraries log texts of the peer, which may repeat a secret. Their errors reach our log through the output."""
+"""Libraries whose loggers are silenced, because they log text from the peer that may contain a secret.
+
+The output logs their errors instead.
+"""
 
 
 def make_destination(context: OutputContext) -> Destination:
-    """Return the destination for `context.config`. Blocking; runs in a thread."""
+    """Create the destination that `context.config` describes. This call blocks, so it runs in a thread."""
     for name in _LIBRARIES:
         logging.getLogger(name).setLevel(logging.CRITICAL + 1)
     match config := context.config.destination:
@@ -24,9 +27,11 @@ def make_destination(context: OutputContext) -> Destination:
 
             return ScriptDestination(config, context)
         case stock.SyslogOutputConfig():
-            from garrison.outputs.destinations.syslog.client import SyslogConnection, SyslogDatagrams
+            from garrison.outputs.destinations.syslog.client import SyslogTcpDestination, SyslogUdpDestination
 
-            return (SyslogDatagrams if config.protocol == "udp" else SyslogConnection)(config, context)
+            return (SyslogUdpDestination if config.protocol == "udp" else SyslogTcpDestination)(
+                config, context
+            )
         case stock.IndexerConfig():
             from garrison.outputs.destinations.indexer.client import IndexerDestination
 

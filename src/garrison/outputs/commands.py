@@ -1,4 +1,4 @@
-"""Answers `garrison outputs` and the console's button."""
+"""Handles the commands of `garrison outputs` and the corresponding button of the web console."""
 
 from __future__ import annotations
 
@@ -18,35 +18,35 @@ from garrison.outputs.service import OutputSet
 
 
 class OutputCommands:
-    """Sends test alerts and dead letters, here or on another node."""
+    """Handles the commands that send a test alert or resend dead letters, on this or another node."""
 
     def __init__(self, deps: CommandDependencies, outputs: OutputSet) -> None:
         self._deps = deps
         self._outputs = outputs
 
-    def _resolve_node(self, name: str) -> str:
-        own = self._deps.link.node_name
-        if name not in ("", own) and not self._deps.presence.is_live(name):
+    def _resolve_target_node_name(self, name: str) -> str:
+        this_node = self._deps.link.node_name
+        if name not in ("", this_node) and not self._deps.presence.is_live(name):
             raise Refused(f"no node '{printable(name)}' runs in this cluster", 1000)
-        return name or own
+        return name or this_node
 
     @handler
     async def _resend_dead_letters(self, request: ResendDeadLetters) -> QueuedLetters:
-        return await self._deps.dispatcher.ask(
-            self._resolve_node(request.node), ResendOwnDeadLetters(request.output)
+        return await self._deps.dispatcher.send_request(
+            self._resolve_target_node_name(request.node), ResendOwnDeadLetters(request.output)
         )
 
     @handler
     async def _resend_local_dead_letters(self, request: ResendOwnDeadLetters) -> QueuedLetters:
-        return QueuedLetters(await self._outputs.named(request.output).resend_dead_letters())
+        return QueuedLetters(await self._outputs.get_output(request.output).resend_dead_letters())
 
     @handler
     async def _send_test_alert(self, request: SendTestAlert) -> Acknowledged:
-        return await self._deps.dispatcher.ask(
-            self._resolve_node(request.node), SendOwnTestAlert(request.output)
+        return await self._deps.dispatcher.send_request(
+            self._resolve_target_node_name(request.node), SendOwnTestAlert(request.output)
         )
 
     @handler
     async def _send_local_test_alert(self, request: SendOwnTestAlert) -> Acknowledged:
-        await self._outputs.test(request.output)
+        await self._outputs.send_test_alert(request.output)
         return Acknowledged()

@@ -1,4 +1,6 @@
-"""Calls a destination within its time limit, and turns each failure into a reason without secrets."""
+"""Calls an output's destination with a timeout, and converts each failure into an error message in which secrets are
+masked.
+"""
 
 from __future__ import annotations
 
@@ -28,32 +30,40 @@ log = logging.getLogger(__name__)
 CLOSE_TIMEOUT_S = 2.0
 
 MAX_REASON_CHARS = 300
-"""Characters that the status shows of a destination's error."""
+"""Maximum length of a destination's error message in the status."""
 
 MakeDestination = Callable[[OutputContext], Destination]
 
 
 class DestinationConnection:
-    """Makes and starts the destination when it is needed. Methods raise only `DestinationUnavailable` and
-    `BatchRefused`."""
+    """Creates and connects an output's destination on demand.
 
-    def __init__(self, context: OutputContext, make: MakeDestination) -> None:
+    Its methods raise only `DestinationUnavailable` and `BatchRefused`.
+    """
+
+    def __init__(self, context: OutputContext, make_destination: MakeDestination) -> None:
         self._context = context
-        self._make = make
+        self._make = make_destination
         self._destination: Destination | None = None
         self._is_started = False
 
-    async def destination(self) -> Destination:
-        """Return the destination. A thread makes it, because the import of its library would hold up the node."""
+    async def get_destination(self) -> Destination:
+        """Return the destination, and create it on first use.
+
+        The destination is created in a thread, because importing its library would block the event loop.
+        """
         if self._destination is None:
             with self._translate_errors():
                 self._destination = await asyncio.to_thread(self._make, self._context)
         return self._destination
 
     @asynccontextmanager
-    async def started(self) -> AsyncIterator[Destination]:
-        """Yield the started destination for one try, within the time limit."""
-        destination = await self.destination()
+    async def use_destination(self) -> AsyncIterator[Destination]:
+        """Yield the destination for one delivery attempt, and connect it first if necessary.
+
+        The output's timeout applies to the whole attempt.
+        """
+        destination = await self.get_destination()
         with self._translate_errors(destination.timeout_error):
             async with asyncio.timeout(self._context.config.timeout_s):
                 if not self._is_started:
@@ -62,14 +72,16 @@ class DestinationConnection:
                 yield destination
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
-        """Return the destination's receipt for one try."""
-        async with self.started() as destination:
+        """Make one attempt to send a batch of alerts, and return the destination's receipt."""
+        async with self.use_destination() as destination:
             receipt = await destination.send(convert_to_schema(batch, self._context.config.schema))
             assert 0 < receipt.done <= len(batch) and all(index < receipt.done for index in receipt.refused)
-        return BatchReceipt(receipt.done, {index: self.masked(why) for index, why in receipt.refused.items()})
+        return BatchReceipt(
+            receipt.done, {index: self.mask_secrets(reason) for index, reason in receipt.refused.items()}
+        )
 
     async def close(self) -> None:
-        """Close the destination; the next `send` starts it again."""
+        """Close the destination. The next `send` connects it again."""
         if self._destination is not None and self._is_started:
             self._is_started = False
             try:
@@ -79,8 +91,8 @@ class DestinationConnection:
             except DestinationUnavailable as error:
                 log.debug("Output '%s' was not closed in order: %s", self._context.config.name, error)
 
-    def masked(self, text: str) -> str:
-        """Return a text of the destination as one short line without the secrets."""
+    def mask_secrets(self, text: str) -> str:
+        """Return a destination's message as one short line, with the configured secrets masked."""
         for secret in sorted(self._context.config.secrets, key=len, reverse=True):
             text = text.replace(secret, MASK)
         return printable(text, MAX_REASON_CHARS)
@@ -92,9 +104,9 @@ class DestinationConnection:
         try:
             yield
         except BatchRefused as error:
-            raise BatchRefused(self.masked(str(error))) from None
+            raise BatchRefused(self.mask_secrets(str(error))) from None
         except DestinationUnavailable as error:
-            raise DestinationUnavailable(self.masked(str(error)), error.retry_after_s) from None
+            raise DestinationUnavailable(self.mask_secrets(str(error)), error.retry_after_s) from None
         except TimeoutError:
             raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
         except ModuleNotFoundError as error:
@@ -102,15 +114,15 @@ class DestinationConnection:
                 f"the library {error.name} is missing: docs/install.md says how to add it"
             ) from None
         except (OSError, GarrisonError) as error:
-            raise DestinationUnavailable(self.masked(describe_failure(error))) from None
+            raise DestinationUnavailable(self.mask_secrets(describe_failure(error))) from None
         except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets
             frame = traceback.extract_tb(error.__traceback__)[-1]
             place = f"{type(error).__name__} in {frame.filename}:{frame.lineno}"
-            raise DestinationUnavailable(self.masked(f"{place}: {error}")) from None
+            raise DestinationUnavailable(self.mask_secrets(f"{place}: {error}")) from None
 
 
 def describe_failure(error: BaseException) -> str:
-    """Return the reason of a failure in the words of the system, also if a library wrapped it."""
+    """Return a short description of an error. If the error wraps an `OSError`, use the operating system's message."""
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, GarrisonError):
         if isinstance(cause, OSError) and cause.errno:

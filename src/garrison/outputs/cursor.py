@@ -11,13 +11,15 @@ from typing import Annotated
 
 import msgspec
 
-KEPT_DAYS = 3
-"""Days with files that a cursor remembers. Fewer miss records after a wrong date was corrected; more make
-each save larger."""
+MAX_TRACKED_DAYS = 3
+"""Number of days with alert files for which a cursor stores offsets.
+
+A smaller number could skip alerts after a wrong system date is corrected. A larger number makes the saved cursor bigger.
+"""
 
 
 class FileMark(msgspec.Struct, frozen=True, array_like=True):
-    """A place in one file. `head` is a checksum of the file's first line, which reveals a replaced file."""
+    """A byte position in one alert file. `head` is a checksum of the file's first line, which reveals a replaced file."""
 
     day: date
     part: int
@@ -26,19 +28,26 @@ class FileMark(msgspec.Struct, frozen=True, array_like=True):
 
 
 class OutputCursor(msgspec.Struct, frozen=True):
-    """Files with a mark are read up to it. Other files are read if their day is before `since`, else unread."""
+    """An output's read position in the alert files.
+
+    `marks` holds the byte offset up to which each recent file has been read. A file without an entry counts as fully
+    read if its day is before `since`.
+    """
 
     since: date
     marks: tuple[FileMark, ...] = ()
 
-    def moved_to(self, mark: FileMark) -> OutputCursor:
-        """Return the cursor with a new mark for one file."""
+    def with_file_position(self, position: FileMark) -> OutputCursor:
+        """Return a copy of the cursor with a new read position for one file."""
         marks = [
-            file_mark for file_mark in self.marks if (file_mark.day, file_mark.part) != (mark.day, mark.part)
-        ] + [mark]
-        days = sorted({file_mark.day for file_mark in marks if self.since <= file_mark.day <= mark.day})
-        if len(days) <= KEPT_DAYS:
+            file_mark
+            for file_mark in self.marks
+            if (file_mark.day, file_mark.part) != (position.day, position.part)
+        ] + [position]
+        days = sorted({file_mark.day for file_mark in marks if self.since <= file_mark.day <= position.day})
+        if len(days) <= MAX_TRACKED_DAYS:
             return OutputCursor(self.since, tuple(marks))
         return OutputCursor(
-            days[-KEPT_DAYS], tuple(file_mark for file_mark in marks if file_mark.day >= days[-KEPT_DAYS])
+            days[-MAX_TRACKED_DAYS],
+            tuple(file_mark for file_mark in marks if file_mark.day >= days[-MAX_TRACKED_DAYS]),
         )

@@ -2,7 +2,7 @@
 
     alert files ──follower──▶ filter ──▶ backlog ──batch──▶ destination ──receipt──▶ dead letters, then the cursor
 
-The cursor moves only after the receipt, so a kill repeats at most one batch.
+The cursor advances only after the destination has confirmed a batch. So a killed process resends at most one batch.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ import msgspec
 from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.core.entropy import Entropy
 from garrison.core.errors import StoreError
-from garrison.core.tasks import Backoff, Stop, pause
-from garrison.outputs.alert import OutgoingAlert, QueryTest, decode_alert, make_filter_predicates
+from garrison.core.tasks import Backoff, Stop, sleep_or_stop
+from garrison.outputs.alert import OutgoingAlert, QueryPredicate, decode_alert, make_filter_predicates
 from garrison.outputs.alert_reader import AlertFileReader
-from garrison.outputs.backlog import OutputBacklog, decode_chunk
+from garrison.outputs.backlog import OutputBacklog, parse_and_filter_alert_lines
 from garrison.outputs.connection_client import DestinationConnection, MakeDestination
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.destination import (
@@ -37,40 +37,45 @@ from garrison.outputs.store import DeadLetter, OutputStore
 log = logging.getLogger(__name__)
 
 POLL_S = 0.25
-"""Pause at the end of the files."""
+"""Interval for polling the alert files after all alerts were read."""
 
 READ_BYTES = 512 << 10
-"""Bytes that are decoded at a time."""
+"""Number of bytes that are read from the alert files and decoded at a time."""
 
 FIRST_RETRY_S, MAX_RETRY_S = 1.0, 30.0
 """The first and the longest pause after a failed delivery."""
 
 MAX_LAG_S = 300.0
-"""A greater lag is a problem."""
+"""Delivery lag above which the status reports an output as behind."""
 
-MEASURE_EVERY_S = 5.0
-"""Age of the lag in bytes."""
+LAG_MEASURE_INTERVAL_S = 5.0
+"""Interval between two measurements of an output's lag in bytes."""
 
-CHECKPOINT_EVERY_S = 60.0
-"""Time between two syncs of the cursor. A power failure repeats the alerts since then."""
+CHECKPOINT_INTERVAL_S = 60.0
+"""Interval at which an output's cursor is synced to disk.
+
+After a power failure, the alerts since the last sync are sent again.
+"""
 
 REFUSAL_SHOWN_S = 600.0
-"""A dead letter is a problem for this time, and is logged once in it."""
+"""Time for which the status reports a new dead letter. At most one dead letter is logged in this time."""
 
 
-NEW_MEANING = "its <query> selects other alerts than in release 0.3.0; check it against docs/queries.md"
+QUERY_MEANING_CHANGED_WARNING = (
+    "its <query> selects other alerts than in release 0.3.0; check it against docs/queries.md"
+)
 
 
 class OutputDelivery:
-    """One output of a node."""
+    """Reads the alert files and delivers their alerts to one output's destination, with retries and dead letters."""
 
-    def __init__(self, context: OutputContext, make: MakeDestination, entropy: Entropy) -> None:
+    def __init__(self, context: OutputContext, make_destination: MakeDestination, entropy: Entropy) -> None:
         self.context = context
         self._name, self._clock = context.config.name, context.clock
-        self._connection = DestinationConnection(context, make)
+        self._connection = DestinationConnection(context, make_destination)
         self._store = OutputStore(context)
-        self._tests = make_filter_predicates(context.config.filter)
-        self._query = next((test for test in self._tests if isinstance(test, QueryTest)), None)
+        self._predicates = make_filter_predicates(context.config.filter)
+        self._query = next((test for test in self._predicates if isinstance(test, QueryPredicate)), None)
         self._upgrade_note = ""
         self._backoff = Backoff(entropy, first_s=FIRST_RETRY_S, max_s=MAX_RETRY_S)
         self._reading: tuple[AlertFileReader, OutputBacklog] | None = None
@@ -78,37 +83,47 @@ class OutputDelivery:
         self._checkpoint_at = -math.inf
         self._letters: list[DeadLetter] = []
         self._batch_size = sys.maxsize
-        """Halves after a refused batch, and doubles after an accepted one."""
+        """The current limit of the batch size. It halves after a refused batch, and doubles after an accepted one."""
         self._delivered = self._refused = self._failures = self._lag_bytes = 0
-        self._failure = self._disk_fault = self._refusal = ""
+        self._failure = self._disk_error = self._refusal = ""
         self._refused_at = self._refusal_logged_at = self._measured_at = self._waited_at = -math.inf
         self._is_waiting = False
         self._may_resend = True
-        """False when no dead letter is queued. The last run may have left some."""
+        """False once it is known that no dead letters are queued for resending.
+
+        It starts as True, because the previous run may have left queued letters.
+        """
         self._queueing = asyncio.Lock()
         self._unread_since: datetime | None = None
-        """The time of the last batch if the files have more. It gives the lag until the next batch is read."""
+        """The time of the last sent alert, if the alert files hold further unread alerts.
+
+        It is used to compute the lag while the backlog is empty.
+        """
 
     async def open(self) -> tuple[AlertFileReader, OutputBacklog]:
-        """Load the cursor, once. A new output sends the alerts that are written after this call. Raises `StoreError`."""
+        """Load the output's saved cursor on the first call, and return its file reader and backlog.
+
+        An output without a saved cursor starts with the alerts that are written after this call. Raises `StoreError` on
+        failure.
+        """
         if self._reading is None:
-            cursor = await asyncio.to_thread(self._store.load)
-            is_upgraded = await asyncio.to_thread(self._store.note_query_language)
+            cursor = await asyncio.to_thread(self._store.load_cursor)
+            is_upgraded = await asyncio.to_thread(self._store.write_query_language_marker)
             if is_upgraded and self._query is not None and self._query.has_new_meaning:
-                self._upgrade_note = NEW_MEANING
-                log.warning("Output '%s': %s", self._name, NEW_MEANING)
+                self._upgrade_note = QUERY_MEANING_CHANGED_WARNING
+                log.warning("Output '%s': %s", self._name, QUERY_MEANING_CHANGED_WARNING)
             self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
-            await self._save_progress(cursor)
+            await self._save_dead_letters_and_cursor(cursor)
             # notices a file that lost its end, before it grows again
             await self._read_into_backlog(*self._reading)
         return self._reading
 
     async def run(self, stop: Stop) -> None:
-        """Deliver until `stop`."""
+        """Deliver alerts to the destination until `stop` is set."""
         try:
             while not stop.is_set():
-                if wait_s := await self.step():
-                    await pause(self._clock, wait_s, stop)
+                if wait_s := await self.attempt_delivery():
+                    await sleep_or_stop(self._clock, wait_s, stop)
         finally:
             await self.close()
 
@@ -118,8 +133,8 @@ class OutputDelivery:
             self._reading[0].close()
         await self._connection.close()
 
-    async def step(self) -> float:
-        """Try one batch; return the seconds until the next step."""
+    async def attempt_delivery(self) -> float:
+        """Try to deliver one batch of alerts, and return the seconds to wait before the next attempt."""
         try:
             wait_s = await self._deliver_next_batch(*await self.open())
         except (DestinationUnavailable, StoreError) as error:
@@ -129,7 +144,7 @@ class OutputDelivery:
             self._failures += 1
             await self._connection.close()
             return max(
-                self._backoff.next_s(),
+                self._backoff.next_delay_s(),
                 error.retry_after_s if isinstance(error, DestinationUnavailable) else 0,
             )
         if self._is_waiting:
@@ -140,45 +155,48 @@ class OutputDelivery:
         self._backoff.reset()
         return wait_s
 
-    async def _deliver_next_batch(self, follower: AlertFileReader, backlog: OutputBacklog) -> float:
-        await self._save_progress(backlog.cursor)
-        is_at_end = backlog.has_room(1) and not await self._read_into_backlog(follower, backlog)
-        await self._measure_lag(backlog)
+    async def _deliver_next_batch(self, reader: AlertFileReader, backlog: OutputBacklog) -> float:
+        await self._save_dead_letters_and_cursor(backlog.cursor)
+        is_at_end = backlog.has_room(1) and not await self._read_into_backlog(reader, backlog)
+        await self._update_lag_bytes(backlog)
         if self._query is not None and not self._query.is_usable:
             raise DestinationUnavailable(self._query.problem)
-        destination = await self._connection.destination()
+        destination = await self._connection.get_destination()
         self._is_waiting = False
-        if not (oldest := backlog.first(1)):
+        if not (oldest := backlog.peek_oldest(1)):
             self._unread_since = None
             return await self._resend_dead_letter_batch(destination) if is_at_end else 0.0
-        if (delay_s := destination.delay_s(oldest[0])) > 0:
+        if (delay_s := destination.batch_delay_s(oldest[0])) > 0:
             self._is_waiting, self._waited_at = True, self._clock.monotonic()
-            return min(delay_s, MEASURE_EVERY_S)
+            return min(delay_s, LAG_MEASURE_INTERVAL_S)
         size = min(self._batch_size, destination.max_batch)
         while not is_at_end and backlog.has_room(size):
             try:
-                is_at_end = not await self._read_into_backlog(follower, backlog)
+                is_at_end = not await self._read_into_backlog(reader, backlog)
             except StoreError:
                 break  # the alerts before a damaged file go first; the next step meets the error again
-        batch = backlog.first(size)
-        backlog.remove(await self._send_batch(batch))
+        batch = backlog.peek_oldest(size)
+        backlog.remove_oldest(await self._send_batch(batch))
         self._unread_since = None if is_at_end else batch[-1].at
-        await self._save_progress(backlog.cursor)
+        await self._save_dead_letters_and_cursor(backlog.cursor)
         return await self._resend_dead_letter_batch(destination) if is_at_end and backlog.has_room(1) else 0.0
 
     async def resend_dead_letters(self) -> int:
-        """Return the number of dead letters that get another try, whenever no new alert waits. Raises `StoreError`."""
+        """Queue all dead letters for another delivery attempt, and return their number.
+
+        Dead letters are sent only while no new alerts are waiting. Raises `StoreError` if they cannot be queued.
+        """
         async with self._queueing:
             self._may_resend, self._refused_at = True, -math.inf
             return await asyncio.to_thread(self._store.queue_dead_letters)
 
     async def _resend_dead_letter_batch(self, destination: Destination) -> float:
-        """Try one batch of queued dead letters; return the seconds until the next step."""
+        """Try to deliver one batch of queued dead letters, and return the seconds to wait before the next attempt."""
         if not self._may_resend:
             return POLL_S
         async with self._queueing:
             size = min(self._batch_size, destination.max_batch)
-            lines = await asyncio.to_thread(self._store.queued_dead_letters, size)
+            lines = await asyncio.to_thread(self._store.peek_queued_dead_letters, size)
             self._may_resend = bool(lines)
         batch: list[OutgoingAlert] = []
         for line in lines:
@@ -187,7 +205,7 @@ class OutputDelivery:
                     self._add_dead_letter(decoded)
                 break
             batch.append(decoded)
-        if not lines or (batch and destination.delay_s(batch[0]) > 0):
+        if not lines or (batch and destination.batch_delay_s(batch[0]) > 0):
             return POLL_S
         done = await self._send_batch(batch) if batch else 1
         await self._save_dead_letters()
@@ -195,11 +213,14 @@ class OutputDelivery:
             await asyncio.to_thread(self._store.dequeue_dead_letters, lines[:done])
         return 0.0
 
-    async def _read_into_backlog(self, follower: AlertFileReader, backlog: OutputBacklog) -> bool:
-        """Add the next lines to the backlog; False at the end of the files."""
-        if (mark_and_lines := await asyncio.to_thread(follower.read, READ_BYTES)) is None:
+    async def _read_into_backlog(self, reader: AlertFileReader, backlog: OutputBacklog) -> bool:
+        """Read the next lines of the alert files, and add the matching alerts to the backlog.
+
+        Return False if there was nothing new to read.
+        """
+        if (mark_and_lines := await asyncio.to_thread(reader.read, READ_BYTES)) is None:
             return False
-        chunk = decode_chunk(*mark_and_lines, self.context.node_name, self._tests)
+        chunk = parse_and_filter_alert_lines(*mark_and_lines, self.context.node_name, self._predicates)
         for identity, line in chunk.damaged:
             text = line.decode("utf-8", "replace")
             self._add_dead_letter(
@@ -209,7 +230,12 @@ class OutputDelivery:
         return True
 
     async def _send_batch(self, batch: Sequence[OutgoingAlert]) -> int:
-        """Return the number of alerts that are delivered or refused for good."""
+        """Send a batch of alerts, and return how many alerts at the start of the batch are finished.
+
+        An alert is finished if it was delivered or permanently refused.
+
+        Refused alerts become dead letters.
+        """
         try:
             receipt = await self._connection.send(batch)
         except BatchRefused as error:
@@ -234,44 +260,45 @@ class OutputDelivery:
             self._refusal_logged_at = now
             log.warning("Output '%s': %s", self._name, self._refusal)
 
-    async def _save_progress(self, cursor: OutputCursor) -> None:
-        """Write the dead letters, then the cursor.
+    async def _save_dead_letters_and_cursor(self, cursor: OutputCursor) -> None:
+        """Write the new dead letters to disk, and then the cursor.
 
-        Delivery continues without a saved cursor, but not without the letters.
+        A failure to save the cursor is only reported in the status. A failure to save dead letters raises `StoreError`,
+        which pauses delivery.
         """
         await self._save_dead_letters()
         if cursor != self._saved:
-            is_due = self._clock.monotonic() - self._checkpoint_at >= CHECKPOINT_EVERY_S
+            is_due = self._clock.monotonic() - self._checkpoint_at >= CHECKPOINT_INTERVAL_S
             try:
-                await asyncio.to_thread(self._store.save, cursor, is_checkpoint=is_due)
+                await asyncio.to_thread(self._store.save_cursor, cursor, is_checkpoint=is_due)
                 if is_due:
                     self._checkpoint_at = self._clock.monotonic()
-                self._saved, self._disk_fault = cursor, ""
+                self._saved, self._disk_error = cursor, ""
             except StoreError as error:
-                self._disk_fault = f"the cursor is not saved, so a restart repeats alerts: {error}"
+                self._disk_error = f"the cursor is not saved, so a restart repeats alerts: {error}"
 
     async def _save_dead_letters(self) -> None:
         if self._letters:
             await asyncio.to_thread(self._store.add_dead_letters, self._letters)
             self._letters = []
 
-    async def _measure_lag(self, backlog: OutputBacklog) -> None:
+    async def _update_lag_bytes(self, backlog: OutputBacklog) -> None:
         now = self._clock.monotonic()
-        if backlog.first(1) and now - self._measured_at >= MEASURE_EVERY_S:
+        if backlog.peek_oldest(1) and now - self._measured_at >= LAG_MEASURE_INTERVAL_S:
             self._measured_at = now
             self._lag_bytes = await asyncio.to_thread(self._store.files.unread_bytes, backlog.cursor)
 
     def status(self) -> OutputStatus:
-        """Return health, lag and counts."""
-        oldest = self._reading[1].first(1) if self._reading is not None else []
+        """Return the output's health, lag and delivery counts."""
+        oldest = self._reading[1].peek_oldest(1) if self._reading is not None else []
         since = oldest[0].at if oldest else self._unread_since
         lag_s = max(0.0, self._clock.now().timestamp() - since.timestamp()) if since else 0.0
         is_recent = self._clock.monotonic() - self._refused_at < REFUSAL_SHOWN_S
-        problem = self._disk_fault or (self._refusal if is_recent else "")
+        problem = self._disk_error or (self._refusal if is_recent else "")
         hints = [self._upgrade_note]
         if self._query is not None:
             problem = problem or self._query.problem
-            hints.append(self._query.hint)
+            hints.append(self._query.unseen_field_hint)
         state: OutputState = "waiting" if self._is_waiting else "ok"
         if self._failure:
             state, problem = "failing", self._failure
@@ -293,7 +320,10 @@ class OutputDelivery:
 
 
 def _decode_dead_letter(line: bytes, now: datetime) -> OutgoingAlert | DeadLetter:
-    """Return the alert of a dead letter with its former id; the letter itself if it has no alert."""
+    """Parse a stored dead letter and return its alert with the original id.
+
+    Return a `DeadLetter` if the line holds no valid alert.
+    """
     try:
         letter = msgspec.json.decode(line, type=DeadLetter)
     except (ValueError, RecursionError):

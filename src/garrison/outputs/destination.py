@@ -1,4 +1,4 @@
-"""The interface of a destination: start, take a batch, say what was accepted, close.
+"""The interface of an alert destination: connect, send a batch, report which alerts were accepted, and close.
 
 `delivery` does everything else: cursor, filter, batches, time limit, retries, dead letters and status.
 """
@@ -19,9 +19,12 @@ from garrison.outputs.alert import OutgoingAlert
 
 @dataclass(frozen=True, slots=True)
 class BatchReceipt:
-    """The first `done` alerts of a batch need no further try; the others come again at once. `done` is at least 1.
+    """A destination's result for one batch of alerts.
 
-    `refused` has the reason for each of them that the destination will never accept, by its index in the batch.
+    The first `done` alerts (at least 1) need no retry. The remaining alerts are sent again immediately.
+
+    `refused` maps the batch index of each permanently rejected alert to the reason. These alerts are among the first
+    `done`.
     """
 
     done: int
@@ -29,7 +32,7 @@ class BatchReceipt:
 
 
 class DestinationUnavailable(GarrisonError):
-    """The destination accepts nothing now. The batch comes again after a backoff of at least `retry_after_s`."""
+    """The destination cannot accept alerts now. The batch is retried after a backoff of at least `retry_after_s`."""
 
     def __init__(self, reason: str, retry_after_s: float = 0.0) -> None:
         self.retry_after_s = retry_after_s
@@ -37,12 +40,15 @@ class DestinationUnavailable(GarrisonError):
 
 
 class BatchRefused(GarrisonError):
-    """The destination will never accept this batch. It comes again in halves; a single alert becomes a dead letter."""
+    """The destination will never accept this batch.
+
+    The batch is split in half and retried. If it holds only one alert, that alert becomes a dead letter.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OutputContext:
-    """The node around one output."""
+    """One output's configuration, together with the node's home folder, names and clock."""
 
     config: OutputConfig
     home: Home
@@ -52,26 +58,31 @@ class OutputContext:
 
     @property
     def folder(self) -> Path:
-        """The output's own folder, with its cursor."""
+        """The folder in which this output stores its state, such as its cursor."""
         return self.home.output_state / self.config.name
 
 
 class Destination(ABC):
-    """One receiver of alerts. The constructor runs in a thread and may block; the methods must not.
+    """Base class for the external systems that receive alerts.
+
+    The constructor runs in a thread and may block. The methods run in the event loop and must not block.
 
     After `DestinationUnavailable`, an `OSError` or a timeout, `close` is called, and `start` again before the next try.
     """
 
     max_batch = 1000
-    """Alerts in one batch."""
+    """Maximum number of alerts in one batch."""
 
     timeout_error: type[DestinationUnavailable | BatchRefused] = DestinationUnavailable
-    """The meaning of a `send` that takes too long."""
+    """The exception class that is raised when `send` times out.
+
+    `DestinationUnavailable` causes a retry, and `BatchRefused` causes the batch to be split.
+    """
 
     async def start(self) -> None:  # noqa: B027
-        """Connect."""
+        """Connect to the receiver of the alerts."""
 
-    def delay_s(self, oldest: OutgoingAlert) -> float:
+    def batch_delay_s(self, oldest_alert: OutgoingAlert) -> float:
         """Return the seconds that the next batch must still wait, so that more alerts join it."""
         return 0.0
 
@@ -80,4 +91,4 @@ class Destination(ABC):
         """Deliver the alerts in their order, and return only after the receiver has them."""
 
     async def close(self) -> None:  # noqa: B027
-        """Disconnect. This is also called after a `start` that failed."""
+        """Disconnect from the receiver of the alerts. This method is also called after `start` has failed."""

@@ -1,4 +1,7 @@
-"""The questions about outputs. Their status is part of each node's report. Pure."""
+"""The RPC requests about outputs: sending a test alert and resending dead letters.
+
+The status of outputs is part of each node's report. Pure.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,7 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from garrison.core.rpc import Acknowledged, Request, Via, rpc, text_limit
+from garrison.core.rpc import Acknowledged, Request, Via, max_length_constraint, rpc
 
 TEST_TIMEOUT_S = 8.0
 """Time for the test of a destination. It is shorter than the timeout of an API request."""
@@ -14,35 +17,43 @@ TEST_TIMEOUT_S = 8.0
 
 @rpc("test_output", Via.SOCKET)
 class SendTestAlert(Request[Acknowledged], frozen=True):
-    """Send a test alert through one output of `node`, or of the asked node. A refusal has the reason of the failure."""
+    """Request to send a test alert through the named output.
 
-    output: Annotated[str, text_limit(128)]
-    node: Annotated[str, text_limit(128)] = ""
+    `node` selects the node; if it is empty, the node that receives the request is used.
+
+    An error response gives the reason for a failure.
+    """
+
+    output: Annotated[str, max_length_constraint(128)]
+    node: Annotated[str, max_length_constraint(128)] = ""
 
 
 @rpc("test_own_output", Via.CALL, 2 * TEST_TIMEOUT_S)
 class SendOwnTestAlert(Request[Acknowledged], frozen=True):
-    """`SendTestAlert` on its way to the node that has the output."""
+    """Request that forwards `SendTestAlert` to the node that has the output."""
 
-    output: Annotated[str, text_limit(128)]
+    output: Annotated[str, max_length_constraint(128)]
 
 
 class QueuedLetters(Struct, frozen=True):
-    """The number of dead letters that get another try."""
+    """The number of dead letters that were queued for another delivery attempt."""
 
     letters: int
 
 
 @rpc("resend_dead_letters", Via.SOCKET)
 class ResendDeadLetters(Request[QueuedLetters], frozen=True):
-    """Send the dead letters of one output of `node`, or of the asked node, again."""
+    """Request to resend the dead letters of the named output.
 
-    output: Annotated[str, text_limit(128)]
-    node: Annotated[str, text_limit(128)] = ""
+    `node` selects the node; if it is empty, the node that receives the request is used.
+    """
+
+    output: Annotated[str, max_length_constraint(128)]
+    node: Annotated[str, max_length_constraint(128)] = ""
 
 
 @rpc("resend_own_dead_letters", Via.CALL, 2 * TEST_TIMEOUT_S)
 class ResendOwnDeadLetters(Request[QueuedLetters], frozen=True):
-    """`ResendDeadLetters` on its way to the node that has the output."""
+    """Request that forwards `ResendDeadLetters` to the node that has the output."""
 
-    output: Annotated[str, text_limit(128)]
+    output: Annotated[str, max_length_constraint(128)]

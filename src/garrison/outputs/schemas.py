@@ -14,10 +14,10 @@ from typing import Any
 
 import orjson
 
-from garrison.config.sections.checks import is_address
+from garrison.config.sections.checks import is_ip_address
 from garrison.config.sections.reading import parse_whole_number
 from garrison.core import version
-from garrison.history.search.values import texts_of
+from garrison.history.search.values import get_field_texts
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.common_fields import (
     AlertProcess,
@@ -25,7 +25,7 @@ from garrison.outputs.common_fields import (
     extract_cves,
     extract_parent_process,
     extract_process,
-    first_text,
+    get_first_nonempty_field,
 )
 
 _ECS_TEXTS = {
@@ -53,11 +53,11 @@ _ECS_LISTS = {
     "threat.tactic.name": "rule.mitre.tactic",
 }
 _SEVERITY_LEVELS = (0, 4, 7, 12, 15)
-"""The first rule level of OCSF's informational, low, medium, high and critical."""
+"""The lowest rule level for each OCSF severity: informational, low, medium, high and critical."""
 
 
 def convert_to_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[OutgoingAlert]:
-    """Return the alerts with their `line` in the schema `wazuh`, `ecs` or `ocsf`."""
+    """Return the alerts with their JSON line converted to the given schema: `wazuh` (unchanged), `ecs` or `ocsf`."""
     if schema == "wazuh":
         return batch
     convert = to_ecs_event if schema == "ecs" else to_ocsf_finding
@@ -65,7 +65,7 @@ def convert_to_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[O
 
 
 def to_ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
-    """Return the event. `event.severity` is the rule's level."""
+    """Convert an alert to an Elastic Common Schema event. `event.severity` is the rule's level."""
     process, cves = extract_process(alert), extract_cves(alert)
     return _nest_dotted_keys(
         {
@@ -75,39 +75,39 @@ def to_ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
             "event.id": alert.id,
             "event.severity": alert.level,
             "event.category": ecs_categories(alert),
-            "event.outcome": _event_outcome(alert),
+            "event.outcome": _derive_ecs_event_outcome(alert),
             "observer.product": "Garrison",
             "process": _to_ecs_process(process),
-            "process.name": process.name or alert.text("predecoder.program_name"),
+            "process.name": process.name or alert.field_text("predecoder.program_name"),
             "process.parent": _to_ecs_process(extract_parent_process(alert)),
-            "user.name": first_text(alert, "user.name", "source.user.name"),
-            "file.path": first_text(alert, "file.path"),
+            "user.name": get_first_nonempty_field(alert, "user.name", "source.user.name"),
+            "file.path": get_first_nonempty_field(alert, "file.path"),
             "vulnerability.id": cves[0] if len(cves) == 1 else cves,
             "vulnerability.enumeration": "CVE" if cves else "",
-            "source": _extract_endpoint(alert, "src"),
-            "destination": _extract_endpoint(alert, "dst"),
-            "source.user.name": first_text(alert, "source.user.name"),
-            **{name: alert.text(path) for name, path in _ECS_TEXTS.items()},
-            **{name: texts_of(alert.fields, path) for name, path in _ECS_LISTS.items()},
+            "source": _extract_ip_and_port(alert, "src"),
+            "destination": _extract_ip_and_port(alert, "dst"),
+            "source.user.name": get_first_nonempty_field(alert, "source.user.name"),
+            **{name: alert.field_text(path) for name, path in _ECS_TEXTS.items()},
+            **{name: get_field_texts(alert.fields, path) for name, path in _ECS_LISTS.items()},
             "garrison": orjson.Fragment(alert.line),
         }
     )
 
 
 def to_ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
-    """Return the finding: class 2004, activity "Create", status "New"."""
+    """Convert an alert to an OCSF Detection Finding: class 2004, activity "Create", status "New"."""
     evidence = _nest_dotted_keys(
         {
-            "src_endpoint": _extract_endpoint(alert, "src"),
-            "dst_endpoint": _extract_endpoint(alert, "dst"),
-            "user.name": first_text(alert, "user.name"),
-            "actor.user.name": first_text(alert, "source.user.name"),
+            "src_endpoint": _extract_ip_and_port(alert, "src"),
+            "dst_endpoint": _extract_ip_and_port(alert, "dst"),
+            "user.name": get_first_nonempty_field(alert, "user.name"),
+            "actor.user.name": get_first_nonempty_field(alert, "source.user.name"),
             "process": _to_ocsf_process(extract_process(alert), alert.id, extract_parent_process(alert)),
-            "file": _to_ocsf_file(first_text(alert, "file.path")),
-            "url.url_string": alert.text("data.url"),
+            "file": _to_ocsf_file(get_first_nonempty_field(alert, "file.path")),
+            "url.url_string": alert.field_text("data.url"),
         }
     )
-    techniques = texts_of(alert.fields, "rule.mitre.id")
+    techniques = get_field_texts(alert.fields, "rule.mitre.id")
     return _nest_dotted_keys(
         {
             "category_uid": 2,
@@ -119,30 +119,32 @@ def to_ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
             "status_id": 1,
             "severity_id": bisect_right(_SEVERITY_LEVELS, alert.level),
             "time": round(alert.at.timestamp() * 1000),
-            "message": alert.text("rule.description"),
+            "message": alert.field_text("rule.description"),
             "metadata.version": "1.8.0",
             "metadata.product": {"name": "Garrison", "version": version.GARRISON},
-            "metadata.log_name": alert.text("location"),
+            "metadata.log_name": alert.field_text("location"),
             "finding_info.uid": alert.id,
-            "finding_info.title": alert.text("rule.description"),
-            "finding_info.types": texts_of(alert.fields, "rule.groups"),
-            "finding_info.analytic": {"type_id": 1, "uid": alert.text("rule.id")},
+            "finding_info.title": alert.field_text("rule.description"),
+            "finding_info.types": get_field_texts(alert.fields, "rule.groups"),
+            "finding_info.analytic": {"type_id": 1, "uid": alert.field_text("rule.id")},
             "finding_info.attacks": [
                 {"sub_technique" if "." in technique_id else "technique": {"uid": technique_id}}
                 for technique_id in techniques
             ],
-            "resources": [{"type": "agent", "uid": alert.text("agent.id"), "name": alert.text("agent.name")}],
+            "resources": [
+                {"type": "agent", "uid": alert.field_text("agent.id"), "name": alert.field_text("agent.name")}
+            ],
             "finding_info.tags": [{"name": "category", "values": ecs_categories(alert)}],
             "vulnerabilities": [_to_ocsf_vulnerability(alert, cve) for cve in extract_cves(alert)],
             "evidences": [evidence] if evidence else [],
-            "raw_data": alert.text("full_log"),
+            "raw_data": alert.field_text("full_log"),
             "unmapped": orjson.Fragment(alert.line),
         }
     )
 
 
-def _event_outcome(alert: OutgoingAlert) -> str:
-    groups = texts_of(alert.fields, "rule.groups")
+def _derive_ecs_event_outcome(alert: OutgoingAlert) -> str:
+    groups = get_field_texts(alert.fields, "rule.groups")
     if "authentication_success" in groups:
         return "success"
     return (
@@ -158,7 +160,7 @@ def _to_ecs_process(process: AlertProcess) -> dict[str, Any]:
 
 
 def _to_ocsf_process(process: AlertProcess, uid: str, parent: AlertProcess | None = None) -> dict[str, Any]:
-    """OCSF demands an id for each process, so `uid` stands in where the log has none."""
+    """Convert a process to an OCSF process object. OCSF requires an id, so `uid` is used if the log has no pid."""
     if not process.is_known:
         return {}
     return _nest_dotted_keys(
@@ -178,29 +180,32 @@ def _to_ocsf_file(path: str) -> dict[str, Any]:
 
 
 def _to_ocsf_vulnerability(alert: OutgoingAlert, cve: str) -> dict[str, Any]:
-    package = {name: alert.text(f"data.vulnerability.package.{name}") for name in ("name", "version")}
+    package = {name: alert.field_text(f"data.vulnerability.package.{name}") for name in ("name", "version")}
     return _nest_dotted_keys(
         {
             "cve.uid": cve,
-            "severity": alert.text("data.vulnerability.severity"),
+            "severity": alert.field_text("data.vulnerability.severity"),
             "affected_packages": [package] if all(package.values()) else [],
         }
     )
 
 
-def _extract_endpoint(alert: OutgoingAlert, side: str) -> dict[str, Any]:
-    """Return address and port if they are valid, because receivers refuse an event with a wrong type."""
-    address = alert.text("source.ip" if side == "src" else "destination.ip")
-    port = parse_whole_number(alert.text(f"data.{side}port"))
-    if not address or "%" in address or not is_address(address):
+def _extract_ip_and_port(alert: OutgoingAlert, src_or_dst: str) -> dict[str, Any]:
+    """Return the alert's source or destination IP address and port.
+
+    Invalid values are omitted, because receivers reject an event whose field has the wrong type.
+    """
+    address = alert.field_text("source.ip" if src_or_dst == "src" else "destination.ip")
+    port = parse_whole_number(alert.field_text(f"data.{src_or_dst}port"))
+    if not address or "%" in address or not is_ip_address(address):
         return {}
     return {"ip": address} if port is None or port > 65535 else {"ip": address, "port": port}
 
 
-def _nest_dotted_keys(members: dict[str, Any]) -> dict[str, Any]:
+def _nest_dotted_keys(fields: dict[str, Any]) -> dict[str, Any]:
     """Return `{"a.b": 1}` as `{"a": {"b": 1}}`, without empty values."""
     root: dict[str, Any] = {}
-    for path, value in members.items():
+    for path, value in fields.items():
         if value or value == 0:
             *parents, name = path.split(".")
             place = root

@@ -19,7 +19,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, keep_running, start
+from garrison.core.tasks import Stop, run_with_restart_on_error, start_task
 from garrison.outputs.alert import make_test_alert
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
@@ -33,8 +33,8 @@ from garrison.outputs.store import OutputStore
 if TYPE_CHECKING:
     from garrison.outputs.states.sync import StateIndexSync
 
-END_TIMEOUT_S = 3.0
-"""Time for a batch that is under way when its output ends."""
+STOP_TIMEOUT_S = 3.0
+"""Time that an output gets to finish its current batch when it is stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,10 @@ class _RunningOutput:
 
 
 class OutputSet:
-    """The outputs of one node. Without outputs it has no timer and opens no file."""
+    """Starts, stops and monitors all alert outputs of one node.
+
+    If no output is configured, it runs no timers and opens no files.
+    """
 
     def __init__(
         self,
@@ -72,8 +75,11 @@ class OutputSet:
         """The outputs of the configuration, also while they start or end."""
         self._changing = asyncio.Lock()
 
-    async def use(self, configs: Sequence[OutputConfig]) -> bool:
-        """Run exactly these outputs; True if that is a change. A changed output continues at the cursor of its name."""
+    async def apply_config(self, configs: Sequence[OutputConfig]) -> bool:
+        """Start and stop outputs so that exactly `configs` run, and return True if anything changed.
+
+        A changed output continues from its saved cursor.
+        """
         self._configs = configs
         return await self._reconcile_outputs(configs)
 
@@ -88,12 +94,15 @@ class OutputSet:
             added = [output_config for output_config in configs if output_config not in self._running]
             for config in added:
                 delivery = OutputDelivery(self._context(config=config), make_destination, self._entropy)
-                with suppress(StoreError):  # its first step tries again, and reports the error
+                with suppress(StoreError):  # its first delivery attempt tries again, and reports the error
                     await delivery.open()
                 stop, name = Stop(), f"output {config.name}"
                 states = self._make_state_sync(delivery.context)
                 runs = [delivery.run, states.run] if states else [delivery.run]
-                tasks = [start(keep_running(self._clock, run, stop, name=name), name=name) for run in runs]
+                tasks = [
+                    start_task(run_with_restart_on_error(self._clock, run, stop, name=name), name=name)
+                    for run in runs
+                ]
                 self._running[config] = _RunningOutput(delivery, stop, tasks, states)
             return bool(ended or added)
 
@@ -106,7 +115,7 @@ class OutputSet:
         return StateIndexSync(context, self._states)
 
     async def run(self, stop: Stop) -> None:
-        """End all outputs after `stop`."""
+        """Wait until `stop` is set, then stop all outputs."""
         try:
             await stop.wait()
         finally:
@@ -114,46 +123,53 @@ class OutputSet:
 
     def statuses(self) -> tuple[OutputStatus, ...]:
         """Return the status of each output, by name."""
-        found = (output.status() for output in self._running.values())
-        return tuple(sorted(found, key=lambda status: status.name))
+        output_statuses = (output.status() for output in self._running.values())
+        return tuple(sorted(output_statuses, key=lambda status: status.name))
 
     def problems(self) -> list[str]:
-        """Return one text for each output that needs an operator."""
+        """Return a status message for each output that has a problem."""
         return [
             f"its output '{status.name}' has a problem: {status.problem}"
             for status in self.statuses()
             if status.problem
         ]
 
-    def undelivered(self) -> dict[Path, str]:
-        """Return the plain path of each alert file with alerts that an output has not delivered, and the output's name.
+    def find_undelivered_files(self) -> dict[Path, str]:
+        """Return the alert files that still contain undelivered alerts.
 
-        It reads the saved cursors, so it blocks. An output with an unreadable cursor needs all files.
+        The result maps each file's uncompressed path to the name of an output that still needs the file.
+
+        This method blocks, because it reads the saved cursors from disk. An output with an unreadable cursor needs all
+        files.
         """
         names: dict[Path, str] = {}
         for config in self._configs:
             store = OutputStore(self._context(config=config))
-            marks = store.files.marks(store.saved_cursor() or OutputCursor(date.min))
+            marks = store.files.list_read_positions(store.find_saved_cursor() or OutputCursor(date.min))
             names |= {
-                store.files.path_of(mark): config.name for mark in marks if store.files.bytes_after(mark)
+                store.files.alert_file_path(mark): config.name
+                for mark in marks
+                if store.files.count_bytes_after_position(mark)
             }
         return names
 
-    def named(self, name: str) -> OutputDelivery:
-        """Return the output with this name. Raises `Refused`."""
+    def get_output(self, name: str) -> OutputDelivery:
+        """Return the running output with this name. Raises `Refused` if this node has no such output."""
         deliveries = {config.name: output.delivery for config, output in self._running.items()}
         if name not in deliveries:
-            known = ", ".join(sorted(deliveries)) or "none"
-            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}", 1000)
+            available = ", ".join(sorted(deliveries)) or "none"
+            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {available}", 1000)
         return deliveries[name]
 
-    async def test(self, name: str) -> None:
-        """Send a test alert past the filter and the waiting alerts.
+    async def send_test_alert(self, output_name: str) -> None:
+        """Send a test alert through an output, bypassing its filter and its waiting alerts.
 
-        Raises `Refused` unless the destination accepts it.
+        Raises `Refused` unless the destination accepts the alert.
         """
-        context = self.named(name).context
-        alert = make_test_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
+        context = self.get_output(output_name).context
+        alert = make_test_alert(
+            output_name, context.node_name, context.host_name, self._clock.now().astimezone()
+        )
         connection = DestinationConnection(context, make_destination)
         try:
             async with asyncio.timeout(TEST_TIMEOUT_S):
@@ -165,14 +181,14 @@ class OutputSet:
         finally:
             await connection.close()
         if failure is not None:
-            raise Refused(f"output '{name}' did not deliver the test alert: {failure}", 1000)
+            raise Refused(f"output '{output_name}' did not deliver the test alert: {failure}", 1000)
 
 
 async def _stop_outputs(outputs: Sequence[_RunningOutput]) -> None:
     for output in outputs:
         output.stop.set()
     if tasks := [task for output in outputs for task in output.tasks]:
-        _, late = await asyncio.wait(tasks, timeout=END_TIMEOUT_S)
+        _, late = await asyncio.wait(tasks, timeout=STOP_TIMEOUT_S)
         for task in late:
             task.cancel()
         await asyncio.wait(tasks)

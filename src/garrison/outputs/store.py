@@ -1,4 +1,6 @@
-"""The files of one output. Blocking; runs in a thread. All methods raise `StoreError`.
+"""Stores one alert output's cursor and dead letters in files.
+
+The methods block, so they run in a thread. All of them raise `StoreError` on failure.
 
 queue/outputs/NAME/cursor.json         the place before the first alert that is not delivered
 queue/outputs/NAME/checkpoint.json     a slightly older cursor, which is synced to the disk
@@ -21,7 +23,7 @@ import msgspec
 from garrison.alerts.store import FOLDER_MODE, SystemDisk
 from garrison.core.errors import StoreError
 from garrison.core.files import make_folder, write_atomic
-from garrison.outputs.alert_reader import FollowedFiles
+from garrison.outputs.alert_reader import AlertFiles
 from garrison.outputs.backlog import MAX_BATCH_BYTES
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.destination import OutputContext
@@ -29,11 +31,17 @@ from garrison.outputs.destination import OutputContext
 log = logging.getLogger(__name__)
 
 MAX_DEAD_BYTES = 64 << 20
-"""A larger file of dead letters replaces the one before it, whose deletion is an error in the log."""
+"""Size at which the file of dead letters is rotated.
+
+The previous rotated file is then deleted, which is logged as an error.
+"""
 
 
 class DeadLetter(msgspec.Struct, frozen=True):
-    """An alert that the destination refused for good. `alert` is a text for a damaged line."""
+    """An alert that the destination refused permanently.
+
+    For a damaged line of the alert file, `alert` is the raw text.
+    """
 
     timestamp: datetime
     id: str
@@ -50,12 +58,16 @@ class OutputStore:
         self._checkpoint = context.folder / "checkpoint.json"
         self.dead_letters = context.home.dead_letters / f"{context.config.name}.dead.json"
         self._resend = context.home.dead_letters / f"{context.config.name}.resend"
-        self.files = FollowedFiles(context.home.logs)
+        self.files = AlertFiles(context.home.logs)
 
-    def load(self) -> OutputCursor:
-        """Return the saved cursor, else the checkpoint; for a new output, the place that `<start_at>` names.
+    def load_cursor(self) -> OutputCursor:
+        """Return the position in the alert files at which the output resumes: the saved cursor, or its checkpoint as a
+        fallback.
 
-        If both are damaged, the operator must choose, because any guess may skip a backlog or repeat months.
+        For a new output, return the position that `<start_at>` specifies.
+
+        Raises `StoreError` if cursor and checkpoint are both damaged, because a guess could skip a backlog or repeat
+        months of alerts.
         """
         if cursor := _read_cursor(self._path):
             return cursor
@@ -66,10 +78,13 @@ class OutputStore:
             remedy = "the cursor is damaged; delete this folder, and the output begins at its <start_at>"
             raise StoreError(str(self._path.parent), remedy)
         today = self._context.clock.now().astimezone().date()
-        return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
+        return OutputCursor(date.min) if self._context.config.sends_past else self.files.cursor_at_end(today)
 
-    def note_query_language(self) -> bool:
-        """Record that the output runs with the present query language; return True if 0.3.0 ran it last."""
+    def write_query_language_marker(self) -> bool:
+        """Write a marker file to record that the output uses the current query language.
+
+        Return True if the output has a cursor but had no marker, which means that release 0.3.0 last ran it.
+        """
         mark = self._path.with_name("query-language")
         if mark.exists():
             return False
@@ -77,19 +92,22 @@ class OutputStore:
         write_atomic(mark, b"2\n")
         return self._path.exists() or self._checkpoint.exists()
 
-    def saved_cursor(self) -> OutputCursor | None:
-        """Return the cursor with which the output would start; None if it has none that can be read."""
+    def find_saved_cursor(self) -> OutputCursor | None:
+        """Return the output's saved cursor, or its checkpoint as a fallback. Return None if neither file is readable."""
         return _read_cursor(self._path) or _read_cursor(self._checkpoint)
 
-    def save(self, cursor: OutputCursor, *, is_checkpoint: bool) -> None:
-        """Replace the cursor. Only a checkpoint is certain to outlive a power failure."""
+    def save_cursor(self, cursor: OutputCursor, *, is_checkpoint: bool) -> None:
+        """Write the output's cursor to its file.
+
+        With `is_checkpoint`, also write a copy that is synced to disk and so survives a power failure.
+        """
         make_folder(self._path.parent, FOLDER_MODE)
         if is_checkpoint:
             write_atomic(self._checkpoint, msgspec.json.encode(cursor))
         write_atomic(self._path, msgspec.json.encode(cursor), durable=False)
 
     def add_dead_letters(self, letters: Sequence[DeadLetter]) -> None:
-        """Append the letters, and sync them to the disk."""
+        """Append dead letters to the output's dead letter file, and sync it to disk."""
         path = self.dead_letters
         make_folder(path.parent, FOLDER_MODE)
         with _translate_os_errors(path):
@@ -112,14 +130,16 @@ class OutputStore:
                 make_folder(self._resend, FOLDER_MODE)
                 with path.open("rb") as file:
                     count += sum(1 for _ in file)
-                serial, _ = max(self._list_queue_files(), default=(0, 0))
+                serial, _ = max(self._list_resend_queue_files(), default=(0, 0))
                 path.rename(self._resend / f"{serial + 1}-0")
         return count
 
-    def queued_dead_letters(self, count: int) -> list[bytes]:
-        """Return the lines of the next queued letters, at most `count`; none when all are sent."""
+    def peek_queued_dead_letters(self, count: int) -> list[bytes]:
+        """Return the JSON lines of up to `count` dead letters that are queued for resending; an empty list if none are
+        left.
+        """
         with _translate_os_errors(self._resend):
-            for serial, offset in self._list_queue_files():
+            for serial, offset in self._list_resend_queue_files():
                 with (path := self._resend / f"{serial}-{offset}").open("rb") as file:
                     file.seek(offset)
                     lines: list[bytes] = []
@@ -135,13 +155,13 @@ class OutputStore:
         return []
 
     def dequeue_dead_letters(self, lines: Sequence[bytes]) -> None:
-        """Remove the first lines of `queued_dead_letters` from the queue."""
+        """Remove these lines, which `peek_queued_dead_letters` returned, from the front of the resend queue."""
         with _translate_os_errors(self._resend):
-            for serial, offset in self._list_queue_files()[:1]:
+            for serial, offset in self._list_resend_queue_files()[:1]:
                 end = offset + sum(map(len, lines))
                 (self._resend / f"{serial}-{offset}").rename(self._resend / f"{serial}-{end}")
 
-    def _list_queue_files(self) -> list[tuple[int, int]]:
+    def _list_resend_queue_files(self) -> list[tuple[int, int]]:
         names = (path.name.partition("-") for path in self._resend.glob("*"))
         return sorted(
             (int(serial), int(offset))
@@ -159,7 +179,7 @@ def _translate_os_errors(path: Path) -> Iterator[None]:
 
 
 def _read_cursor(path: Path) -> OutputCursor | None:
-    """Return None for a file that is missing or damaged."""
+    """Read a cursor from a JSON file; return None if the file is missing or damaged."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=OutputCursor)
     except (FileNotFoundError, ValueError):

@@ -1,4 +1,4 @@
-"""A batch of events between the processes of a node, in msgpack. Pure.
+"""Encodes and decodes the msgpack batches of events that a node's processes exchange. Pure.
 
 `count_events` reads only the number of events, so that a batch can be passed on without decoding.
 """
@@ -13,7 +13,7 @@ from msgspec import Meta
 
 from garrison.core.errors import PeerError
 from garrison.ingest.ports import AgentEvent
-from garrison.wire.event_line import internal_location
+from garrison.wire.event_line import format_agent_location
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -21,7 +21,7 @@ Event = tuple[Annotated[str, Meta(min_length=1, max_length=1)], bytes, bytes, fl
 """(queue, location, message, received at, id) as in `analysis.event.Arrival`."""
 
 _FIX_ARRAY, _ARRAY_16 = 0x90, 0xDC
-"""The first byte of an array in msgpack: with up to 15 members, and with more."""
+"""The msgpack type bytes for an array of up to 15 members, and for a longer array."""
 
 MAX_EVENTS = 128
 MAX_EVENT_BYTES = 256 << 10
@@ -32,20 +32,20 @@ _decode_events = msgspec.msgpack.Decoder(
 ).decode
 
 
-def to_event(event: AgentEvent) -> Event:
-    """An agent's event, with the agent in its location."""
+def to_event_tuple(event: AgentEvent) -> Event:
+    """Convert an `AgentEvent` to an `Event` tuple, whose location also names the agent."""
     agent = event.agent
-    location = internal_location(agent.id, agent.name, agent.ip, event.location)
+    location = format_agent_location(agent.id, agent.name, agent.ip, event.location)
     return event.queue, location, event.text, event.received_at, event.id
 
 
 def encode_events(events: Sequence[Event]) -> bytes:
-    """The batch as the content of a frame."""
+    """Encode a batch of events as msgpack, for sending to another process."""
     return _encode(events)
 
 
 def decode_events(content: bytes) -> list[Event]:
-    """The events of a batch; `PeerError` for other data."""
+    """Decode a msgpack batch of events. Raises `PeerError` for invalid data."""
     try:
         events: list[Event] = _decode_events(content)
         return events
@@ -54,7 +54,10 @@ def decode_events(content: bytes) -> list[Event]:
 
 
 def count_events(content: bytes) -> int:
-    """Number of events in a batch, read from its first bytes; `PeerError` for other data."""
+    """Return the number of events in a msgpack batch by reading only its header.
+
+    Raises `PeerError` if the data is not a batch.
+    """
     kind = content[0] if content else 0
     if kind == _ARRAY_16:
         count = int.from_bytes(content[1:3], "big")

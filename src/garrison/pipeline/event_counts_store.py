@@ -1,7 +1,7 @@
 """Counts received and written events in shared memory, which survives a killed process.
 
     /dev/shm/garrison-<digest>                  numbers of 8 bytes, one writer each
-    WRITTEN | REPORTED | SERVER | HUB | one for each acceptor
+    WRITTEN | REPORTED | SERVER | AGENTLESS | one for each acceptor
 
 Shared memory is used instead of a file, because writing to it never waits for a hanging disk. A restart of the host
 or a new container deletes the counts. They do not contain events that the kernel had received and the node had not
@@ -18,15 +18,17 @@ import struct
 from pathlib import Path
 
 from garrison.config.home import Home
-from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
+from garrison.config.memory_names_store import SHARED_MEMORY, derive_shared_memory_paths
 
 SIZE_BYTES = 1024
-SHOWN_FOR_S = 900.0
-"""The status shows a loss for this time."""
+LOSS_REPORT_S = 900.0
+"""Time for which the node's status shows that events were lost in a crash."""
 
-WRITTEN, REPORTED, SERVER, HUB, FIRST_ACCEPTOR = range(5)
-"""Places of the counts: written events, lost events that were logged, events of the agents' server in a node of one
-process, events of syslog senders and of the node itself, and events of the first acceptor."""
+WRITTEN, REPORTED, SERVER, AGENTLESS, FIRST_ACCEPTOR = range(5)
+"""The slot numbers of the counters. WRITTEN counts written events, and REPORTED counts lost events that were logged.
+SERVER counts agent events in a single-process node. AGENTLESS counts events from syslog senders and the node itself.
+The acceptor processes use the slots from FIRST_ACCEPTOR on.
+"""
 
 _NUMBER = struct.Struct("<Q")
 
@@ -34,11 +36,17 @@ log = logging.getLogger(__name__)
 
 
 class EventCounts:
-    """The counts of one node. Each process opens them and writes its own."""
+    """One node's counters of received and written events, in shared memory.
+
+    Each process opens them and writes only its own counters.
+    """
 
     def __init__(self, home: Path, folder: Path = SHARED_MEMORY) -> None:
-        """Where shared memory is not available, the counts end with the process."""
-        self._path = memory_paths(Home(home), folder).counts
+        """Open the counters in shared memory.
+
+        If that is unavailable, use private memory, which is lost with the process.
+        """
+        self._path = derive_shared_memory_paths(Home(home), folder).counts
         try:
             self._map = _open_shared_memory(self._path)
         except OSError as error:
@@ -46,46 +54,46 @@ class EventCounts:
             self._map = mmap.mmap(-1, SIZE_BYTES)
         self._bases = [self.read(place) for place in range(SIZE_BYTES // _NUMBER.size)]
 
-    def read(self, place: int) -> int:
-        """The number at `place`."""
-        return int(_NUMBER.unpack_from(self._map, place * _NUMBER.size)[0])
+    def read(self, slot: int) -> int:
+        """Return the value of the counter in `slot`."""
+        return int(_NUMBER.unpack_from(self._map, slot * _NUMBER.size)[0])
 
-    def note(self, place: int, total: int) -> None:
-        """Writes a count. `total` begins at 0 when this process opens the counts."""
-        _NUMBER.pack_into(self._map, place * _NUMBER.size, self._bases[place] + total)
+    def set_count(self, slot: int, total: int) -> None:
+        """Set the counter in `slot` to its value at the time this process opened it, plus `total`."""
+        _NUMBER.pack_into(self._map, slot * _NUMBER.size, self._bases[slot] + total)
 
-    def lost(self) -> int:
-        """Number of received events that were neither written nor logged as lost."""
+    def count_lost_events(self) -> int:
+        """Return the number of received events that were neither written to files nor already logged as lost."""
         taken = sum(map(self.read, range(SERVER, SIZE_BYTES // _NUMBER.size)))
         return max(0, taken - self.read(WRITTEN) - self.read(REPORTED))
 
-    def begin(self) -> int:
+    def reset_at_startup(self) -> int:
         """Resets the counts at the start of a node. Returns the number of events that the last run lost."""
-        lost = self.lost()
+        lost = self.count_lost_events()
         self._map[:] = bytes(SIZE_BYTES)
         self._bases = [0] * len(self._bases)
         return lost
 
-    def end(self) -> None:
-        """Deletes the counts, because the node ended normally."""
+    def delete(self) -> None:
+        """Delete the shared memory file of the counters. Call this when the node shuts down normally."""
         with contextlib.suppress(OSError):  # missing, read-only, or of another user
             self._path.unlink()
 
 
-class KillLoss:
-    """The events that were lost when this node was killed. The log and the status show their number."""
+class CrashLossReport:
+    """Reports in the log and the status how many events were lost when this node was killed."""
 
     def __init__(self, events: int, now: float) -> None:
         self.events = events
-        self._shown_until = now + SHOWN_FOR_S
+        self._shown_until = now + LOSS_REPORT_S
         if events:
-            log.error("%s", self._format_problem())
+            log.error("%s", self._format_loss_message())
 
     def problem(self, now: float) -> str:
-        """The text for operators; empty without a loss, or after `SHOWN_FOR_S`."""
-        return self._format_problem() if self.events and now < self._shown_until else ""
+        """Return the status message about the lost events, or "" if none were lost or `LOSS_REPORT_S` has passed."""
+        return self._format_loss_message() if self.events and now < self._shown_until else ""
 
-    def _format_problem(self) -> str:
+    def _format_loss_message(self) -> str:
         return (
             f"this node was killed, and {self.events} events that it had received were not written; they are lost unless "
             "agents send them again: look for the reason in the system's log (memory, a watchdog, kill -9)"
@@ -93,7 +101,10 @@ class KillLoss:
 
 
 def _open_shared_memory(path: Path) -> mmap.mmap:
-    """Opens the shared memory; `OSError` when it belongs to another user."""
+    """Open or create the shared memory file of the counters, and map it.
+
+    Raises `OSError` if the file belongs to another user.
+    """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     try:
         file_stat = os.fstat(descriptor)

@@ -1,7 +1,7 @@
 """Analyzes events in order, and writes alerts and archives.
 
-The ports offer batches and never wait. When the outputs cannot take more, for example because the disk is full, the
-result of `offer` applies backpressure: the ports stop reading until `wait_for_room` returns.
+The servers submit batches and never wait. When the outputs cannot take more, for example because the disk is full, the
+result of `submit_events` applies backpressure: the servers stop reading until `wait_for_room` returns.
 """
 
 from __future__ import annotations
@@ -17,51 +17,59 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.ingest.ports import AgentEvent
-from garrison.pipeline.event_batch import Event, decode_events, to_event
+from garrison.pipeline.event_batch import Event, decode_events, to_event_tuple
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds
-from garrison.pipeline.response_orders import RuleOrders
+from garrison.pipeline.response_orders import ActiveResponseTrigger
 from garrison.registry.model import Agent
-from garrison.wire.event_line import internal_location
+from garrison.wire.event_line import format_agent_location
 
 log = logging.getLogger(__name__)
 
-LOG_EVERY_S = 60.0
+LOG_INTERVAL_S = 60.0
 """Time between two log lines about slow or undecodable events."""
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")
 
 _arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
-"""`Arrival._make` without its Python code."""
+"""Converts an `Event` tuple to an `Arrival`, like `Arrival._make` but without running Python code."""
 
 
-def _ignore(value: object) -> None:
-    """The default of a listener."""
+def _noop_callback(value: object) -> None:
+    """Do nothing; this is the default callback."""
 
 
 class _IncreaseThrottle:
-    """Reports the increase of a counter at most once in LOG_EVERY_S."""
+    """Reports the increase of a counter at most once in LOG_INTERVAL_S."""
 
     def __init__(self) -> None:
         self._reported_count, self._next_at = 0, 0.0
 
-    def take_increase(self, count: int, now: Callable[[], float]) -> int:
-        """Return the increase since the last report; 0 while no report is due."""
+    def pop_increase(self, count: int, now: Callable[[], float]) -> int:
+        """Return by how much the counter `count` has grown since the last report, and record this as a report.
+
+        Return 0 if the last report is less than LOG_INTERVAL_S old.
+        """
         if count == self._reported_count:
             return 0
         at = now()
-        if self._next_at - LOG_EVERY_S <= at < self._next_at:
+        if self._next_at - LOG_INTERVAL_S <= at < self._next_at:
             return 0
-        increase, self._reported_count, self._next_at = count - self._reported_count, count, at + LOG_EVERY_S
+        increase, self._reported_count, self._next_at = (
+            count - self._reported_count,
+            count,
+            at + LOG_INTERVAL_S,
+        )
         return max(increase, 0)
 
 
 class EventPipeline:
-    """The analysis and outputs of one process.
+    """Decodes events, applies the rules to them, and writes alerts and archives, within one process.
 
-    `on_events` and `on_dump_request` are those of `AnalysisListeners`. `on_written` gets the total of events whose
-    records are all in files. `on_agentless` gets the total of events from syslog, the API and this node itself.
+    `on_events` and `on_dump_request` are described in `AnalysisListeners`. `on_written` receives the total number of
+    events whose alerts and archives are written. `on_agentless` receives the total number of events from syslog, the
+    API and this node itself.
     """
 
     def __init__(
@@ -69,15 +77,15 @@ class EventPipeline:
         analyzer: Analyzer,
         outputs: AlertSink,
         now: Callable[[], float],
-        orders: RuleOrders | None = None,
+        active_responses: ActiveResponseTrigger | None = None,
         *,
-        on_events: Callable[[Sequence[Event]], None] = _ignore,
-        on_dump_request: Callable[[DumpRequest], None] = _ignore,
-        on_written: Callable[[int], None] = _ignore,
-        on_agentless: Callable[[int], None] = _ignore,
+        on_events: Callable[[Sequence[Event]], None] = _noop_callback,
+        on_dump_request: Callable[[DumpRequest], None] = _noop_callback,
+        on_written: Callable[[int], None] = _noop_callback,
+        on_agentless: Callable[[int], None] = _noop_callback,
     ) -> None:
         self._analyzer = analyzer
-        self._orders = orders
+        self._orders = active_responses
         self._now = now
         self._outputs = outputs
         self._on_events = on_events
@@ -91,123 +99,143 @@ class EventPipeline:
         self._agentless = 0
         self.recent = RecentEventIds()
         self._written = WrittenEvents()
-        outputs.written = self._record_written
+        outputs.written = self._report_written_event_count
         self._slow, self._undecodable = _IncreaseThrottle(), _IncreaseThrottle()
 
     def set_alert_listener(self, listener: Callable[[int, bytes], None] | None) -> None:
-        """Passes the level and the line of each alert to `listener` from now on; None stops that."""
+        """Call `listener` with the level and JSON line of each new alert. Pass None to remove the listener."""
         self._on_alert = listener
 
     def replace_analyzer(self, analyzer: Analyzer) -> None:
         """Replaces the analyzer from the next event on."""
         self._analyzer = analyzer
 
-    def offer(self, batch: Sequence[AgentEvent]) -> bool:
-        """Analyzes the batch. False when the port should stop reading; see `wait_for_room`."""
-        self._analyze_events(map(to_event, batch))
-        return self._finish_batch()
+    def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
+        """Analyze a batch of agent events.
 
-    def offer_batch(self, batch: bytes) -> int:
-        """Analyzes a batch of another process. Returns its number of events; `PeerError` for other data."""
+        Return False if the outputs are full; the caller then stops reading until `wait_for_room` returns.
+        """
+        self._analyze_events(map(to_event_tuple, batch))
+        return self._finish_batch_and_check_room()
+
+    def submit_encoded_batch(self, batch: bytes) -> int:
+        """Analyze a msgpack batch of events from another process, and return the number of events.
+
+        Raises `PeerError` for invalid data.
+        """
         events = decode_events(batch)
         self._analyze_events(events)
-        self._finish_batch()
+        self._finish_batch_and_check_room()
         return len(events)
 
     def has_room(self) -> bool:
-        """True while the outputs take more."""
+        """Return True if the alert outputs can accept more events."""
         return self._outputs.has_room()
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
-        """As `offer`, for lines of a syslog sender. `sender` is their location."""
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+        """Analyze the lines of a syslog sender, with `sender` as their location. Return False if the outputs are full."""
         at = self._now()
         location = sender.encode()
-        return self.offer_agentless([("2", location, line, at, b"") for line in lines])
+        return self.submit_agentless_events([("2", location, line, at, b"") for line in lines])
 
-    def offer_agentless(self, events: Sequence[Event]) -> bool:
-        """As `offer`, for events of the API or of a write-ahead log."""
-        self._count_agentless(len(events))
+    def submit_agentless_events(self, events: Sequence[Event]) -> bool:
+        """Analyze events from syslog, the API or a replayed event journal. Return False if the outputs are full."""
+        self._record_agentless_events(len(events))
         self._analyze_events(events)
-        return self._finish_batch()
+        return self._finish_batch_and_check_room()
 
-    def after_written(self, callback: Callable[[], None]) -> None:
-        """Calls back when all events so far are analyzed, and their records are in files."""
-        self._written.after(self.received, callback)
+    def call_when_written(self, callback: Callable[[], None]) -> None:
+        """Call `callback` once all events submitted so far are analyzed and their alerts and archives are written to
+        files.
+        """
+        self._written.call_when_written(self.received, callback)
 
-    def save_recent(self, path: Path) -> None:
-        """Saves the recent ids if all events are written. Call this after the outputs have ended."""
-        self.after_written(lambda: self.recent.save(path))
+    def save_recent_event_ids(self, path: Path) -> None:
+        """Save the ids of recent events, which detect duplicates after a restart, once all events are written.
 
-    def _record_written(self, events: int) -> None:
-        self._on_written(events)
-        self._written.advance(events)
+        Call this after the outputs have stopped.
+        """
+        self.call_when_written(lambda: self.recent.save(path))
+
+    def _report_written_event_count(self, event_count: int) -> None:
+        self._on_written(event_count)
+        self._written.advance_written_event_count(event_count)
 
     @property
     def backlog(self) -> int:
-        """Number of events that wait for analysis. It is 0, because they are analyzed at once."""
+        """The number of events that wait for analysis.
+
+        It is always 0, because this pipeline analyzes events immediately.
+        """
         return 0
 
     @property
     def timed_out(self) -> int:
-        """Number of events that took too long. Some of their patterns counted as not matching."""
+        """Number of events whose analysis hit the time limit, so that some patterns counted as not matching."""
         return self._analyzer.state.unfinished
 
-    def _finish_batch(self) -> bool:
-        """True while the outputs take more. Logs events that took too long or could not be decoded."""
+    def _finish_batch_and_check_room(self) -> bool:
+        """Finish a batch of events, and return True if the outputs can accept more.
+
+        This logs slow and undecodable events, and passes on the analyzer's requests for SCA results.
+        """
         state = self._analyzer.state
-        if count := self._slow.take_increase(state.unfinished, self._now):
+        if count := self._slow.pop_increase(state.unfinished, self._now):
             log.warning(
                 "%d events took too long: part of their patterns counted as not matching. "
                 "garrison logtest --explain shows which pattern is slow for a log.",
                 count,
             )
-        if count := self._undecodable.take_increase(state.modules.refused, self._now):
+        if count := self._undecodable.pop_increase(state.modules.refused, self._now):
             log.warning(
                 "%d events could not be decoded and have no fields or no alert. The last one is from %s",
                 count,
                 state.modules.refusal,
             )
-        for request in state.modules.results.take_requests():
+        for request in state.modules.results.take_dump_requests():
             self._on_dump_request(request)
         return self._outputs.has_room()
 
     async def wait_for_room(self) -> None:
-        """Returns when the outputs take more."""
+        """Wait until the alert outputs can accept more events."""
         await self._outputs.wait_for_room()
 
-    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
-        """Analyzes an event of this node about an agent, such as its disconnection."""
-        location = internal_location(agent.id, agent.name, agent.ip, source)
-        self._count_agentless(1)
-        self._analyze_events([Arrival("1", location, text, at)])
+    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, timestamp: float) -> None:
+        """Analyze an event that this node itself generates about an agent, such as the agent's disconnection."""
+        location = format_agent_location(agent.id, agent.name, agent.ip, source)
+        self._record_agentless_events(1)
+        self._analyze_events([Arrival("1", location, text, timestamp)])
 
-    def _analyze_events(self, offered: Iterable[Event]) -> None:
-        """Decodes all events, then applies the rules to all, then writes all.
+    def _analyze_events(self, submitted: Iterable[Event]) -> None:
+        """Decode a batch of events, apply the rules, and write the resulting alerts and archives.
 
-        Each step then finds its data in the processor's caches, which saves a third of the time.
+        Each stage handles the whole batch before the next begins. This keeps its data in the CPU caches and saves a
+        third of the time.
         """
-        arrivals = list(map(_arrival_of, offered))
+        arrivals = list(map(_arrival_of, submitted))
         self.received += len(arrivals)
-        arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.is_new(arrival.id)]
+        arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.add_if_new(arrival.id)]
         self._on_events(arrivals)
         analyzer = self._analyzer
-        decoded = self._run_stage(analyzer.decode, arrivals, decoding_order(arrivals))
-        verdicts = self._run_stage(analyzer.apply_rules, decoded, range(len(decoded)))
+        decoded = self._run_analysis_stage(analyzer.decode, arrivals, decoding_order(arrivals))
+        verdicts = self._run_analysis_stage(analyzer.apply_rules, decoded, range(len(decoded)))
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
-        self._write(events)
-        self._outputs.spool(events)
-        self._outputs.record_analyzed(self.received)
+        self._write_alerts_and_trigger_responses(events)
+        self._outputs.spool_for_history(events)
+        self._outputs.set_analyzed_event_count(self.received)
 
-    def _count_agentless(self, events: int) -> None:
-        self._agentless += events
+    def _record_agentless_events(self, event_count: int) -> None:
+        self._agentless += event_count
         self._on_agentless(self._agentless)
 
-    def _run_stage(
+    def _run_analysis_stage(
         self, stage: Callable[[_In], _Out | None], events: Sequence[_In | None], order: Iterable[int]
     ) -> list[_Out | None]:
-        """The results of `stage`, in the order of the events; None where there is none. The work is done in `order`.
+        """Call the function `stage` on each event, in the order of the indexes in `order`.
 
-        A bug of ours that one event triggers is logged, so that the other events are analyzed.
+        Return the results in the events' original order, with None where there is no result.
+
+        An exception is logged and counted, so that the other events are still analyzed.
         """
         results: list[_Out | None] = [None] * len(events)
         for index in order:
@@ -219,7 +247,7 @@ class EventPipeline:
                 log.exception("An event could not be analyzed.")
         return results
 
-    def _write(self, events: list[tuple[Arrival, Verdict]]) -> None:
+    def _write_alerts_and_trigger_responses(self, events: list[tuple[Arrival, Verdict]]) -> None:
         verdicts: list[tuple[Verdict, bytes]] = []
         for arrival, verdict in events:
             verdicts.append((verdict, arrival.id))
@@ -227,20 +255,20 @@ class EventPipeline:
                 verdicts.append((verdict.exploited, arrival.id))
             if verdict.sigma is not None:
                 verdicts.append((verdict.sigma, arrival.id))
-        failed_before = self._outputs.failed
+        failed_before = self._outputs.format_failures
         lines = self._outputs.write(verdicts)
-        self.failed += self._outputs.failed - failed_before
+        self.failed += self._outputs.format_failures - failed_before
         self.alerts += len(lines) - lines.count(None)
         first = None
         for (verdict, _), line in zip(verdicts, lines, strict=True):
-            is_further = verdict.is_further
+            is_further = verdict.is_secondary
             if not is_further:
                 first = verdict
             try:
                 if self._orders is not None:
-                    self._orders.consider(verdict, line, first if is_further else None)
+                    self._orders.trigger_responses(verdict, line, first if is_further else None)
                 if line is not None and self._on_alert is not None:
                     self._on_alert(verdict.level, line)
-            except Exception:  # as in `_run_stage`
+            except Exception:  # as in `_run_analysis_stage`
                 self.failed += 1
                 log.exception("An alert could not be passed to its responses or listeners.")

@@ -14,10 +14,15 @@ from garrison.config.model import ResponseConfig
 from garrison.config.outputs.model import OutputConfig
 from garrison.core.log import printable
 
-CUT_SHOWN_FOR_S = 3_600.0
-"""A cut is a problem in the status for this long. `garrison_forgotten_total` keeps counting."""
+EVICTION_REPORT_S = 3_600.0
+"""Time for which the status reports an eviction from the detection memory.
+
+The metric `garrison_forgotten_total` keeps counting.
+"""
 MAX_SENDERS, MAX_TOPICS = 10, 5
-"""Senders that are named, and topics for each. The text counts the others."""
+"""Maximum number of senders that the eviction messages name, and of kinds of lost entries listed for each sender. Any
+others are only counted.
+"""
 
 _NOUNS = {
     memory_table.WINDOWS: "counts of",
@@ -30,37 +35,45 @@ _NOUNS = {
 _REMEDY = "its rules can miss or repeat alerts; look for a flood, or raise garrison.detection_memory_mb"
 
 
-def memory_eviction_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
-    """Yield a problem for each sender that lost entries of the memory within the last hour, the largest loss first."""
+def memory_eviction_problems(evictions: Iterable[Cut], timestamp: float) -> Iterator[str]:
+    """Yield a status message for each log sender whose entries were evicted from the detection memory in the last hour.
+
+    The sender with the largest loss comes first.
+    """
     by_sender: dict[bytes, list[Cut]] = defaultdict(list)
-    for cut in cuts:
-        if abs(at - cut.at) < CUT_SHOWN_FOR_S:
+    for cut in evictions:
+        if abs(timestamp - cut.at) < EVICTION_REPORT_S:
             by_sender[cut.sender].append(cut)
-    losses = sorted(by_sender.values(), key=lambda own: -sum(cut.entries for cut in own))
-    for own in losses[:MAX_SENDERS]:
-        own.sort(key=lambda cut: -cut.entries)
-        topics = [f"{cut.entries} {_NOUNS[cut.kind]} {printable(cut.subject, 60)}".strip() for cut in own]
+    losses = sorted(by_sender.values(), key=lambda sender_cuts: -sum(cut.entries for cut in sender_cuts))
+    for sender_cuts in losses[:MAX_SENDERS]:
+        sender_cuts.sort(key=lambda cut: -cut.entries)
+        topics = [
+            f"{cut.entries} {_NOUNS[cut.kind]} {printable(cut.subject, 60)}".strip() for cut in sender_cuts
+        ]
         if len(topics) > MAX_TOPICS:
-            topics[MAX_TOPICS:] = [f"{sum(cut.entries for cut in own[MAX_TOPICS:])} more"]
+            topics[MAX_TOPICS:] = [f"{sum(cut.entries for cut in sender_cuts[MAX_TOPICS:])} more"]
         lost = ", ".join(topics).replace(": ", " ")  # this separator begins the remedy
-        yield f"the memory of detection is full, and {_describe_sender(own[0].sender)} lost {lost}: {_REMEDY}"
+        yield (
+            f"the memory of detection is full, and {_format_log_sender_name(sender_cuts[0].sender)} "
+            f"lost {lost}: {_REMEDY}"
+        )
     if len(losses) > MAX_SENDERS:
         others = len(losses) - MAX_SENDERS
         yield f"the memory of detection is full, and at least {others} more senders lost entries: {_REMEDY}"
 
 
-def left_out_problems(program: Program) -> Iterator[str]:
-    """Yield a problem if rules of the files are not in the program."""
+def find_skipped_rule_problems(program: Program) -> Iterator[str]:
+    """Yield a status message if some rules in the ruleset's files were left out of the compiled ruleset."""
     if program.left_out:
-        first = next((fault for fault in program.warnings if fault.drops_rule), None)
+        first = next((diagnostic for diagnostic in program.warnings if diagnostic.drops_rule), None)
         place = "" if first is None else f", the first at {printable(first.path, 200)} line {first.line}"
         rules = "1 rule is" if program.left_out == 1 else f"{program.left_out} rules are"
         yield f"{rules} left out of the ruleset{place}: garrison check-rules names the reasons"
 
 
-def response_problems(program: Program, responses: Iterable[ResponseConfig]) -> Iterator[str]:
+def find_responses_matching_no_rule(program: Program, responses: Iterable[ResponseConfig]) -> Iterator[str]:
     """Yield a problem for each active response whose `<rules_id>` or `<rules_group>` selects no loaded rule."""
-    ids, groups = _ids_and_groups(program)
+    ids, groups = _collect_rule_ids_and_groups(program)
     for response in responses:
         start = f"the active response {printable(response.name)} names no loaded rule"
         if response.rules_id and ids.isdisjoint(response.rules_id):
@@ -70,30 +83,35 @@ def response_problems(program: Program, responses: Iterable[ResponseConfig]) -> 
             yield f"{start} in <rules_group>: use a group that garrison logtest shows for your logs"
 
 
-def output_problems(program: Program, outputs: Iterable[OutputConfig]) -> Iterator[str]:
+def find_outputs_matching_no_rule(program: Program, outputs: Iterable[OutputConfig]) -> Iterator[str]:
     """Yield a problem for each output whose `<rule_id>` or `<group>` selects no loaded rule."""
-    ids, groups = _ids_and_groups(program)
+    ids, groups = _collect_rule_ids_and_groups(program)
     names = {name.strip() for listed in groups for name in listed.split(b",")}
     for output in outputs:
-        wanted, start = output.filter, f"the output {printable(output.name)} names no loaded rule"
-        if wanted.rule_ids and ids.isdisjoint(map(int, wanted.rule_ids)):
-            named = ", ".join(sorted(wanted.rule_ids)[:10])
+        output_filter, start = output.filter, f"the output {printable(output.name)} names no loaded rule"
+        if output_filter.rule_ids and ids.isdisjoint(map(int, output_filter.rule_ids)):
+            named = ", ".join(sorted(output_filter.rule_ids)[:10])
             yield f"{start} in <rule_id> ({named}): use ids that garrison logtest shows for your logs"
-        has_group = not wanted.group_names or not names.isdisjoint(map(str.encode, wanted.group_names))
-        if wanted.group_pattern:
-            has_group = any(map(compile_match(wanted.group_pattern.encode()).test, names | groups))
+        has_group = not output_filter.group_names or not names.isdisjoint(
+            map(str.encode, output_filter.group_names)
+        )
+        if output_filter.group_pattern:
+            has_group = any(map(compile_match(output_filter.group_pattern.encode()).test, names | groups))
         if not has_group:
             yield f"{start} in <group>: use a group that garrison logtest shows for your logs"
 
 
-def _ids_and_groups(program: Program) -> tuple[set[int], set[bytes]]:
-    """Return the ids of all rules, and their lists of groups, each as one text with commas."""
+def _collect_rule_ids_and_groups(program: Program) -> tuple[set[int], set[bytes]]:
+    """Return the set of all rule ids and the set of the rules' group lists.
+
+    Each group list is one comma-separated string.
+    """
     infos = [*(rule.info for rule in program.rules), *program.sigma.rules.values()]
     sigma_groups = {f"sigma,sigma_{uuid},".encode() for uuid in program.sigma.rules}
     return {info.id for info in infos}, {info.groups for info in infos} | sigma_groups
 
 
-def _describe_sender(sender: bytes) -> str:
+def _format_log_sender_name(sender: bytes) -> str:
     if sender == STORED:
         return "the memory from before the start"
     return f"{'agent' if sender.isdigit() else 'sender'} {printable(sender, 100)}"

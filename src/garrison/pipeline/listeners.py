@@ -13,13 +13,16 @@ from garrison.pipeline.event_batch import Event
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnalysisListeners:
-    """They run in the node's main process, also when an analyzer process does the work."""
+    """The callbacks through which the analysis notifies the node.
+
+    They run in the main process, even when an analyzer process does the analysis.
+    """
 
     on_events: Callable[[Sequence[Event]], None]
-    """Gets all events before their analysis."""
+    """Called with each batch of events before the batch is analyzed."""
     on_dump_request: Callable[[DumpRequest], None]
-    """Asks an agent for all results of its configuration assessment."""
+    """Called to ask an agent for all results of its configuration assessment (SCA)."""
     on_response: Callable[[ResponseOrder], None]
-    """Carries out an active response that a rule has ordered."""
+    """Executes an active response that a rule has triggered."""
     on_alerts: Callable[[AlertBatch], None]
     """Gets new alerts while a client watches them live."""

@@ -5,8 +5,8 @@
         ->  {"error": 0, "data": {"messages"?, "token", "output", "rules_debug"?, "sigma"?, "alert", "codemsg"}}
         or  {"message": "(7306): ...", "error": 3, "data": {}}
 
-A session is a ruleset with its own memory. Two options are not in the reference: `options.explain` adds the lines of
-`explain.explain_lines` to the reply, and `options.trace` adds the same as values.
+A session is a ruleset with its own memory. Two options do not exist in Wazuh: `options.explain` adds the lines of
+`explain.explain_as_lines` to the reply, and `options.trace` adds the same as values.
 Source: docs/protocol/alerts.md 8.
 """
 
@@ -18,22 +18,22 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from garrison.alerts.record import Context, log_test_object
+from garrison.alerts.record import Context, build_logtest_object
 from garrison.analysis.decoders import cjson
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.explain import explain_lines, explain_values
+from garrison.analysis.explain import explain_as_dict, explain_as_lines
 from garrison.analysis.program import Program
-from garrison.analysis.trace import TracingAnalyzer, debug_lines
+from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
 from garrison.config.model import RuleTestConfig
 from garrison.core.errors import Diagnostic
 
 MAX_REQUEST_BYTES = 65_535
-"""The protocol of the log test fixes this size."""
+"""Maximum size of a request, as fixed by the wazuh-logtest protocol."""
 MAX_MESSAGES = 50
-"""Diagnostics of the ruleset in one answer."""
+"""Maximum number of diagnostic messages in one reply."""
 TOKEN_CHARACTERS = 8
 SESSION_BYTES = 8 << 20
-"""The memory of detection of one session: about 10,000 counted keys."""
+"""Size of one session's detection memory, which holds the counters of about 10,000 keys."""
 
 NOT_JSON, BAD_FIELD, UNKNOWN_COMMAND, BAD_TOKEN, TOO_LONG = 1, 2, 3, 4, 5
 
@@ -42,7 +42,7 @@ _HEX = frozenset(string.hexdigits)
 
 @dataclass(frozen=True, slots=True)
 class BadRequest(Exception):
-    """A refused request, with the number and message of its reply."""
+    """An invalid log test request, with the error code and message for its reply."""
 
     code: int
     message: str
@@ -50,7 +50,7 @@ class BadRequest(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Process:
-    """One log for a session. The warnings name faults of the request that were tolerated."""
+    """A request to analyze one log line in a session. The warnings describe errors in the request that were tolerated."""
 
     log: bytes
     location: bytes
@@ -64,7 +64,7 @@ class Process:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remove:
-    """The end of a session."""
+    """A request to close the log test session with this token."""
 
     token: str
 
@@ -72,8 +72,8 @@ class Remove:
 # -- requests ---------------------------------------------------------------------------------------------------------
 
 
-def read_request(text: bytes) -> Process | Remove:
-    """The request; raises `BadRequest` with the reply's number and message."""
+def parse_request(text: bytes) -> Process | Remove:
+    """Parse a JSON log test request. Raises `BadRequest` with the error code and message for the reply."""
     try:
         request = cjson.parse(text)
     except cjson.NotJson as error:
@@ -81,41 +81,41 @@ def read_request(text: bytes) -> Process | Remove:
     parameters = _require_field(request, "parameters", cjson.Members)
     command = _require_field(request, "command", str)
     if command == "remove_session":
-        return _parse_remove_request(_get_member(parameters, "token"))
+        return _parse_remove_session_request(_get_json_field(parameters, "token"))
     if command != "log_processing":
         raise BadRequest(UNKNOWN_COMMAND, "(7306): Unable to process command")
-    return _parse_process_request(parameters)
+    return _parse_log_processing_request(parameters)
 
 
 def _format_json_error(text: bytes) -> str:
-    place = cjson.error_position(text)
+    place = cjson.find_stop_position(text)
     excerpt = text[max(0, place - 10) : place + 10].decode("utf-8", "replace")
     return f"(7307): Error parsing JSON in position {place}, ... {excerpt} ..."
 
 
-def _get_member(members: Any, name: str) -> Any:
-    """The first member of that name; None when there is none."""
+def _get_json_field(members: Any, name: str) -> Any:
+    """Return the value of the first field with this name in a JSON object, or None if there is none."""
     values = (value for key, value in members if key == name) if isinstance(members, cjson.Members) else ()
     return next(iter(values), None)
 
 
-def _has_member(members: Any, name: str) -> bool:
+def _has_json_field(members: Any, name: str) -> bool:
     return isinstance(members, cjson.Members) and any(key == name for key, _ in members)
 
 
-def _require_field(members: Any, name: str, kind: type) -> Any:
-    if not _has_member(members, name):
+def _require_field(members: Any, name: str, expected_type: type) -> Any:
+    if not _has_json_field(members, name):
         raise BadRequest(BAD_FIELD, f"(7313): '{name}' JSON field not found")
-    value = _get_member(members, name)
-    if not isinstance(value, kind):
+    value = _get_json_field(members, name)
+    if not isinstance(value, expected_type):
         raise BadRequest(BAD_FIELD, f"(7317): '{name}' JSON field value is not valid")
     return value
 
 
-def _parse_process_request(parameters: cjson.Members) -> Process:
+def _parse_log_processing_request(parameters: cjson.Members) -> Process:
     texts = {}
     for name in ("location", "log_format"):
-        value = _get_member(parameters, name)
+        value = _get_json_field(parameters, name)
         if not isinstance(value, str) or not value:
             raise BadRequest(BAD_FIELD, f"(7308): '{name}' JSON field is required and must be a string")
         texts[name] = value
@@ -124,40 +124,40 @@ def _parse_process_request(parameters: cjson.Members) -> Process:
         raise BadRequest(BAD_FIELD, "(7317): 'event' JSON field value is not valid")
     log = event if isinstance(event, str) else cjson.format_compact(event)
     warnings: list[str] = []
-    options = _get_member(parameters, "options")
-    if _has_member(parameters, "options") and not isinstance(options, cjson.Members):
+    options = _get_json_field(parameters, "options")
+    if _has_json_field(parameters, "options") and not isinstance(options, cjson.Members):
         warnings.append(
             "WARNING: (7005): 'options' field must be a JSON object. The parameter will be ignored"
         )
     token_warnings: list[str] = []
-    token = _parse_token(parameters, token_warnings)
+    token = _parse_session_token(parameters, token_warnings)
     return Process(
-        log=_to_bytes(log),
-        location=_to_bytes(texts["location"]),
+        log=_encode_utf8(log),
+        location=_encode_utf8(texts["location"]),
         token=token,
-        wants_debug=_parse_flag(options, "rules_debug", "7006", warnings),
-        wants_explanation=_parse_flag(options, "explain", "7006", warnings),
-        wants_trace=_parse_flag(options, "trace", "7006", warnings),
+        wants_debug=_parse_boolean_option(options, "rules_debug", "7006", warnings),
+        wants_explanation=_parse_boolean_option(options, "explain", "7006", warnings),
+        wants_trace=_parse_boolean_option(options, "trace", "7006", warnings),
         warnings=tuple(warnings),
         token_warnings=tuple(token_warnings),
     )
 
 
-def _to_bytes(text: str) -> bytes:
+def _encode_utf8(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def _parse_flag(options: Any, name: str, number: str, warnings: list[str]) -> bool:
-    value = _get_member(options, name)
+def _parse_boolean_option(options: Any, name: str, warning_code: str, warnings: list[str]) -> bool:
+    value = _get_json_field(options, name)
     if value is not None and not isinstance(value, bool):
         warnings.append(
-            f"WARNING: ({number}): '{name}' field must be a boolean. The parameter will be ignored"
+            f"WARNING: ({warning_code}): '{name}' field must be a boolean. The parameter will be ignored"
         )
     return value is True
 
 
-def _parse_token(parameters: cjson.Members, warnings: list[str]) -> str | None:
-    token = _get_member(parameters, "token")
+def _parse_session_token(parameters: cjson.Members, warnings: list[str]) -> str | None:
+    token = _get_json_field(parameters, "token")
     if token is None:
         return None
     if isinstance(token, str) and len(token) == TOKEN_CHARACTERS:
@@ -167,7 +167,7 @@ def _parse_token(parameters: cjson.Members, warnings: list[str]) -> str | None:
     return None
 
 
-def _parse_remove_request(token: Any) -> Remove:
+def _parse_remove_session_request(token: Any) -> Remove:
     if not isinstance(token, str):
         raise BadRequest(BAD_TOKEN, "(7316): Failure to remove session. token JSON field must be a string")
     if len(token) != TOKEN_CHARACTERS:
@@ -179,16 +179,19 @@ def _parse_remove_request(token: Any) -> Remove:
 
 
 def error_reply(code: int, message: str) -> dict[str, Any]:
-    """The reply to a bad request."""
+    """Return the JSON reply to an invalid log test request, with its error code and message."""
     reply: dict[str, Any] = {"message": message, "error": code}
     if code != TOO_LONG:
         reply["data"] = {}
     return reply
 
 
-def sigma_reply_member(verdict: Verdict, context: Context, at: float) -> dict[str, Any]:
-    """The member `sigma` of a reply: `alert` and `output` for the verdict of the Sigma rules."""
-    return {"alert": verdict.is_alert, "output": log_test_object(verdict, context, f"{int(at)}.0")}
+def build_sigma_result(verdict: Verdict, context: Context, timestamp: float) -> dict[str, Any]:
+    """Return the `sigma` field of a log test reply, with `alert` and `output` for the verdict of the Sigma rules."""
+    return {
+        "alert": verdict.is_alert,
+        "output": build_logtest_object(verdict, context, f"{int(timestamp)}.0"),
+    }
 
 
 def request_too_long_reply() -> dict[str, Any]:
@@ -196,9 +199,12 @@ def request_too_long_reply() -> dict[str, Any]:
     return error_reply(TOO_LONG, "(7315): Failure to receive message: size is bigger than expected")
 
 
-def broken_ruleset_reply(faults: Sequence[Diagnostic], warnings: Sequence[str] = ()) -> dict[str, Any]:
-    """The reply when the ruleset is broken, with its faults."""
-    messages = [*warnings, *(f"ERROR: {fault}" for fault in faults if not fault.is_warning)]
+def broken_ruleset_reply(diagnostics: Sequence[Diagnostic], warnings: Sequence[str] = ()) -> dict[str, Any]:
+    """Return the log test reply for a ruleset that does not compile, with its errors."""
+    messages = [
+        *warnings,
+        *(f"ERROR: {diagnostic}" for diagnostic in diagnostics if not diagnostic.is_warning),
+    ]
     messages = [*messages[: MAX_MESSAGES - 1], "ERROR: (7311): Failure to initializing session"]
     return {"error": 0, "data": {"messages": messages, "codemsg": -1}}
 
@@ -208,7 +214,7 @@ def broken_ruleset_reply(faults: Sequence[Diagnostic], warnings: Sequence[str] =
 
 @dataclass(slots=True, eq=False)
 class LogTestSession:
-    """One ruleset with its own memory. The first reply contains `messages`."""
+    """One log test session: a ruleset with its own detection memory. `messages` are sent with the first reply."""
 
     token: str
     analyzer: TracingAnalyzer
@@ -217,7 +223,7 @@ class LogTestSession:
 
 
 class LogTestSessions:
-    """All sessions. When they are too many, the one that was idle longest is removed."""
+    """All log test sessions. When the limit is reached, the least recently used session is removed."""
 
     def __init__(self, limits: RuleTestConfig, host_name: bytes, context: Context) -> None:
         self._limits = limits
@@ -228,12 +234,17 @@ class LogTestSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def find(self, token: str | None) -> LogTestSession | None:
-        """The session with this token; None when it has expired."""
+    def find_session(self, token: str | None) -> LogTestSession | None:
+        """Return the log test session with this token, or None if it is unknown or has expired."""
         return self._sessions.get(token) if token is not None else None
 
-    def open(self, token: str, program: Program, warnings: Iterable[str], now: float) -> LogTestSession:
-        """Opens a session. `token` has 8 hexadecimal characters, and the first reply contains `warnings`."""
+    def open_session(
+        self, token: str, program: Program, warnings: Iterable[str], now: float
+    ) -> LogTestSession:
+        """Create and return a log test session that uses the compiled ruleset `program`.
+
+        `token` must be 8 hexadecimal characters. The session's first reply will contain `warnings`.
+        """
         assert len(token) == TOKEN_CHARACTERS and _HEX.issuperset(token)
         analyzer = TracingAnalyzer(
             program, host_name=self._host_name, is_log_test=True, memory_bytes=SESSION_BYTES
@@ -241,7 +252,7 @@ class LogTestSessions:
         messages = [
             *warnings,
             f"INFO: (7202): Session initialized with token '{token}'",
-            *(f"WARNING: {fault}" for fault in program.warnings),
+            *(f"WARNING: {diagnostic}" for diagnostic in program.warnings),
         ]
         session = LogTestSession(token, analyzer, now, messages)
         while len(self._sessions) >= self._limits.max_sessions:
@@ -249,8 +260,8 @@ class LogTestSessions:
         self._sessions[token] = session
         return session
 
-    def remove(self, token: str) -> dict[str, Any]:
-        """Removes a session, and returns the reply."""
+    def close_session(self, token: str) -> dict[str, Any]:
+        """Close the session with this token, and return the reply for the client."""
         if self._sessions.pop(token, None) is None:
             messages, code = [f"ERROR: (7004): No session found for token '{token}'"], -1
         else:
@@ -258,7 +269,7 @@ class LogTestSessions:
         # A published client reads `codemsg` beside `data`.
         return {"error": 0, "data": {"messages": messages, "codemsg": code}, "codemsg": code}
 
-    def sweep(self, now: float) -> int:
+    def remove_idle_sessions(self, now: float) -> int:
         """Removes sessions that were idle for too long, and returns their number."""
         idle = [
             token
@@ -269,24 +280,35 @@ class LogTestSessions:
             del self._sessions[token]
         return len(idle)
 
-    def process(self, session: LogTestSession, request: Process, now: float, at: float) -> dict[str, Any]:
-        """The reply to one log. `now` is monotonic, `at` is seconds since 1970."""
+    def process_log(
+        self, session: LogTestSession, request: Process, now: float, timestamp: float
+    ) -> dict[str, Any]:
+        """Analyze one log line in a session and return the reply.
+
+        `now` is monotonic time, and `timestamp` is Unix seconds.
+        """
         session.used_at = now
         self._sessions.move_to_end(session.token)
-        return self._build_reply(session, request, at)
+        return self._analyze_log_and_build_reply(session, request, timestamp)
 
-    def analyze_once(self, program: Program) -> Callable[[Process, float], dict[str, Any]]:
-        """Returns a function that analyzes logs in a private session, each at seconds since 1970."""
+    def make_private_analyzer(self, program: Program) -> Callable[[Process, float], dict[str, Any]]:
+        """Return a function that analyzes log lines with the ruleset `program`, in a temporary session that has no
+        token.
+
+        The function takes a request and a Unix time, and returns the reply.
+        """
         analyzer = TracingAnalyzer(
             program, host_name=self._host_name, is_log_test=True, memory_bytes=SESSION_BYTES
         )
         session = LogTestSession("", analyzer, 0.0)
-        return lambda request, at: self._build_reply(session, request, at)
+        return lambda request, timestamp: self._analyze_log_and_build_reply(session, request, timestamp)
 
-    def _build_reply(self, session: LogTestSession, request: Process, at: float) -> dict[str, Any]:
+    def _analyze_log_and_build_reply(
+        self, session: LogTestSession, request: Process, timestamp: float
+    ) -> dict[str, Any]:
         first = session.messages[:]
         session.messages.clear()
-        arrival = Arrival(queue="1", location=request.location, message=request.log, at=at)
+        arrival = Arrival(queue="1", location=request.location, message=request.log, at=timestamp)
         verdict, trace = session.analyzer.analyze_traced(arrival)
         if verdict is None:
             messages = [*first, *request.warnings, "ERROR: (7312): Failed to process the event"]
@@ -295,17 +317,17 @@ class LogTestSessions:
         messages = [*first, *request.warnings][-MAX_MESSAGES:]
         data: dict[str, Any] = {"messages": messages} if first else {}
         data["token"] = session.token
-        data["output"] = log_test_object(verdict, self._context, f"{int(at)}.0")
+        data["output"] = build_logtest_object(verdict, self._context, f"{int(timestamp)}.0")
         if request.warnings and not first:
             data["messages"] = messages
         if request.wants_debug:
-            data["rules_debug"] = debug_lines(trace)
+            data["rules_debug"] = format_debug_lines(trace)
         if request.wants_explanation:
-            data["explain"] = explain_lines(verdict, trace)
+            data["explain"] = explain_as_lines(verdict, trace)
         if request.wants_trace:
-            data["trace"] = explain_values(verdict, trace)
+            data["trace"] = explain_as_dict(verdict, trace)
         if verdict.sigma is not None:
-            data["sigma"] = sigma_reply_member(verdict.sigma, self._context, at)
+            data["sigma"] = build_sigma_result(verdict.sigma, self._context, timestamp)
         data["alert"] = verdict.is_alert
         data["codemsg"] = int(any(text.startswith("WARNING") for text in data.get("messages", ())))
         return {"error": 0, "data": data}

@@ -1,7 +1,7 @@
-"""The ids of the last numbered events, so that an event that comes twice is analyzed once.
+"""Remembers the ids of recent events, so that an event that arrives twice is analyzed only once.
 
-They are saved at the end of the process, one in each line. A node that stops while its disk fails keeps its alerts for
-the next start, but has sent no receipts, so the agents send the events again.
+The ids are saved to a file, one per line, when the process ends. A node that stops while its disk fails keeps its
+alerts for the next start, but has sent no receipts, so the agents send the events again.
 """
 
 from __future__ import annotations
@@ -13,31 +13,34 @@ from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
 
 MAX_RECENT_IDS = 50_000
-"""Ids in each of two generations, about 10 MB in all."""
+"""Maximum number of event ids in each of the two generations of the duplicate filter, about 10 MB in total."""
 
 log = logging.getLogger(__name__)
 
 
 class RecentEventIds:
-    """At least the last MAX_RECENT_IDS ids. A failure of the file causes repeats, and never a loss."""
+    """Detects duplicate events by remembering at least the last MAX_RECENT_IDS event ids.
+
+    Losing its file can cause duplicates, but never a lost event.
+    """
 
     def __init__(self) -> None:
         self._newer: set[bytes] = set()
         self._older: set[bytes] = set()
         self.fatal: set[bytes] = set()
-        """Events that ended the process. They never count as new."""
+        """The ids of events that crashed the process. These events are always skipped as duplicates."""
 
-    def is_new(self, identity: bytes) -> bool:
-        """True for the first call with an id."""
-        if identity in self._newer or identity in self._older or identity in self.fatal:
+    def add_if_new(self, event_id: bytes) -> bool:
+        """Remember an event id, and return True if it was not seen recently."""
+        if event_id in self._newer or event_id in self._older or event_id in self.fatal:
             return False
         if len(self._newer) >= MAX_RECENT_IDS:
             self._older, self._newer = self._newer, set()
-        self._newer.add(identity)
+        self._newer.add(event_id)
         return True
 
     def load(self, path: Path) -> None:
-        """Take the ids of an earlier process."""
+        """Load the event ids that an earlier process saved."""
         try:
             self._older = set(path.read_bytes().split()[: 2 * MAX_RECENT_IDS])
         except FileNotFoundError:
@@ -46,7 +49,7 @@ class RecentEventIds:
             log.warning("%s cannot be read, so some alerts may be repeated: %s", path, error.strerror)
 
     def save(self, path: Path) -> None:
-        """Save the ids. All their events must be written."""
+        """Save the recent event ids to a file. Call this only after all these events are written."""
         try:
             if self._newer:
                 write_atomic(path, b"\n".join([*self._newer, *self._older]), durable=False)

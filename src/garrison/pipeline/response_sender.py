@@ -1,6 +1,6 @@
 """Sends the active responses of rules to agents of any node, or runs them on this host.
 
-RuleOrders ──take──▶ queue, bounded for each target ──▶ delivery ──▶ agents
+ActiveResponseTrigger ──▶ queue, bounded for each target ──▶ delivery ──▶ agents
                                                    └──▶ programs in this node's active-response/bin
 """
 
@@ -13,10 +13,10 @@ from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 
 from garrison.agent.commands import AgentLogLine
-from garrison.agent.responder import Responder
+from garrison.agent.responder import ActiveResponseRunner
 from garrison.alerts.response import ALL, MANAGER, ResponseOrder
 from garrison.analysis.modules.assessment_results import DumpRequest
-from garrison.cluster.control.delivery_client import Delivery
+from garrison.cluster.control.delivery_client import AgentMessageSender
 from garrison.config.model import RespondingConfig
 from garrison.core.clock import Clock
 from garrison.core.limits.rate import RateLimit
@@ -24,37 +24,42 @@ from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
-from garrison.wire.response_order import decode_refusal, encode_table, select_payload_for_version
+from garrison.wire.response_order import decode_failure_event, format_ar_conf, select_payload_for_version
 
-MAX_ORDERS = 4_096
-"""Orders in progress."""
+MAX_PENDING_RESPONSES = 4_096
+"""Maximum number of active responses in progress."""
 
-MAX_OF_TARGET = 256
-"""The same for one target."""
+MAX_PENDING_PER_TARGET = 256
+"""Maximum number of active responses in progress for one target."""
 
-MAX_SENDING = 32
-"""Orders that are sent at a time."""
+MAX_CONCURRENT_SENDS = 32
+"""Maximum number of active responses that are sent concurrently."""
 
 MAX_TRIES, RETRY_AFTER_S = 5, 1.0
-"""An agent that moves to another node is connected again after some seconds."""
+"""Number of attempts to send an active response, and the delay between them. An agent that moves to another node needs
+some seconds to reconnect.
+"""
 
 log = logging.getLogger(__name__)
 
 
 def encode_ar_conf(config: RespondingConfig) -> bytes:
-    """The content of `ar.conf` for these responses."""
-    return encode_table(
+    """Return the content of `ar.conf`, the file that lists the configured active responses for agents."""
+    return format_ar_conf(
         (response.name, response.executable, response.timeout_s) for response in config.responses
     ).encode()
 
 
 class ResponseSender:
-    """The orders of one node. `restart` restarts this node, because that is a response too."""
+    """Sends one node's active responses to agents, or runs them on this host.
+
+    `restart` restarts this node, which is one of the possible responses.
+    """
 
     def __init__(
         self,
         home: Path,
-        delivery: Delivery,
+        delivery: AgentMessageSender,
         status_table: AgentStatusTable,
         clock: Clock,
         restart: Callable[[], None],
@@ -62,38 +67,53 @@ class ResponseSender:
         self._delivery = delivery
         self._status_table = status_table
         self._clock = clock
-        self._own = Responder(
-            home, clock, _write_log, restart, lambda name, why: self._record_lost_response(name, MANAGER, why)
+        self._local_responder = ActiveResponseRunner(
+            home,
+            clock,
+            _log_local_responder_line,
+            restart,
+            lambda name, reason: self._record_lost_response(name, MANAGER, reason),
         )
         self._task_set = TaskSet("responses")
-        self._sending = asyncio.Semaphore(MAX_SENDING)
+        self._sending = asyncio.Semaphore(MAX_CONCURRENT_SENDS)
         self._of_target: Counter[str] = Counter()
         self._log_limit = RateLimit(burst=1, per_s=1 / 60)
         self.sent = 0
-        """Number of agents and hosts that got an order."""
+        """Number of active responses that were delivered, counted once for each agent or host."""
         self.missed = 0
-        """Number of orders that reached no target, were too many, or that their target did not carry out."""
+        """Number of active responses that reached no target, were dropped because of a limit, or were not executed by
+        their target.
+        """
 
-    def use(self, config: RespondingConfig) -> None:
+    def apply_config(self, config: RespondingConfig) -> None:
         """Uses this configuration for the responses that run on this host."""
-        self._own.repeated_min = config.repeated_offenders_min
+        self._local_responder.repeated_min = config.repeated_offenders_min
 
-    def take(self, order: ResponseOrder) -> None:
-        """Carries out the order in the background. It is dropped and counted when too many are in progress."""
-        if len(self._task_set) >= MAX_ORDERS or self._of_target[order.target] >= MAX_OF_TARGET:
+    def submit_response(self, order: ResponseOrder) -> None:
+        """Execute an active response in the background. It is dropped and counted if too many are in progress."""
+        if (
+            len(self._task_set) >= MAX_PENDING_RESPONSES
+            or self._of_target[order.target] >= MAX_PENDING_PER_TARGET
+        ):
             self._record_lost_response(order.name, order.target, "too many orders are in progress")
             return
         self._of_target[order.target] += 1
         self._task_set.start(self._execute_response(order), name=order.name)
 
     def record_refusal_event(self, agent: str, text: bytes) -> None:
-        """Counts an order that an agent reports as not carried out. `text` is an event from REFUSAL_LOCATION."""
-        if refusal := decode_refusal(text):
+        """Count and log an active response that an agent reports as not executed.
+
+        `text` is the body of the agent's report, an event with the location REFUSAL_LOCATION.
+        """
+        if refusal := decode_failure_event(text):
             self._record_lost_response(refusal[0], agent, refusal[1])
 
-    def request_dump(self, request: DumpRequest) -> None:
-        """Asks an agent for all results of a policy in the background. A dropped request is repeated at the next scan."""
-        if len(self._task_set) < MAX_ORDERS:
+    def request_sca_dump(self, request: DumpRequest) -> None:
+        """Ask an agent, in the background, for all results of an SCA policy.
+
+        A dropped request is repeated at the next scan.
+        """
+        if len(self._task_set) < MAX_PENDING_RESPONSES:
             self._task_set.start(self._send_dump_request(request), name="assessment")
 
     async def _send_dump_request(self, request: DumpRequest) -> None:
@@ -102,10 +122,10 @@ class ResponseSender:
 
     async def run(self, stop: Stop) -> None:
         """Runs until `stop`, then reverts the responses that are active on this host."""
-        self._own.start()
+        self._local_responder.start()
         await stop.wait()
-        await self._task_set.end()
-        await self._own.end()
+        await self._task_set.cancel_all()
+        await self._local_responder.shutdown()
 
     async def _execute_response(self, order: ResponseOrder) -> None:
         try:
@@ -121,14 +141,17 @@ class ResponseSender:
             )
 
     async def _deliver_to_targets(self, order: ResponseOrder) -> int:
-        """Number of agents and hosts that got the order."""
+        """Send an active response to its target agents, or run it on this host. Return the number of targets reached."""
         if order.target == MANAGER:
-            self._own.respond(order.payload)
+            self._local_responder.submit_request(order.payload)
             return 1
-        return await self._send_with_retry(lambda: self._build_messages(order))
+        return await self._send_with_retry(lambda: self._encode_response_per_agent_version(order))
 
     async def _send_with_retry(self, messages: Callable[[], Iterable[tuple[bytes, Collection[str]]]]) -> int:
-        """Sends messages to agents, and returns the number of agents that got one. Retries while none does."""
+        """Send the messages that `messages()` builds to their agents, and return the number of agents reached.
+
+        If no agent is reached, try again, up to MAX_TRIES attempts in total.
+        """
         reached = 0
         for _ in range(MAX_TRIES):
             async with self._sending:
@@ -139,10 +162,15 @@ class ResponseSender:
             await self._clock.sleep(RETRY_AFTER_S)
         return reached
 
-    def _build_messages(self, order: ResponseOrder) -> Iterable[tuple[bytes, Collection[str]]]:
-        """The messages with their agents, because agents of different versions read different forms."""
+    def _encode_response_per_agent_version(
+        self, order: ResponseOrder
+    ) -> Iterable[tuple[bytes, Collection[str]]]:
+        """Encode an active response for its connected target agents, and return (message, agent ids) pairs.
+
+        There can be several pairs, because the format depends on the agent's version.
+        """
         if order.target == ALL:
-            live_statuses = [status for status in self._status_table.all() if status.is_live]
+            live_statuses = [status for status in self._status_table.list_statuses() if status.is_live]
         else:
             status = self._status_table.get(order.target)
             live_statuses = [status] if status is not None and status.is_live else []
@@ -151,13 +179,15 @@ class ResponseSender:
             payload = select_payload_for_version(status.version, order.payload, order.old)
             if payload is not None:
                 groups.setdefault(payload, []).append(status.id)
-        return [(control.encode_execd(payload), identities) for payload, identities in groups.items()]
+        return [
+            (control.encode_active_response(payload), identities) for payload, identities in groups.items()
+        ]
 
-    def _record_lost_response(self, name: str, target: str, why: str) -> None:
+    def _record_lost_response(self, name: str, target: str, reason: str) -> None:
         self.missed += 1
-        if self._log_limit.allows(target, self._clock.monotonic()):
-            log.warning("Active response %s for %s is lost: %s", printable(name), target, printable(why))
+        if self._log_limit.try_acquire(target, self._clock.monotonic()):
+            log.warning("Active response %s for %s is lost: %s", printable(name), target, printable(reason))
 
 
-def _write_log(line: AgentLogLine) -> None:
+def _log_local_responder_line(line: AgentLogLine) -> None:
     log.log(logging.getLevelName(line.level), "%s", line.text)

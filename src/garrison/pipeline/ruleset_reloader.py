@@ -1,4 +1,4 @@
-"""Loads the ruleset again when its files change, and saves the memory of the analysis.
+"""Reloads the ruleset when its files change, and saves the detection memory (the state of stateful rules).
 
     files change ──▶ compile in a thread ──▶ copy the memory ──▶ replace the analyzer between two events
 
@@ -15,44 +15,47 @@ from collections.abc import Callable, Mapping
 
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.program import Program
-from garrison.analysis.run import Analyzer, build_form
+from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.analysis.state import State, new_state, transfer_state
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.errors import RuleError, StoreError
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import Stop, Wakeup, every
+from garrison.core.tasks import Stop, Wakeup, run_periodically
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.schema import store_path
 from garrison.pipeline.gaps import (
-    left_out_problems,
+    find_outputs_matching_no_rule,
+    find_responses_matching_no_rule,
+    find_skipped_rule_problems,
     memory_eviction_problems,
-    output_problems,
-    response_problems,
 )
-from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
+from garrison.pipeline.ruleset_store import LAST_GOOD_PATH, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 
-SAVE_EVERY_S = 1.0
-"""Time between two saves of the analysis's memory. A killed process forgets what came later."""
-LOG_CUTS_EVERY_S = 60.0
-"""The log names the senders that lost memory at most this often."""
+SAVE_INTERVAL_S = 1.0
+"""Time between two saves of the detection memory. A killed process loses the changes since the last save."""
+EVICTION_LOG_INTERVAL_S = 60.0
+"""Minimum time between two log reports about senders whose entries were evicted from the detection memory."""
 
 
-class FollowedRuleset(ABC):
-    """A ruleset that is loaded again when its files change, with the last `config` that worked."""
+class AutoReloadedRuleset(ABC):
+    """Base class for a ruleset that is reloaded whenever its files change.
+
+    `config` is the last configuration with which the ruleset loaded.
+    """
 
     def __init__(self, config: ManagerConfig) -> None:
         self.config = config
         self._changed = Wakeup()
 
-    def files_changed(self) -> None:
-        """Make `follow` load the ruleset again."""
+    def notify_files_changed(self) -> None:
+        """Signal that the ruleset's files have changed, so that `reload_on_changes` reloads them."""
         self._changed.set()
 
-    async def follow(self, stop: Stop) -> None:
+    async def reload_on_changes(self, stop: Stop) -> None:
         """Load the ruleset each time its files change, until `stop`."""
         while await self._changed.wait(stop):
             try:
@@ -63,133 +66,148 @@ class FollowedRuleset(ABC):
 
     @abstractmethod
     async def reload(self, config: ManagerConfig) -> bool:
-        """Load the ruleset; return True when it is in use."""
+        """Reload the ruleset from disk, and return True if the new ruleset is now in use."""
 
 
-class RulesetReloader(FollowedRuleset):
-    """The analyzer of one node. `swap` gets each new one."""
+class RulesetReloader(AutoReloadedRuleset):
+    """Owns a node's analyzer and rebuilds it when the ruleset is reloaded. The callback `swap` gets each new analyzer."""
 
     def __init__(self, home: Home, config: ManagerConfig, host_name: str) -> None:
         super().__init__(config)
         self._host_name = host_name.encode()
-        self._ruleset = RulesetStore(home.root, home.queue / LAST_GOOD)
+        self._ruleset = RulesetStore(home.root, home.queue / LAST_GOOD_PATH)
         self._memory = MemoryStore(home.queue)
-        self._turn = asyncio.Lock()
-        self._memory_fault = ""
-        self.program = self._ruleset.first(config)
-        state = new_state(self.program, _memory_bytes(config))
+        self._reload_lock = asyncio.Lock()
+        self._memory_error = ""
+        self.program = self._ruleset.load_with_fallback(config)
+        state = new_state(self.program, _detection_memory_limit_bytes(config))
         self._memory.load(state, time.time())
-        self._check_ruleset(config)
+        self._find_and_log_ruleset_problems(config)
         self._logged_cut_at = self._next_log_at = 0.0
         state.modules.former = StoredStates(store_path(home.root))
         self.analyzer = self._make_analyzer(self.program, state)
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
-        log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, build_form())
+        log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, get_build_variant())
 
     def _make_analyzer(self, program: Program, state: State) -> Analyzer:
         return Analyzer(program, host_name=self._host_name, state=state)
 
-    def _check_ruleset(self, config: ManagerConfig) -> None:
+    def _find_and_log_ruleset_problems(self, config: ManagerConfig) -> None:
         responses = config.responding.responses
         self._ruleset_problems = (
-            *left_out_problems(self.program),
-            *response_problems(self.program, responses),
-            *output_problems(self.program, config.outputs),
+            *find_skipped_rule_problems(self.program),
+            *find_responses_matching_no_rule(self.program, responses),
+            *find_outputs_matching_no_rule(self.program, config.outputs),
         )
         for problem in self._ruleset_problems:
             log.warning("%s", problem)
 
     @property
-    def fault(self) -> str:
-        """The problem with the ruleset or with saving the memory, for operators; empty when there is none."""
-        return self._ruleset.fault or self._memory_fault
+    def error_message(self) -> str:
+        """A status message about a broken ruleset or a failure to save the detection memory; "" if there is none."""
+        return self._ruleset.error_summary or self._memory_error
 
     @property
-    def faults(self) -> tuple[str, ...]:
+    def ruleset_errors(self) -> tuple[str, ...]:
         """The errors of the ruleset's files, one line each."""
-        return self._ruleset.faults
+        return self._ruleset.errors
 
     @property
-    def is_judging(self) -> bool:
-        """False when the ruleset is broken and no rule is left."""
-        return bool(self.program.rules) or not self._ruleset.fault
+    def has_usable_rules(self) -> bool:
+        """True unless the ruleset is broken and none of its rules could be loaded."""
+        return bool(self.program.rules) or not self._ruleset.error_summary
 
     @property
-    def rules(self) -> int:
+    def rule_count(self) -> int:
         """Number of loaded rules."""
         return self.program.rule_count
 
-    def forgotten(self) -> Mapping[str, int]:
-        """Number of entries that the full memory dropped, by kind."""
-        return self.analyzer.state.forgotten()
+    def eviction_counts(self) -> Mapping[str, int]:
+        """Return the number of entries that were evicted because the detection memory was full, by kind."""
+        return self.analyzer.state.get_drop_counts()
 
-    def problems(self, at: float) -> tuple[str, ...]:
-        """Return the gaps in detection, each as "fault: remedy". `at` is the time in seconds since 1970."""
-        return (*self._ruleset_problems, *memory_eviction_problems(self.analyzer.state.table.cuts(), at))
+    def list_detection_gaps(self, timestamp: float) -> tuple[str, ...]:
+        """Return the gaps in detection, such as skipped rules and memory evictions, each as "problem: remedy".
+        `timestamp` is the current Unix time.
+        """
+        return (
+            *self._ruleset_problems,
+            *memory_eviction_problems(self.analyzer.state.table.list_evictions(), timestamp),
+        )
 
     # -- reloading
 
     async def reload(self, config: ManagerConfig) -> bool:
-        """Loads the ruleset. False when it is broken: the old one then stays in use.
+        """Reload the ruleset from disk, and return True on success.
 
-        Later changes of files are loaded with the same `config`.
+        If the ruleset has errors, keep the old one and return False.
+
+        Later file changes are reloaded with the same `config`.
         """
-        async with self._turn:
+        async with self._reload_lock:
             try:
                 program = await asyncio.to_thread(self._ruleset.load, config)
             except RuleError:
                 log.error("The ruleset on disk is not used; the one that was loaded before stays in use")
-                self._check_ruleset(config)
+                self._find_and_log_ruleset_problems(config)
                 return False
             self.config = config
-            state = transfer_state(self.analyzer.state, self.program, program, _memory_bytes(config))
+            state = transfer_state(
+                self.analyzer.state, self.program, program, _detection_memory_limit_bytes(config)
+            )
             self.program = program
             self.analyzer = self._make_analyzer(program, state)
             self.swap(self.analyzer)
-            self._check_ruleset(config)
+            self._find_and_log_ruleset_problems(config)
         log.info("Ruleset reloaded: %d rules", program.rule_count)
         return True
 
     # -- the saved memory
 
-    async def keep(self, clock: Clock, stop: Stop) -> None:
-        """Saves new memory until `stop`, and once more at the end."""
+    async def save_memory_periodically(self, clock: Clock, stop: Stop) -> None:
+        """Save the changes of the detection memory every second until `stop` is set, and once more at the end."""
 
         async def save_and_report() -> None:
             self._log_memory_evictions(clock.monotonic())
-            await self.save()
+            await self.save_detection_memory()
 
-        await every(clock, SAVE_EVERY_S, save_and_report, stop, name="memory")
-        await self.save()
+        await run_periodically(clock, SAVE_INTERVAL_S, save_and_report, stop, name="memory")
+        await self.save_detection_memory()
 
     def _log_memory_evictions(self, now: float) -> None:
         if now < self._next_log_at:
             return
-        cuts = [cut for cut in self.analyzer.state.table.cuts() if cut.at > self._logged_cut_at]
+        cuts = [cut for cut in self.analyzer.state.table.list_evictions() if cut.at > self._logged_cut_at]
         if cuts:
-            self._logged_cut_at, self._next_log_at = max(cut.at for cut in cuts), now + LOG_CUTS_EVERY_S
+            self._logged_cut_at, self._next_log_at = (
+                max(cut.at for cut in cuts),
+                now + EVICTION_LOG_INTERVAL_S,
+            )
             for problem in memory_eviction_problems(cuts, self._logged_cut_at):
                 log.warning("%s", problem)
 
-    async def save(self) -> None:
-        """Saves new memory. The first failure is logged."""
+    async def save_detection_memory(self) -> None:
+        """Save the changes of the detection memory (first-seen lines and `check_diff` logs) to disk.
+
+        Only the first of consecutive failures is logged.
+        """
         state = self.analyzer.state
         lines, differences = state.first_seen.take_changes(), state.differences.take_changes()
         if not lines and not differences:
             return
         try:
             await asyncio.to_thread(self._memory.save, lines, differences)
-            if self._memory.is_overgrown:
-                await asyncio.to_thread(self._memory.rewrite, state.first_seen.all_lines())
+            if self._memory.needs_fts_file_rewrite:
+                await asyncio.to_thread(self._memory.rewrite_fts_file, state.first_seen.all_lines())
         except StoreError as error:
-            if not self._memory_fault:
+            if not self._memory_error:
                 log.error(
                     "The memory of the analysis cannot be written, and a restart will lose it: %s", error
                 )
-            self._memory_fault = f"the memory of the analysis cannot be written: {error}"
+            self._memory_error = f"the memory of the analysis cannot be written: {error}"
         else:
-            self._memory_fault = ""
+            self._memory_error = ""
 
 
-def _memory_bytes(config: ManagerConfig) -> int:
+def _detection_memory_limit_bytes(config: ManagerConfig) -> int:
     return config.internal.garrison_detection_memory_mb << 20

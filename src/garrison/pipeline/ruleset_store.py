@@ -2,7 +2,7 @@
 
 Each ruleset that loads is copied to `queue/ruleset/last-good.json`. When a file breaks while the node runs, the
 loaded ruleset stays in use. When a node starts with a broken file, it uses the last good copy. Without a copy it uses
-the files that are not broken. In each case `fault` names the broken file, and the node's health shows it. See
+the files that are not broken. In each case `error_summary` names the broken file, and the node's health shows it. See
 docs/decisions/010-a-broken-rule-file.md.
 """
 
@@ -13,8 +13,8 @@ from typing import Any
 
 import orjson
 
-from garrison.analysis.compile import compile_program, compile_usable
-from garrison.analysis.parsed_files import PARSED
+from garrison.analysis.compile import compile_program, compile_skipping_broken_files
+from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
@@ -27,42 +27,46 @@ from garrison.core.log import ProgramAdapter
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 
-FORM = 1
-LAST_GOOD = "ruleset/last-good.json"
-"""The path of the copy below `queue/`."""
+COPY_FORMAT = 1
+LAST_GOOD_PATH = "ruleset/last-good.json"
+"""The path, relative to `queue/`, of the copy of the last valid ruleset."""
 
 MAX_COPY_BYTES = 512 << 20
-"""The saved copy of the last valid ruleset."""
+"""Maximum size of the saved copy of the last valid ruleset. A larger copy is ignored."""
 
 MAX_LOGGED = 50
-"""Faults of one load in the log."""
+"""Maximum number of errors or warnings that are logged for one load of the ruleset."""
 
 
 class RulesetStore:
-    """Compiles the ruleset. `fault` is empty while the ruleset on disk is in use.
+    """Compiles the configured ruleset, and stores a copy of the last valid one.
 
-    `faults` are the errors of the files one by one, `PATH:LINE: error: ...`, at most MAX_LOGGED.
+    `error_summary` is empty while the ruleset on disk is in use.
+
+    `errors` lists up to MAX_LOGGED errors of the ruleset's files, each as `PATH:LINE: error: ...`.
     """
 
     def __init__(self, root: Path, copy: Path) -> None:
         self._root = root
         self._copy = copy
-        self.fault = ""
-        self.faults: tuple[str, ...] = ()
+        self.error_summary = ""
+        self.errors: tuple[str, ...] = ()
 
     def load(self, config: ManagerConfig) -> Program:
-        """Compiles the configured files and copies them; `RuleError` when they are broken.
+        """Compile the configured ruleset, and save it as the last good copy.
 
-        It may run in a thread, because it changes only `fault` and `faults`.
+        Raises `RuleError` if its files have errors.
+
+        It may run in a thread, because it changes only `error_summary` and `errors`.
         """
-        source = self._source(config)
+        source = self._read_ruleset_files(config)
         try:
             with gc_disabled():
-                program = compile_program(source, parsed=PARSED)
+                program = compile_program(source, parsed=PARSED_FILES_CACHE)
         except RuleError as error:
-            self._log_errors(error)
+            self._record_and_log_errors(error)
             raise
-        self.fault, self.faults = "", ()
+        self.error_summary, self.errors = "", ()
         for warning in program.warnings[:MAX_LOGGED]:
             log.warning("%s", warning)
         if len(program.warnings) > MAX_LOGGED:
@@ -75,13 +79,16 @@ class RulesetStore:
         self._save_last_good_copy(source)
         return program
 
-    def first(self, config: ManagerConfig) -> Program:
-        """The program for the start of a node, also when the files are broken."""
+    def load_with_fallback(self, config: ManagerConfig) -> Program:
+        """Compile the ruleset at the node's start.
+
+        If its files have errors, use the last good copy, or else only the valid files.
+        """
         try:
             return self.load(config)
         except RuleError:
-            fault = self.fault
-        source = self._source(config)
+            summary = self.error_summary
+        source = self._read_ruleset_files(config)
         copy = self._load_last_good_copy(source.thresholds)
         if copy is not None:
             try:
@@ -89,32 +96,34 @@ class RulesetStore:
             except RuleError:
                 log.error("The last good copy of the ruleset does not load any more")
             else:
-                self.fault = f"{fault}; the last good copy of the ruleset is used until the error is fixed"
-                log.error("%s", self.fault)
+                self.error_summary = (
+                    f"{summary}; the last good copy of the ruleset is used until the error is fixed"
+                )
+                log.error("%s", self.error_summary)
                 return program
-        rest = compile_usable(source)
-        self.fault = (
-            f"{fault}; rules and decoders of {_format_path_list(rest.left_out)} are left out until the "
+        rest = compile_skipping_broken_files(source)
+        self.error_summary = (
+            f"{summary}; rules and decoders of {_format_path_list(rest.left_out)} are left out until the "
             "error is fixed"
         )
-        log.error("%s", self.fault)
+        log.error("%s", self.error_summary)
         return rest.program
 
-    def _source(self, config: ManagerConfig) -> Source:
+    def _read_ruleset_files(self, config: ManagerConfig) -> Source:
         timeframe_s = config.internal.analysisd_default_timeframe_s
         return load_ruleset(config.ruleset, config.alerts, self._root, timeframe_s=timeframe_s)
 
-    def _log_errors(self, error: RuleError) -> None:
+    def _record_and_log_errors(self, error: RuleError) -> None:
         errors = [fault for fault in error.faults if not fault.is_warning]
-        self.faults = tuple(str(diagnostic) for diagnostic in errors[:MAX_LOGGED])
-        for line in self.faults:
+        self.errors = tuple(str(diagnostic) for diagnostic in errors[:MAX_LOGGED])
+        for line in self.errors:
             log.error("%s", line)
-        self.fault = f"the ruleset is broken ({_summarize_errors(errors)})"
+        self.error_summary = f"the ruleset is broken ({_summarize_errors(errors)})"
 
     # -- the last good copy
 
     def _save_last_good_copy(self, source: Source) -> None:
-        content = orjson.dumps(_as_json(source))
+        content = orjson.dumps(_ruleset_source_to_json(source))
         try:
             if self._copy.is_file() and self._copy.read_bytes() == content:
                 return
@@ -124,11 +133,14 @@ class RulesetStore:
             log.warning("This ruleset could not be copied for a later start: %s", error)
 
     def _load_last_good_copy(self, thresholds: Thresholds) -> Source | None:
-        """The last good copy with the current thresholds; None when it cannot be read."""
+        """Read the saved copy of the last valid ruleset, and combine it with the current alert `thresholds`.
+
+        Return None if the copy is missing, too large or damaged.
+        """
         try:
             if self._copy.stat().st_size > MAX_COPY_BYTES:
                 return None
-            return _from_json(orjson.loads(self._copy.read_bytes()), thresholds)
+            return _ruleset_source_from_json(orjson.loads(self._copy.read_bytes()), thresholds)
         except FileNotFoundError:
             return None
         except (OSError, ValueError, TypeError, KeyError) as error:
@@ -136,48 +148,54 @@ class RulesetStore:
             return None
 
 
-def is_last_good(home: Home, source: Source) -> bool:
-    """True when this ruleset equals the last good copy, so that it need not be compiled to check it."""
-    if any(not fault.is_warning for fault in source.faults):
+def matches_last_good_copy(home: Home, source: Source) -> bool:
+    """Return True if the ruleset `source` equals the saved copy of the last valid ruleset.
+
+    Such a ruleset need not be compiled for validation.
+    """
+    if any(not diagnostic.is_warning for diagnostic in source.faults):
         return False
     try:
-        return (home.queue / LAST_GOOD).read_bytes() == orjson.dumps(_as_json(source))
+        return (home.queue / LAST_GOOD_PATH).read_bytes() == orjson.dumps(_ruleset_source_to_json(source))
     except OSError:
         return False
 
 
-def _as_json(source: Source) -> dict[str, Any]:
-    """The source as JSON. Each byte of a text becomes the character with its number, because any byte may occur."""
+def _ruleset_source_to_json(source: Source) -> dict[str, Any]:
+    """Convert a ruleset's source files to a JSON object. Bytes are decoded as Latin-1, because any byte may occur."""
 
-    def texts(files: tuple[SourceFile, ...]) -> list[list[str]]:
+    def encode_files(files: tuple[SourceFile, ...]) -> list[list[str]]:
         return [[file.path, file.text.decode("latin-1")] for file in files]
 
     return {
-        "form": FORM,
-        "decoders": texts(source.decoders),
-        "rules": texts(source.rules),
+        "form": COPY_FORMAT,
+        "decoders": encode_files(source.decoders),
+        "rules": encode_files(source.rules),
         "lists": {name: text.decode("latin-1") for name, text in source.lists.items()},
     }
 
 
-def _from_json(value: Any, thresholds: Thresholds) -> Source:
-    """The source from JSON; ValueError, TypeError or KeyError for other data."""
-    if value["form"] != FORM:
+def _ruleset_source_from_json(value: Any, thresholds: Thresholds) -> Source:
+    """Rebuild a ruleset's source files from the JSON object that `_ruleset_source_to_json` returned.
+
+    Raises ValueError, TypeError or KeyError for invalid data.
+    """
+    if value["form"] != COPY_FORMAT:
         raise ValueError(f"of form {value['form']!r}")
 
-    def files(pairs: Any) -> tuple[SourceFile, ...]:
+    def decode_files(pairs: Any) -> tuple[SourceFile, ...]:
         return tuple(SourceFile(path=str(path), text=str(text).encode("latin-1")) for path, text in pairs)
 
     return Source(
-        decoders=files(value["decoders"]),
-        rules=files(value["rules"]),
+        decoders=decode_files(value["decoders"]),
+        rules=decode_files(value["rules"]),
         lists={str(name): str(text).encode("latin-1") for name, text in value["lists"].items()},
         thresholds=thresholds,
     )
 
 
 def _summarize_errors(errors: list[Diagnostic]) -> str:
-    paths = list(dict.fromkeys(fault.path for fault in errors))
+    paths = list(dict.fromkeys(diagnostic.path for diagnostic in errors))
     count = f"{len(errors)} error{'s' if len(errors) > 1 else ''} in {_format_path_list(tuple(paths))}"
     return f"{count}; first: {errors[0]}" if errors else "no fault is known"
 

@@ -1,7 +1,8 @@
-"""The event journals of a node: it writes those of syslog and the API, and replays those of killed processes.
+"""Writes the event journals (write-ahead logs) for syslog and API events, and replays the journals of killed processes.
 
-An event may itself have ended the process. So a replay notes which events it passes to the analysis. If the process
-ends again, the next replay passes them in smaller steps. A single event that ends it goes to `logs/fatal-events.json`.
+An event may itself have crashed the process. So a replay records which events it passes to the analysis. If the process
+crashes again, the next replay passes those events in smaller batches. A single event that causes a crash goes to
+`logs/fatal-events.json`.
 """
 
 from __future__ import annotations
@@ -21,84 +22,105 @@ from garrison.config.home import Home
 from garrison.config.model import WalMode
 from garrison.core.clock import Clock
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, Wakeup, first_of
-from garrison.ingest.protocol.message_reader import read_event
+from garrison.core.tasks import Stop, Wakeup, wait_for_first
+from garrison.ingest.protocol.message_reader import parse_agent_event
 from garrison.ingest.wal import (
-    LeftSegment,
+    LeftoverSegment,
     WalRecord,
     WriteAheadLog,
-    check_owner,
     journal_folder,
+    require_folder_owned_by_current_user,
 )
-from garrison.pipeline.event_batch import Event, to_event
+from garrison.pipeline.event_batch import Event, to_event_tuple
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
-from garrison.wire.receipts import split_number
+from garrison.wire.receipts import split_sequence_number
 
-STEPS = 32
-"""Parts into which a replay divides suspect events."""
+SUSPECT_PARTS = 32
+"""Number of smaller batches into which a replay splits the events that were being analyzed during a crash.
+
+This narrows down the event that caused the crash.
+"""
 
 MAX_STEP_BYTES = 4 << 20
-"""Unpacked events in one step of a replay. One read of compressible lines would else block the node for seconds."""
+"""Maximum size of the decompressed events in one step of a replay.
+
+Otherwise one read of compressible lines could block the node for seconds.
+"""
 
 log = logging.getLogger(__name__)
 
 
 class ReplayTarget(Protocol):
-    """The analysis, in this process or in another; see `EventPipeline`."""
+    """The event analysis, in this or another process, to which journaled events are submitted.
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
-    def offer_agentless(self, events: Sequence[Event]) -> bool: ...
-    def after_written(self, callback: Callable[[], None]) -> None: ...
+    `EventPipeline` implements it.
+    """
+
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
+    def submit_agentless_events(self, events: Sequence[Event]) -> bool: ...
+    def call_when_written(self, callback: Callable[[], None]) -> None: ...
     def has_room(self) -> bool: ...
     async def wait_for_room(self) -> None: ...
 
 
-class NodeWals:
-    """All event journals of one node. `ban` gets the id of a fatal event, because its agent sends it again."""
+class EventJournals:
+    """Writes and replays the event journals (write-ahead logs) of one node.
+
+    `skip_event` is called with the id of each event that crashed the node, so that the event is ignored when its agent
+    resends it.
+    """
 
     def __init__(
         self,
         home: Home,
         mode: int,
         analysis: ReplayTarget,
-        agent_of: Callable[[str], Agent | None],
-        ban: Callable[[bytes], None],
+        find_agent: Callable[[str], Agent | None],
+        skip_event: Callable[[bytes], None],
         clock: Clock,
     ) -> None:
         self._home = home
         self._analysis = analysis
-        self._agent_of = agent_of
-        self._ban = ban
+        self._find_agent = find_agent
+        self._skip_event = skip_event
         self._clock = clock
         self._folders = {journal_folder(home, wal_mode) for wal_mode in WalMode}  # the mode may have changed
         self._syslog = WriteAheadLog(home, mode, "syslog", clock)
         self._api = WriteAheadLog(home, mode, "api", clock)
         self._fatal_texts: set[bytes] = set()
-        self._left: deque[Path] = deque()
+        self._files_to_replay: deque[Path] = deque()
         self._wakeup = Wakeup()
-        self._fault = ""
+        self._error = ""
         self.agents = WriteAheadLog(home, mode, "agents", clock)
         self.skipped = 0
-        """Messages that a replay could not pass on: fatal ones, those without a key, and one for a damaged end."""
+        """Number of messages that replays have skipped because they crashed the node or could not be decrypted.
+
+        Each damaged end of a journal file also counts as one.
+        """
         self.replayed = asyncio.Event()
         """Set when the journals of the last run are replayed."""
 
     def problem(self) -> str:
-        """The text for operators; empty while all is well. The agents' server reports its own journal."""
-        return self._syslog.problem or self._api.problem or self._fault
+        """Return a status message if the syslog journal, the API journal or a replay has failed; otherwise return "".
+        The agent server reports failures of the agent journal itself.
+        """
+        return self._syslog.problem or self._api.problem or self._error
 
     # -- the sink of syslog servers
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
-        """As `EventPipeline.offer_lines`, after the lines are in the journal."""
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+        """Write a syslog sender's lines to the journal, then submit them for analysis.
+
+        Return False if the journal or the outputs are full.
+        """
         self._syslog.append(sender, self._clock.now().timestamp(), lines, is_sealed=False)
-        has_room = self._analysis.offer_lines(sender, lines)
-        self._analysis.after_written(partial(self._syslog.release, self._syslog.position))
+        has_room = self._analysis.submit_syslog_lines(sender, lines)
+        self._analysis.call_when_written(partial(self._syslog.release_up_to, self._syslog.position))
         return has_room and self._syslog.has_room()
 
     async def wait_for_room(self) -> None:
-        """As `EventPipeline.wait_for_room`, and for the journals of syslog and the API."""
+        """Wait until the syslog and API journals and the analysis can accept more events."""
         for journal in (self._syslog, self._api):
             if not journal.has_room():
                 await journal.wait_for_room()
@@ -106,63 +128,72 @@ class NodeWals:
 
     # -- the sink of the API
 
-    def offer_agentless(self, events: Sequence[Event]) -> bool:
-        """As `EventPipeline.offer_agentless`. The journal finds a fatal event, which its caller would send forever."""
+    def submit_agentless_events(self, events: Sequence[Event]) -> bool:
+        """Write API events to the journal, then submit them for analysis; return False if the outputs are full.
+
+        Events that crashed the node before are dropped, because their caller would resend them forever.
+        """
         events = [event for event in events if event[2] not in self._fatal_texts]
         for (location, at), group in groupby(events, lambda event: (event[1], event[3])):
             self._api.append(location.decode(), at, [event[2] for event in group], is_sealed=False)
-        has_room = self._analysis.offer_agentless(events)
-        self._analysis.after_written(partial(self._api.release, self._api.position))
+        has_room = self._analysis.submit_agentless_events(events)
+        self._analysis.call_when_written(partial(self._api.release_up_to, self._api.position))
         return has_room
 
     def has_room(self) -> bool:
-        """As `EventPipeline.has_room`."""
+        """Return True if the analysis and the API's journal can accept more events."""
         return self._analysis.has_room() and self._api.has_room()
 
-    def after_written(self, callback: Callable[[], None]) -> None:
-        """As `EventPipeline.after_written`."""
-        self._analysis.after_written(callback)
+    def call_when_written(self, callback: Callable[[], None]) -> None:
+        """Call `callback` once all events submitted so far are analyzed and written to files."""
+        self._analysis.call_when_written(callback)
 
     # -- replay
 
-    def recover(self, writer: str = "*") -> int:
-        """Return the number of messages that an ended writer left, and have `run` replay them."""
+    def schedule_replay(self, writer: str = "*") -> int:
+        """Queue the journal files of a terminated process for replay, and return the number of messages in them.
+
+        `writer` is a glob pattern for the journal's name, such as `acceptor0`.
+        """
         count = 0
-        for path in self._list_writer_files(writer):
-            self._left.append(path)
+        for path in self._list_unqueued_journal_files(writer):
+            self._files_to_replay.append(path)
             with contextlib.suppress(OSError):  # the replay reports it
-                count += sum(len(record.messages) for record in LeftSegment(path).records)
+                count += sum(len(record.messages) for record in LeftoverSegment(path).records)
         self._wakeup.set()
         return count
 
-    def _list_writer_files(self, writer: str) -> list[Path]:
-        """The writer's files that do not wait for a replay, oldest first."""
+    def _list_unqueued_journal_files(self, writer: str) -> list[Path]:
+        """Return the journal files that are not yet queued for replay, oldest first.
+
+        `writer` is a glob pattern for the journal's name.
+        """
         paths: set[Path] = set()
         for folder in self._folders:
             with contextlib.suppress(OSError):  # missing, or the writer reports it
-                check_owner(folder)
+                require_folder_owned_by_current_user(folder)
                 paths.update(folder.glob(f"[0-9]*-{writer}"))
-        return sorted(paths - set(self._left), key=lambda path: path.name)
+        return sorted(paths - set(self._files_to_replay), key=lambda path: path.name)
 
     async def run(self, stop: Stop) -> None:
         """Replay the recovered journals until `stop`. The agents' keys must be loaded."""
         while not stop.is_set():
-            if not self._left:
+            if not self._files_to_replay:
                 self.replayed.set()
                 await self._wakeup.wait(stop)
                 continue
-            path = self._left[0]
+            path = self._files_to_replay[0]
             try:
-                if not await self._replay_segment(LeftSegment(path), stop):
+                if not await self._replay_segment(LeftoverSegment(path), stop):
                     return
                 path.unlink()
             except OSError as error:
-                self._fault = f"the event journal {path} cannot be replayed: {error.strerror or error}"
-                log.error("%s", self._fault)
-            self._left.popleft()
+                self._error = f"the event journal {path} cannot be replayed: {error.strerror or error}"
+                log.error("%s", self._error)
+            self._files_to_replay.popleft()
 
-    async def _replay_segment(self, segment: LeftSegment, stop: Stop) -> bool:
-        """True when all events of the segment are written; False after `stop`."""
+    async def _replay_segment(self, segment: LeftoverSegment, stop: Stop) -> bool:
+        """Replay the events of one journal file. Return True when all are written, or False if `stop` is set first."""
         queue = "1" if segment.path.name.endswith("-api") else "2"
         events = [event for record in segment.records for event in self._decode_events(record, queue)]
         if segment.damaged_bytes:
@@ -170,20 +201,22 @@ class NodeWals:
             log.error("The last %d bytes of %s are damaged and skipped.", segment.damaged_bytes, segment.path)
         done, suspect_end = segment.replayed, min(segment.replaying, len(events))
         if suspect_end - done == 1:
-            self._quarantine_event(events[done])
+            self._quarantine_fatal_event(events[done])
             done += 1
-        step = -((done - suspect_end) // STEPS)
+        step = -((done - suspect_end) // SUSPECT_PARTS)
         if done < len(events):
             log.info("Replaying %d events of the event journal.", len(events) - done)
         while done < len(events):
-            end = min(done + step, suspect_end) if done < suspect_end else _find_step_end(events, done)
+            end = (
+                min(done + step, suspect_end) if done < suspect_end else _find_replay_batch_end(events, done)
+            )
             written = asyncio.Event()
-            segment.note(done, end)
-            self._analysis.offer_agentless(events[done:end])
-            self._analysis.after_written(written.set)
-            await first_of(written.wait(), stop.wait())
+            segment.save_progress(done, end)
+            self._analysis.submit_agentless_events(events[done:end])
+            self._analysis.call_when_written(written.set)
+            await wait_for_first(written.wait(), stop.wait())
             if not written.is_set():
-                segment.note(done, done)  # an orderly end makes no event suspect
+                segment.save_progress(done, done)  # an orderly end makes no event suspect
                 return False
             done = end
         return True
@@ -192,44 +225,47 @@ class NodeWals:
         if not record.is_sealed:
             yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
             return
-        agent, unreadable = self._agent_of(record.source), 0
+        agent, unreadable = self._find_agent(record.source), 0
         for message in _decrypt_envelopes(agent, record.messages):
             if agent is None or message is None:
                 unreadable += 1
-            elif event := read_event(agent, *split_number(message), record.at):
-                yield to_event(event)
+            elif event := parse_agent_event(agent, *split_sequence_number(message), record.at):
+                yield to_event_tuple(event)
         if unreadable:
             self.skipped += unreadable
             text = "%d messages in the event journal are skipped, because no key of agent '%s' opens them."
             log.warning(text, unreadable, printable(record.source))
 
-    def _quarantine_event(self, event: Event) -> None:
-        queue, location, message, at, identity = event
+    def _quarantine_fatal_event(self, event: Event) -> None:
+        queue, location, message, at, event_id = event
         self.skipped += 1
-        self._ban(identity)
+        self._skip_event(event_id)
         self._fatal_texts.add(message)
         path = self._home.fatal_events
-        self._fault = f"an event from {printable(location, 200)} ended this node repeatedly and is skipped"
+        self._error = f"an event from {printable(location, 200)} ended this node repeatedly and is skipped"
         try:
             path.touch(0o640)
             with path.open("ab") as file:
                 row = {"at": int(at), "queue": queue, "location": location, "message": message}
                 file.write(encode_json(row) + b"\n")
-            self._fault += f": {path} has it; report this as a bug"
+            self._error += f": {path} has it; report this as a bug"
         except OSError as error:
-            self._fault += f", and {path} cannot be written: {error.strerror}"
-        log.error("%s", self._fault)
+            self._error += f", and {path} cannot be written: {error.strerror}"
+        log.error("%s", self._error)
 
-    def end(self, *, has_all_events: bool) -> None:
-        """Delete the finished journals at an orderly end. `has_all_events`: the acceptors have passed on everything."""
+    def close(self, *, are_acceptors_drained: bool) -> None:
+        """Close the journals at a clean shutdown, and delete the finished ones.
 
-        def delete() -> None:
+        `are_acceptors_drained` means that the acceptor processes have passed on all events.
+        """
+
+        def delete_acceptor_journals() -> None:
             with contextlib.suppress(OSError):  # a file that stays is replayed
-                for path in self._list_writer_files("acceptor*"):
+                for path in self._list_unqueued_journal_files("acceptor*"):
                     path.unlink()
 
-        if has_all_events and self.replayed.is_set() and not self._fault:
-            self._analysis.after_written(delete)
+        if are_acceptors_drained and self.replayed.is_set() and not self._error:
+            self._analysis.call_when_written(delete_acceptor_journals)
         self.agents.close()
         self._syslog.close()
         self._api.close()
@@ -238,22 +274,22 @@ class NodeWals:
                 folder.rmdir()
 
 
-def _find_step_end(events: Sequence[Event], first: int) -> int:
+def _find_replay_batch_end(events: Sequence[Event], start_index: int) -> int:
     size_bytes = 0
-    for place in range(first, len(events)):
-        size_bytes += len(events[place][2])
+    for index in range(start_index, len(events)):
+        size_bytes += len(events[index][2])
         if size_bytes >= MAX_STEP_BYTES:
-            return place + 1
+            return index + 1
     return len(events)
 
 
 def _decrypt_envelopes(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[bytes | None]:
-    """The message of each envelope, or None."""
+    """Yield the decrypted message of each envelope, or None if it cannot be decrypted."""
     key = agent_message.derive_channel_key(agent.entry) if agent is not None else None
     for envelope in envelopes:
         try:
             classified = agent_message.classify_envelope(envelope)
             if not isinstance(classified, agent_message.ClearPing):
-                yield agent_message.open_envelope(classified.rest, key).message if key else None
+                yield agent_message.decrypt_envelope(classified.rest, key).message if key else None
         except agent_message.OpenFailure:
             yield None

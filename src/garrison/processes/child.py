@@ -1,4 +1,4 @@
-"""The common part of all child processes: signals, logs, the two streams, and the end."""
+"""Code that all child processes of a node share: signals, logs, the control and event streams, and shutdown."""
 
 from __future__ import annotations
 
@@ -23,23 +23,29 @@ log = logging.getLogger(__name__)
 
 Begin = TypeVar("Begin")
 
-FORCED_END_AFTER_S = 30
-"""Time for a child to end after the hub is gone."""
+ORPHAN_EXIT_TIMEOUT_S = 30
+"""Seconds that a child process has to exit after the main process is gone, before it is killed."""
 
 
 def init_child_process() -> None:
-    """Prepare a child of the hub. It talks on its own two streams, so it closes the general channel."""
+    """Initialize a newly started acceptor or analyzer process.
+
+    The generic channel to the parent is closed, because these processes use their own control and event streams.
+    """
     begin_child().connection.close()
     reduce_gc_frequency()
 
 
 def init_child_logs(home: Home) -> None:
-    """Opens the node's logs."""
+    """Open the node's log files in a child process."""
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
 
 
-class HubChild(ABC, Generic[Begin]):
-    """The life of a child process. `Begin` is the type of the hub's first message."""
+class BaseChildProcess(ABC, Generic[Begin]):
+    """Base class of the acceptor and analyzer processes.
+
+    `Begin` is the type of the first message from the main process.
+    """
 
     link: ControlLink
 
@@ -50,21 +56,23 @@ class HubChild(ABC, Generic[Begin]):
 
     @abstractmethod
     async def run(self) -> None:
-        """Runs from the hub's first message to its last one."""
+        """Run the child process's main loop: wait for the configuration from the main process, then work until the main
+        process orders a stop.
+        """
 
-    async def serve(self, events: asyncio.Protocol) -> None:
-        """Opens both streams, whose descriptors are the arguments of the process, and runs."""
+    async def connect_streams_and_run(self, event_protocol: asyncio.Protocol) -> None:
+        """Open the control and event streams from the file descriptors on the command line, then call `run`."""
         loop = asyncio.get_running_loop()
         await loop.create_unix_connection(lambda: self.link, sock=socket.socket(fileno=int(sys.argv[1])))
-        await loop.create_unix_connection(lambda: events, sock=socket.socket(fileno=int(sys.argv[2])))
+        await loop.create_unix_connection(lambda: event_protocol, sock=socket.socket(fileno=int(sys.argv[2])))
         try:
             await self.run()
         except asyncio.CancelledError:
-            log.debug("The hub ended before its first message.")
+            log.debug("The main process ended before its first message.")
 
-    def _lost(self, why: str) -> None:
-        """Ends the process after its remaining work, because the hub is gone."""
+    def _stop_after_main_process_exit(self, reason: str) -> None:
+        """Make this process finish its remaining work and exit, because the main process is gone."""
         if not self._stop.is_set():
-            signal.alarm(FORCED_END_AFTER_S)
+            signal.alarm(ORPHAN_EXIT_TIMEOUT_S)
         self._stop.set()
         self._begin.cancel()

@@ -1,6 +1,6 @@
 """The event stream between two processes of a node. Batches go in one direction.
 
-    EventSender      collects events, closes a batch by number, size or time, and tells when the stream is full
+    EventSender      collects events, closes a batch by number, size or time, and reports when the stream is full
     EventReceiver    passes on one batch after the other, and stops reading while there is no room
 
 The buffers are bounded: 256 KiB and one batch at the sender, and one read at the receiver.
@@ -19,11 +19,11 @@ from garrison.core.frames import ProcessFrameReader, encode_frame
 from garrison.core.tasks import TaskSet
 from garrison.pipeline.event_batch import MAX_EVENT_BYTES, MAX_EVENTS, Event, encode_events
 
-HIGH_BYTES, LOW_BYTES = 256 << 10, 64 << 10
-"""Unsent data at which the stream is full, and has room again."""
+HIGH_WATER_BYTES, LOW_WATER_BYTES = 256 << 10, 64 << 10
+"""Sizes of unsent data at which the stream counts as full, and as having room again."""
 
-BATCH_WITHIN_S = 0.004
-"""An event waits this long for others."""
+BATCH_LINGER_S = 0.004
+"""Seconds that an event waits for further events before its batch is sent."""
 
 log = logging.getLogger(__name__)
 
@@ -31,8 +31,8 @@ log = logging.getLogger(__name__)
 class EventSender(asyncio.Protocol):
     """Sends events in batches to another process of this node."""
 
-    def __init__(self, lost: Callable[[], None] = lambda: None) -> None:
-        self._lost = lost
+    def __init__(self, on_lost: Callable[[], None] = lambda: None) -> None:
+        self._on_lost = on_lost
         self._transport: asyncio.Transport | None = None
         self._batch: list[Event] = []
         self._bytes = 0
@@ -41,30 +41,30 @@ class EventSender(asyncio.Protocol):
         self._has_room.set()
         self.closed = asyncio.Event()
         self.offered = 0
-        """Number of events since the start."""
+        """Total number of events that were given to this sender."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._transport.set_write_buffer_limits(high=HIGH_BYTES, low=LOW_BYTES)
+        self._transport.set_write_buffer_limits(high=HIGH_WATER_BYTES, low=LOW_WATER_BYTES)
 
     def add(self, event: Event) -> None:
-        """Adds an event to the batch."""
+        """Add an event to the current batch. The batch is sent when it is full, or after BATCH_LINGER_S."""
         self._batch.append(event)
         self._bytes += len(event[1]) + len(event[2])
         self.offered += 1
         if len(self._batch) >= MAX_EVENTS or self._bytes >= MAX_EVENT_BYTES:
             self.flush()
         elif self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(BATCH_WITHIN_S, self.flush)
+            self._timer = asyncio.get_running_loop().call_later(BATCH_LINGER_S, self.flush)
 
-    def pass_on(self, batch: bytes, count: int) -> None:
-        """Sends a batch of another stream unchanged, after the collected events."""
+    def forward_batch(self, batch: bytes, count: int) -> None:
+        """Send an already encoded batch of `count` events unchanged, after flushing the collected events."""
         self.flush()
         self.offered += count
         self._write(batch)
 
     def flush(self) -> None:
-        """Sends the collected events."""
+        """Send the current batch of events now."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -78,16 +78,16 @@ class EventSender(asyncio.Protocol):
 
     @property
     def is_open(self) -> bool:
-        """False once the stream has ended."""
+        """True while the event stream to the other process is connected and not closing."""
         return self._transport is not None and not self._transport.is_closing()
 
     @property
     def has_room(self) -> bool:
-        """False while the stream is full: wait for `wait_for_room` before you add more."""
+        """True if the send buffer can take more events. If it is False, await `wait_for_room` before adding more."""
         return self._has_room.is_set()
 
     async def wait_for_room(self) -> None:
-        """Returns when the stream has room or has ended."""
+        """Wait until the send buffer has room or the stream has ended."""
         await self._has_room.wait()
 
     def pause_writing(self) -> None:
@@ -100,33 +100,35 @@ class EventSender(asyncio.Protocol):
         self._transport = None
         self._has_room.set()
         self.closed.set()
-        self._lost()
+        self._on_lost()
 
     def close(self) -> None:
-        """Sends the remaining events, then ends the stream. `closed` is set when everything was sent."""
+        """Send the remaining events, then close the event stream. `closed` is set once everything has been sent."""
         self.flush()
         if self._transport is not None:
             self._transport.close()
 
 
 class EventReceiver(asyncio.Protocol):
-    """The receiving end."""
+    """Receives batches of events from another process of this node, and stops reading while the consumer has no room."""
 
     def __init__(
         self,
-        take: Callable[[bytes], bool],
-        room: Callable[[], Awaitable[None]],
-        lost: Callable[[], None] = lambda: None,
+        on_batch: Callable[[bytes], bool],
+        wait_for_room: Callable[[], Awaitable[None]],
+        on_lost: Callable[[], None] = lambda: None,
     ) -> None:
-        """`take` gets one batch at a time. When it returns False, it gets the next one after `wait_for_room` has
-        returned."""
-        self._take = take
-        self._room = room
-        self._lost = lost
+        """Create a receiver that calls `on_batch` with one batch at a time.
+
+        If `on_batch` returns False, `wait_for_room` is awaited before the next batch.
+        """
+        self._on_batch = on_batch
+        self._wait_for_room = wait_for_room
+        self._on_lost = on_lost
         self._reader = ProcessFrameReader()
         self._batches: deque[bytes] = deque()
         self._is_busy = False
-        self._is_over = False
+        self._is_disconnected = False
         self._transport: asyncio.Transport | None = None
         self._task_set = TaskSet("inlet")
         self.closed = asyncio.Event()
@@ -145,33 +147,33 @@ class EventReceiver(asyncio.Protocol):
             self._deliver_next_batch()
 
     def _deliver_next_batch(self) -> None:
-        """Passes on one batch. Other work of the event loop runs before the next one."""
+        """Deliver one batch of events to the consumer, and let the event loop run other work before the next batch."""
         self._is_busy = False
         if self._batches:
             try:
-                has_room = self._take(self._batches.popleft())
+                has_room = self._on_batch(self._batches.popleft())
             except PeerError as error:
                 self._abort_stream(error)
                 return
             if not has_room:
                 self._is_busy = True
-                self._pause()
-                self._task_set.start(self._deliver_when_ready(), name="room")
+                self._pause_reading()
+                self._task_set.start(self._deliver_when_consumer_has_room(), name="room")
                 return
         if self._batches:
             self._is_busy = True
-            self._pause()
+            self._pause_reading()
             asyncio.get_running_loop().call_soon(self._deliver_next_batch)
-        elif self._is_over:
+        elif self._is_disconnected:
             self.closed.set()
         elif self._transport is not None:
             self._transport.resume_reading()
 
-    async def _deliver_when_ready(self) -> None:
-        await self._room()
+    async def _deliver_when_consumer_has_room(self) -> None:
+        await self._wait_for_room()
         self._deliver_next_batch()
 
-    def _pause(self) -> None:
+    def _pause_reading(self) -> None:
         if self._transport is not None:
             self._transport.pause_reading()
 
@@ -183,13 +185,13 @@ class EventReceiver(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._transport = None
-        self._is_over = True
+        self._is_disconnected = True
         if not self._is_busy:
             self.closed.set()
-        self._lost()
+        self._on_lost()
 
-    async def end(self) -> None:
-        """Ends the stream at once."""
+    async def abort(self) -> None:
+        """Close the event stream at once, without reading its remaining data."""
         if self._transport is not None:
             self._transport.abort()
-        await self._task_set.end()
+        await self._task_set.cancel_all()

@@ -9,20 +9,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from garrison.config.model import InternalOptions
-from garrison.ingest.listener import RESERVED_FILES, max_agents
+from garrison.ingest.listener import RESERVED_FILES, compute_max_agent_connections
 
-AGENT_BYTES = 12_000
-"""Memory of one connected agent."""
+MEMORY_PER_AGENT_BYTES = 12_000
+"""Estimated memory that a node needs for each connected agent."""
 
-NODE_BYTES = 512 << 20
-"""Memory of a node without agents: ruleset, engine, processes."""
+BASE_MEMORY_BYTES = 512 << 20
+"""Memory that a node needs without agents: for the ruleset, the cluster engine and the processes."""
 
 MAX_ACCEPTORS = 64
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineLimits:
-    """The limits of the machine. `memory_bytes` is 0 when it is unknown."""
+    """The machine's limits on open files, memory and CPU cores. `memory_bytes` is 0 if it is unknown."""
 
     files: int
     memory_bytes: int
@@ -31,7 +31,9 @@ class MachineLimits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessPlan:
-    """The number of child processes and agents. With 0 processes of a kind the hub does their work.
+    """The numbers of child processes that a node starts, and its agent limit.
+
+    If `acceptors` or `analyzers` is 0, the main process does that work itself.
 
     `words` describes the plan for the log.
     """
@@ -44,47 +46,54 @@ class ProcessPlan:
 
 
 def plan_processes(limits: MachineLimits, options: InternalOptions) -> ProcessPlan:
-    """The plan for a node on this machine."""
-    a_process = max_agents(max(64, limits.files - RESERVED_FILES))
-    wanted = options.garrison_max_agents
+    """Calculate the numbers of acceptor and analyzer processes, and the agent limit, from the machine's limits and the
+    options.
+    """
+    agents_per_process = compute_max_agent_connections(max(64, limits.files - RESERVED_FILES))
+    configured_max = options.garrison_max_agents
     acceptors = options.garrison_acceptors
     if acceptors is None:
-        needed = -(-wanted // a_process) if wanted > a_process else 0
+        needed = -(-configured_max // agents_per_process) if configured_max > agents_per_process else 0
         acceptors = min(needed, MAX_ACCEPTORS)
-    by_files = a_process * max(1, acceptors)
+    by_files = agents_per_process * max(1, acceptors)
     by_memory = (
-        max(64, (limits.memory_bytes - NODE_BYTES) // AGENT_BYTES) if limits.memory_bytes else by_files
+        max(64, (limits.memory_bytes - BASE_MEMORY_BYTES) // MEMORY_PER_AGENT_BYTES)
+        if limits.memory_bytes
+        else by_files
     )
     maximum = min(by_files, by_memory)
-    agent_limit = min(maximum, wanted) if wanted else maximum
+    agent_limit = min(maximum, configured_max) if configured_max else maximum
     analyzers = options.garrison_analyzers or 0
     return ProcessPlan(
         acceptors=acceptors,
         analyzers=analyzers,
         max_agents=agent_limit,
-        words=_describe_plan(limits, acceptors, analyzers, agent_limit),
-        warning=_format_limit_warning(wanted, by_files, by_memory),
+        words=_format_process_plan_message(limits, acceptors, analyzers, agent_limit),
+        warning=_format_limit_warning(configured_max, by_files, by_memory),
     )
 
 
-def _describe_plan(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) -> str:
+def _format_process_plan_message(
+    limits: MachineLimits, acceptors: int, analyzers: int, agent_limit: int
+) -> str:
     memory = (
         f"{limits.memory_bytes / (1 << 30):.1f} GiB of memory" if limits.memory_bytes else "unknown memory"
     )
     processes = f"{acceptors} acceptors" if acceptors else "connections in the node's own process"
     analysis = "an analyzer" if analyzers else "analysis in the node's own process"
     return (
-        f"This node can hold {maximum} agents: {limits.files} open files a process, {memory}, {limits.cores} cores; "
+        f"This node can hold {agent_limit} agents: {limits.files} open files a process, {memory}, {limits.cores} cores; "
         f"{processes}, {analysis}."
     )
 
 
-def _format_limit_warning(wanted: int, by_files: int, by_memory: int) -> str:
-    if wanted > by_files:
+def _format_limit_warning(configured_max: int, max_by_files: int, max_by_memory: int) -> str:
+    if configured_max > max_by_files:
         return (
-            f"garrison.max_agents is {wanted}, the limit of open files allows {by_files}: raise it (LimitNOFILE, "
+            f"garrison.max_agents is {configured_max}, the limit of open files allows "
+            f"{max_by_files}: raise it (LimitNOFILE, "
             "ulimit -n), or garrison.acceptors."
         )
-    if wanted > by_memory:
-        return f"garrison.max_agents is {wanted}, the memory of this machine is enough for some {by_memory}."
+    if configured_max > max_by_memory:
+        return f"garrison.max_agents is {configured_max}, the memory of this machine is enough for some {max_by_memory}."
     return ""

@@ -11,15 +11,18 @@ from garrison.processes.limits import MachineLimits
 CGROUP_MEMORY = Path("/sys/fs/cgroup/memory.max")
 
 
-def read_limits() -> MachineLimits:
-    """The current limits. The hard limit of open files counts, because the soft one is raised at the start."""
+def read_machine_limits() -> MachineLimits:
+    """Return the machine's limits on open files, memory and cores.
+
+    The hard limit of open files is used, because the soft limit is raised at startup.
+    """
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     files = hard if hard != resource.RLIM_INFINITY else 1 << 20
     return MachineLimits(files=files, memory_bytes=_read_memory_limit(), cores=len(os.sched_getaffinity(0)))
 
 
 def _read_memory_limit() -> int:
-    """The memory of the machine or of the control group, whichever is smaller."""
+    """Return the physical memory or the cgroup memory limit in bytes, whichever is smaller; 0 if unknown."""
     try:
         physical_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     except (ValueError, OSError):

@@ -8,11 +8,11 @@ from garrison.config.home import Home
 from garrison.core.log import ClusterFormatter, OssecFormatter, add_file_handler, add_stderr_handler
 
 IGNORED_LINE = "returning true from eof_received() has no effect when using ssl"
-"""The event loop logs this harmless line for each TLS connection that the engine closes."""
+"""A harmless log line that the event loop writes for each TLS connection that the cluster engine closes."""
 
 
 def open_logs(home: Home, *, to_terminal: bool) -> None:
-    """Opens `logs/ossec.log` and `logs/cluster.log`, and the terminal when the node runs in the foreground."""
+    """Direct Python logging to `logs/ossec.log` and `logs/cluster.log`. With `to_terminal`, also log to stderr."""
     root = logging.getLogger("garrison")
     cluster = logging.getLogger("garrison.clusterlog")
     root.setLevel(logging.INFO)

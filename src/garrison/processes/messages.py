@@ -1,10 +1,10 @@
 """The messages between the processes of one node. Pure.
 
 Each frame of a stream (see `core.frames`) contains one message in msgpack: an array whose first member names the type.
-`AskChild` and its answer have the same number. Decoding is strict: undeclared types and members are refused.
+`AskChild` and its response have the same number. Decoding is strict: undeclared types and members are refused.
 
-    hub ──▶ child    BeginAcceptor or BeginAnalyzer, then orders, questions and answers
-    child ──▶ hub    Opened or ChildFailed, figures, reports, questions and answers
+    main ──▶ child    BeginAcceptor or BeginAnalyzer, then commands, requests and responses
+    child ──▶ main    ChildReady or ChildFailed, metrics, reports, requests and responses
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
-MAX_UNCHANGED = 500
-"""Agents in one message."""
+MAX_UNCHANGED_AGENTS = 500
+"""Maximum number of agents in one `UnchangedAgents` message."""
 
 Id = Annotated[str, Meta(min_length=1, max_length=8)]
 Text = Annotated[str, Meta(max_length=4096)]
@@ -37,18 +37,20 @@ class Message(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     """A message between two processes."""
 
 
-# -- questions of acceptors, and the hub's answers
+# -- requests from acceptors, and the main process's responses
 
 
 class LookUpAgent(Message, frozen=True):
-    """Find the agent with this id or registered address. Answer: `LookedUpAgent`."""
+    """Request to find the agent with this id or registered address. Response: `LookedUpAgent`."""
 
     identity: Text | None
     address: Text | None
 
 
 class LookedUpAgent(Message, frozen=True):
-    """The agent or None, its last counters, and the checksum of its groups' bundle."""
+    """Response to `LookUpAgent`: the agent (None if unknown), its last message counters, and the checksum of its
+    groups' bundle.
+    """
 
     agent: Agent | None
     pair: Counters | None
@@ -56,65 +58,77 @@ class LookedUpAgent(Message, frozen=True):
 
 
 class Claim(Message, frozen=True):
-    """Let this process serve the agent. Answer: `Claimed`."""
+    """An acceptor's request to become the only process of the node that serves the agent. Response: `Claimed`."""
 
     identity: Id
 
 
 class Claimed(Message, frozen=True):
-    """The result of `AgentClaims.claim`."""
+    """Response to `Claim`. `why_not` is the reason for a refusal, or None if the acceptor may serve the agent."""
 
     why_not: Text | None
 
 
 class MayTake(Message, frozen=True):
-    """Ask whether the agent may connect here. Answer: False while another node has a fresh connection of it."""
+    """Request to check whether the agent may connect to this node.
+
+    Response: False while another node has a fresh connection to the agent.
+    """
 
     identity: Id
 
 
 class AskProbeAnswer(Message, frozen=True):
-    """Ask for the node's answer to a probe, because only the hub has the cluster's key. Answer: bytes."""
+    """Asks the main process to compute the node's reply to a probe, because only the main process has the cluster key.
+
+    Response: the reply as bytes.
+    """
 
     probe: bytes
 
 
-class PingHub(Message, frozen=True):
-    """Ask whether the hub still works. Answer: True."""
+class PingMain(Message, frozen=True):
+    """An acceptor's liveness check of the main process. Response: True."""
 
 
 class AssignDefaultGroup(Message, frozen=True):
-    """Put the agent into `default` unless it has a group. Answer: True."""
+    """Request to put the agent into the group `default` unless it has a group. Response: True."""
 
     identity: Id
 
 
 class ReadBundle(Message, frozen=True):
-    """Read a part of the groups' bundle from `offset` on. Answer: bytes, or None when the bundle has changed."""
+    """Request for a chunk of the groups' configuration bundle, starting at `offset`.
+
+    Response: bytes, or None if the bundle has changed.
+    """
 
     groups: tuple[Text, ...]
     md5: Text
     offset: Count
 
 
-# -- questions of the hub to acceptors
+# -- requests from the main process to acceptors
 
 
 class Release(Message, frozen=True):
-    """Release the agent for another process or node. Answer: as of `AgentHandover.release`."""
+    """Request that an acceptor release the agent, so that another process or node can serve it.
+
+    Response: True if the agent is released.
+    """
 
     identity: Id
 
 
 class SendControl(Message, frozen=True):
-    """Send a control message to the agent. Answer: True when it was sent."""
+    """Request that an acceptor send a control message to the agent. Response: True if it was sent."""
 
     identity: Id
     message: bytes
 
 
 class RequestFromAgent(Message, frozen=True):
-    """Send a request to the agent. Answer: the agent's answer as bytes."""
+    """Request that an acceptor forward a request to the agent. Response: the agent's reply as bytes."""
 
     identity: Id
     target: Text
@@ -122,25 +136,25 @@ class RequestFromAgent(Message, frozen=True):
 
 
 class ReadLastCounters(Message, frozen=True):
-    """Read the agent's last counters. Answer: `LastCounters`."""
+    """Request for the counters of the agent's last message. Response: `LastCounters`."""
 
     identity: Id
 
 
 class LastCounters(Message, frozen=True):
-    """The agent's last counters; None when there are none."""
+    """Response to `ReadLastCounters`: the counters of the agent's last message, or None if there are none."""
 
     pair: Counters | None
 
 
 class ReadTraffic(Message, frozen=True):
-    """Read the numbers of the agent's messages. Answer: `CountedTraffic`."""
+    """Request for the message statistics of the agent's connection. Response: `CountedTraffic`."""
 
     identity: Id
 
 
 class CountedTraffic(Message, frozen=True):
-    """The result of `AgentServer.traffic`."""
+    """Response to `ReadTraffic`: the message statistics of the agent's connection, or None without a connection."""
 
     traffic: AgentTraffic | None
 
@@ -173,34 +187,37 @@ class AgentKeepalive(Message, frozen=True):
 
 
 class UnchangedAgents(Message, frozen=True):
-    """Agents that repeated their last keepalive: (id, session)."""
+    """Reports the agents whose keepalive was the same as their previous one, as (id, session) pairs."""
 
-    rows: Annotated[tuple[tuple[Id, Text], ...], Meta(max_length=MAX_UNCHANGED)]
+    rows: Annotated[tuple[tuple[Id, Text], ...], Meta(max_length=MAX_UNCHANGED_AGENTS)]
 
 
 class AgentStopped(Message, frozen=True):
-    """An agent stopped."""
+    """Reports to the main process that an agent has announced its shutdown."""
 
     identity: Id
     session: Text
 
 
 class AgentLost(Message, frozen=True):
-    """The connection of a running agent ended."""
+    """Reports that an agent's connection ended although the agent did not announce a shutdown."""
 
     identity: Id
     session: Text
 
 
 class AgentSentAway(Message, frozen=True):
-    """The connection of an agent that was asked to move ended."""
+    """Reports the disconnection of an agent that was asked to move to another node."""
 
     identity: Id
     session: Text
 
 
 class AgentLeft(Message, frozen=True):
-    """The agent has no connection in this process now. `offered` counts the events sent since the start."""
+    """Reports that the agent is no longer connected to this acceptor.
+
+    `offered` counts the events that the acceptor has sent since its start.
+    """
 
     identity: Id
     pair: Counters | None
@@ -209,7 +226,7 @@ class AgentLeft(Message, frozen=True):
 
 
 class ChildReady(Message, frozen=True):
-    """The process is ready, or its ports are closed."""
+    """Reports that a child process is ready (`is_open` is True), or that its ports are closed."""
 
     is_open: bool
 
@@ -221,7 +238,7 @@ class ChildFailed(Message, frozen=True):
 
 
 class AcceptorFigures(Message, frozen=True):
-    """The state of an acceptor. `delayed`, `offered` and `dropped` count since its start."""
+    """The periodic metrics of an acceptor process. `delayed`, `offered` and `dropped` are totals since its start."""
 
     max_agents: Count
     waiting: Count
@@ -232,11 +249,11 @@ class AcceptorFigures(Message, frozen=True):
     report: IntakeReport = IntakeReport()
 
 
-# -- orders for acceptors
+# -- commands for acceptors
 
 
 class BeginAcceptor(Message, frozen=True):
-    """The first message to an acceptor. Acceptors are numbered from 0."""
+    """The first message to an acceptor process, with its configuration. Acceptors are numbered from 0."""
 
     number: Annotated[int, Meta(ge=0, le=63)]
     name: Text
@@ -244,73 +261,80 @@ class BeginAcceptor(Message, frozen=True):
     remote: RemoteConfig
     options: InternalOptions
     shut: tuple[Text, ...]
-    """The reasons why no new agents are taken. The reasons in `handed_over` also hand over connected agents."""
+    """The reasons why new agents are refused. For the reasons in `handed_over`, connected agents are also sent to other
+    nodes.
+    """
     handed_over: tuple[Text, ...]
     eps: EpsLimit = EpsLimit()
     acceptors: Count = 1
-    """Each acceptor has an equal share of the limit `eps`."""
+    """Number of the node's acceptors. Each gets an equal share of the events-per-second limit `eps`."""
 
 
 class HandOver(Message, frozen=True):
-    """Call `AgentServer.hand_over`."""
+    """Command for an acceptor to refuse new agents and send its connected agents to other nodes."""
 
     reason: Text
 
 
 class RefuseNewAgents(Message, frozen=True):
-    """Call `AgentServer.refuse_new_agents`."""
+    """Command for an acceptor to refuse new agents and keep the connected ones."""
 
     reason: Text
 
 
 class TakeAgents(Message, frozen=True):
-    """Call `AgentServer.take_agents`."""
+    """Command for an acceptor to withdraw one reason for refusing agents.
+
+    It accepts agents again when no reason is left.
+    """
 
     reason: Text
 
 
 class MoveAgents(Message, frozen=True):
-    """Call `AgentServer.move`."""
+    """Command for an acceptor to move an agent to another node, by refusing it for `refused_for_s` seconds."""
 
     identity: Id
     refused_for_s: float
 
 
 class AgentChanged(Message, frozen=True):
-    """The agent has a new record in the registry."""
+    """Notifies an acceptor that an agent's record in the registry has changed, and carries the new record."""
 
     agent: Agent
 
 
 class RepeatKeepalive(Message, frozen=True):
-    """Report the agent's next keepalive as a whole."""
+    """Command for an acceptor to report the agent's next keepalive in full, even if it is unchanged."""
 
     identity: Id
 
 
 class ServedElsewhere(Message, frozen=True):
-    """Call `AgentServer.served_elsewhere`."""
+    """Notifies an acceptor that another node now serves the agent."""
 
     identity: Id
     node: Text
 
 
 class BundleChanged(Message, frozen=True):
-    """The groups' bundle has this checksum now; None when there is no bundle."""
+    """Notifies an acceptor of the new checksum of the groups' configuration bundle; `md5` is None if there is no
+    bundle.
+    """
 
     groups: tuple[Text, ...]
     md5: Text | None
 
 
 class EndChild(Message, frozen=True):
-    """Finish the work in progress and end."""
+    """Command for a child process to finish its work in progress and exit."""
 
 
 # -- the analyzer
 
 
 class BeginAnalyzer(Message, frozen=True):
-    """The first message to an analyzer."""
+    """The first message to an analyzer process, with its configuration."""
 
     home: Text
     host_name: Text
@@ -318,7 +342,7 @@ class BeginAnalyzer(Message, frozen=True):
 
 
 class Reload(Message, frozen=True):
-    """Load the ruleset again with this configuration. Answer: `Reloaded`."""
+    """Request that the analyzer reload the ruleset with this configuration. Response: `Reloaded`."""
 
     config: ManagerConfig
 
@@ -330,7 +354,7 @@ class Reloaded(Message, frozen=True):
 
 
 class AgentDescription(Message, frozen=True):
-    """The facts about an agent that its alerts contain."""
+    """An agent's address and labels, which the analyzer puts into alerts."""
 
     identity: Id
     address: str | None
@@ -338,19 +362,19 @@ class AgentDescription(Message, frozen=True):
 
 
 class AgentRemoved(Message, frozen=True):
-    """The agent was removed."""
+    """Notifies the analyzer that an agent was removed from the registry."""
 
     identity: Id
 
 
 class ResponseOrdered(Message, frozen=True):
-    """Carry out this active response, which a rule ordered."""
+    """Asks the main process to execute an active response that a rule triggered."""
 
     order: ResponseOrder
 
 
 class RequestResults(Message, frozen=True):
-    """Ask the agent for all results of a policy of its configuration assessment."""
+    """Asks the main process to request all results of one SCA (configuration assessment) policy from the agent."""
 
     agent: Id
     policy: Annotated[str, Meta(max_length=128)]
@@ -358,7 +382,10 @@ class RequestResults(Message, frozen=True):
 
 
 class AnalyzerFigures(Message, frozen=True):
-    """The state of the analyzer. It counts since its start. `written` counts the events whose results are in files."""
+    """The periodic metrics of the analyzer process, counted since its start.
+
+    `written` counts the events whose results are in files.
+    """
 
     received: Count
     written: Count
@@ -380,23 +407,27 @@ class AnalyzerFigures(Message, frozen=True):
 
 
 class WatchAlerts(Message, frozen=True):
-    """Copy alerts of at least this level to the hub from now on; None stops."""
+    """Command for the analyzer to copy alerts of at least `min_level` to the main process. None stops the copies."""
 
     min_level: Annotated[int, Meta(ge=0, le=99)] | None
 
 
 class Alerts(Message, frozen=True):
-    """Copies of written alerts."""
+    """Copies of written alerts, which the analyzer sends to the main process for live streams."""
 
     batch: AlertBatch
 
 
 class TakeAllEvents(Message, frozen=True):
-    """The node ends: accept all events in progress, also when the outputs are full."""
+    """Command for the analyzer to accept all events in progress even if its outputs are full, because the node is
+    stopping.
+    """
 
 
 class EventsWritten(Message, frozen=True):
-    """The first `count` events of the process's stream are analyzed, and their records are in files."""
+    """Confirms that the first `count` events of a child process's event stream are analyzed, and that their alerts and
+    archives are written to files.
+    """
 
     count: Count
 
@@ -408,7 +439,7 @@ Request = (
     | Claim
     | MayTake
     | AskProbeAnswer
-    | PingHub
+    | PingMain
     | AssignDefaultGroup
     | ReadBundle
     | Release
@@ -422,21 +453,21 @@ Value = LookedUpAgent | Claimed | LastCounters | CountedTraffic | Reloaded | boo
 
 
 class AskChild(Message, frozen=True):
-    """A question. `ChildAnswer` or `NoAnswer` with the same number follows."""
+    """The envelope of a request to the other process. A `ChildAnswer` or `NoAnswer` with the same number follows."""
 
     number: Count
     question: Request
 
 
 class ChildAnswer(Message, frozen=True):
-    """The answer to a question."""
+    """The envelope of the response to the request with the same number."""
 
     number: Count
     value: Value
 
 
 class NoAnswer(Message, frozen=True):
-    """The question cannot be answered. `reason` is for the log."""
+    """Reports that the request with this number failed. `reason` is for the log."""
 
     number: Count
     reason: Text
@@ -485,14 +516,17 @@ def encode_message(message: Message) -> bytes:
     return _encode(message)
 
 
-def message_decoder(union: Any) -> Callable[[bytes], Any]:
-    """Returns a function that decodes messages of one of the unions above; it raises `PeerError` for other data."""
+def make_message_decoder(union: Any) -> Callable[[bytes], Any]:
+    """Return a function that decodes a frame into a message of one of the types in `union`.
+
+    That function raises `PeerError` for other data.
+    """
     decode = _DECODERS[union]
 
-    def decoded(content: bytes) -> Any:
+    def decode_message(content: bytes) -> Any:
         try:
             return decode(content)
         except (msgspec.MsgspecError, RecursionError, ValueError) as error:
             raise PeerError(f"not a message between processes: {error}") from error
 
-    return decoded
+    return decode_message

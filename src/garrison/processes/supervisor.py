@@ -1,9 +1,10 @@
-"""Keeps one child process of the hub running. A process that ends by itself is restarted with backoff.
+"""Keeps one child process of the main process running. A child that exits by itself is restarted with backoff.
 
-    hub ◀══ control ══▶ child     a Unix stream
-    hub ◀══ events ════ child     a Unix stream; an analyzer receives events instead
+    main ◀══ control ══▶ child     a Unix stream
+    main ◀══ events ════ child     a Unix stream; an analyzer receives events instead
 
-A child sees the end of the hub at the end of its control stream. The kernel ends an acceptor together with the hub.
+A child notices the exit of the main process when its control stream closes. The kernel ends an acceptor together with
+the main process.
 """
 
 from __future__ import annotations
@@ -20,37 +21,43 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.process import ChildProcess, describe_exit_code, spawn
-from garrison.core.tasks import Backoff, Stop, first_of, pause, start
-from garrison.processes.control_link import Answering, ControlLink
+from garrison.core.tasks import Backoff, Stop, sleep_or_stop, start_task, wait_for_first
+from garrison.processes.control_link import ControlLink, RequestHandler
 from garrison.processes.messages import ChildFailed, EndChild, Message
 
-END_WITHIN_S = 25.0
-"""An acceptor reads the remaining data of its agents first."""
+EXIT_TIMEOUT_S = 25.0
+"""Seconds that a child has to exit before it is killed. An acceptor first reads the remaining data of its agents."""
 
-LATE_S = 5.0
-"""A hub that was blocked for this time has not read its children's messages."""
+STALL_THRESHOLD_S = 5.0
+"""If the main process itself is blocked for this long, it restarts the timer that detects a silent child.
 
-SILENT_FOR_S = 30.0
-"""A child that sends nothing for this time is killed, because it sends figures twice a second."""
+The child's messages may simply be unread.
+"""
 
-STEADY_AFTER_S = 60.0
-"""After this time the backoff begins again."""
+MAX_SILENCE_S = 30.0
+"""A child that sends nothing for this many seconds is killed. A working child sends metrics twice a second."""
+
+BACKOFF_RESET_AFTER_S = 60.0
+"""The restart backoff is reset once a child has run for this many seconds."""
 
 log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChildRole:
-    """The kind of a child. A new interpreter runs `module` with the numbers of its two descriptors."""
+    """Describes a kind of child process.
+
+    A new interpreter runs `module`, with the two stream descriptors as its arguments.
+    """
 
     name: str
     module: str
     message_union: Any
-    dies_with_hub: bool = True
+    dies_with_parent: bool = True
 
 
-class Child:
-    """The process and its streams."""
+class ChildSupervisor:
+    """Starts one child process with its control and event streams, and restarts it when it exits or hangs."""
 
     def __init__(
         self,
@@ -58,30 +65,32 @@ class Child:
         clock: Clock,
         entropy: Entropy,
         *,
-        begin: Callable[[], Message],
-        receive: Callable[[Message], None],
-        answer: Answering,
-        events: Callable[[], asyncio.BaseProtocol],
-        ended: Callable[[str], None],
+        make_first_message: Callable[[], Message],
+        on_message: Callable[[Message], None],
+        on_request: RequestHandler,
+        make_event_protocol: Callable[[], asyncio.BaseProtocol],
+        on_exit: Callable[[str], None],
     ) -> None:
-        """`begin` makes the first message, and `events` makes the hub's end of a new event stream.
+        """Create the supervisor without starting a process.
 
-        `receive` gets the child's messages. `ended` gets the reason when a process ended by itself.
+        `make_event_protocol` creates the main process's end of each new event stream.
+
+        `on_message` gets the child's messages. `on_exit` gets the reason when a process ended by itself.
         """
         self.role = role
         self._clock = clock
         self._backoff = Backoff(entropy, first_s=0.2, max_s=10.0)
-        self._begin = begin
-        self._on_message = receive
-        self._answer = answer
-        self._events = events
-        self._ended = ended
+        self._make_first_message = make_first_message
+        self._on_message = on_message
+        self._on_request = on_request
+        self._make_event_protocol = make_event_protocol
+        self._on_exit = on_exit
         self._last_message_at = 0.0
         self._process: ChildProcess | None = None
         self.link: ControlLink | None = None
         self.starts = 0
         self.failure = ""
-        """The fault of the configuration with which the child cannot work."""
+        """The fatal configuration error that the child process reported, or "" if there is none."""
 
     @property
     def pid(self) -> int | None:
@@ -89,13 +98,18 @@ class Child:
         return self._process.pid if self._process is not None else None
 
     def send(self, message: Message) -> None:
-        """Sends a message. It is dropped while the child is away, because a new process gets the current state."""
+        """Send a message to the child process.
+
+        The message is dropped while the child is down, because a restarted child gets the current state anyway.
+        """
         if self.link is not None:
             self.link.send(message)
 
     async def run(self, stop: Stop) -> None:
-        """Keeps the child running until `stop`, then ends it. `ConfigError` when it cannot work with its
-        configuration."""
+        """Keep the child process running until `stop`, then end it.
+
+        Raises `ConfigError` if the child rejects its configuration.
+        """
         while not stop.is_set():
             began = self._clock.monotonic()
             try:
@@ -103,68 +117,74 @@ class Child:
             except OSError as error:
                 log.error("%s cannot be started: %s", self.role.name.capitalize(), error.strerror or error)
             if self.failure:
-                fault = Diagnostic(path=self.role.name, line=0, found=self.failure, expected="")
-                raise ConfigError([fault])
+                diagnostic = Diagnostic(path=self.role.name, line=0, found=self.failure, expected="")
+                raise ConfigError([diagnostic])
             if stop.is_set():
                 return
-            if self._clock.monotonic() - began > STEADY_AFTER_S:
+            if self._clock.monotonic() - began > BACKOFF_RESET_AFTER_S:
                 self._backoff.reset()
-            await pause(self._clock, self._backoff.next_s(), stop)
+            await sleep_or_stop(self._clock, self._backoff.next_delay_s(), stop)
 
     async def _run_one_process(self, stop: Stop) -> None:
-        """Runs one process from its start to its end."""
-        control, control_there = socket.socketpair()
+        """Spawn the child process, connect its streams, and wait until it exits."""
+        control, child_control = socket.socketpair()
         try:
-            events, events_there = socket.socketpair()
+            events, child_events = socket.socketpair()
         except OSError:
             control.close()
-            control_there.close()
+            child_control.close()
             raise
         try:
             self._process = process = await spawn(
                 self.role.module,
-                sockets=(control_there, events_there),
-                outlives_parent=not self.role.dies_with_hub,
+                sockets=(child_control, child_events),
+                outlives_parent=not self.role.dies_with_parent,
             )
         except BaseException:
             control.close()
             events.close()
             raise
         finally:
-            control_there.close()
-            events_there.close()
+            child_control.close()
+            child_events.close()
         self.starts += 1
         self._last_message_at = self._clock.monotonic()
         loop = asyncio.get_running_loop()
-        link = ControlLink(self.role.message_union, self._handle_message, self._answer, lambda why: None)
+        link = ControlLink(
+            self.role.message_union, self._dispatch_child_message, self._on_request, lambda why: None
+        )
         await loop.create_unix_connection(lambda: link, sock=control)
-        await loop.create_unix_connection(self._events, sock=events)
+        await loop.create_unix_connection(self._make_event_protocol, sock=events)
         self.link = link
-        link.send(self._begin())
-        code = await self._watch_process(process, link, stop)
+        link.send(self._make_first_message())
+        code = await self._monitor_child_until_exit(process, link, stop)
         self.link, self._process = None, None
         if not stop.is_set() and not self.failure:
-            self._ended(describe_exit_code(code))
-        await link.end()
+            self._on_exit(describe_exit_code(code))
+        await link.abort()
 
-    def _handle_message(self, message: Message) -> None:
+    def _dispatch_child_message(self, message: Message) -> None:
         self._last_message_at = self._clock.monotonic()
         if isinstance(message, ChildFailed):
             self.failure = message.reason
             return
         self._on_message(message)
 
-    async def _watch_process(self, process: ChildProcess, link: ControlLink, stop: Stop) -> int:
-        """Return the return code of the process. Ends it when it is silent, when its stream is cut, or at `stop`."""
-        gone = start(process.wait(), name=f"{self.role.name}.gone")
+    async def _monitor_child_until_exit(self, process: ChildProcess, link: ControlLink, stop: Stop) -> int:
+        """Wait for the child process to exit, and return its exit code.
+
+        The child is terminated if it sends nothing for MAX_SILENCE_S, if its control stream closes, or when `stop` is
+        set.
+        """
+        exited = start_task(process.wait(), name=f"{self.role.name}.gone")
         try:
-            while not (gone.done() or stop.is_set() or link.closed.is_set()):
+            while not (exited.done() or stop.is_set() or link.closed.is_set()):
                 checked_at = self._clock.monotonic()
-                await first_of(gone, stop.wait(), link.closed.wait(), asyncio.sleep(1.0))
-                if self._clock.monotonic() - checked_at > LATE_S:
+                await wait_for_first(exited, stop.wait(), link.closed.wait(), asyncio.sleep(1.0))
+                if self._clock.monotonic() - checked_at > STALL_THRESHOLD_S:
                     self._last_message_at = self._clock.monotonic()  # its messages are not read yet
                 silent_s = self._clock.monotonic() - self._last_message_at
-                if silent_s > SILENT_FOR_S and not gone.done():
+                if silent_s > MAX_SILENCE_S and not exited.done():
                     log.error(
                         "%s (pid %d) has sent nothing for %d s: it is killed.",
                         self.role.name,
@@ -175,18 +195,21 @@ class Child:
                     break
             if stop.is_set():
                 link.send(EndChild())
-            return await process.wait(kill_after_s=END_WITHIN_S)
+            return await process.wait(kill_after_s=EXIT_TIMEOUT_S)
         finally:
-            await process.end()
-            await asyncio.gather(gone, return_exceptions=True)
+            await process.shut_down()
+            await asyncio.gather(exited, return_exceptions=True)
 
 
-async def run_together(children: list[Child], stop: Stop) -> None:
-    """Keeps all children running until `stop`. The first one with a fault in its configuration ends the others."""
+async def supervise_children(children: list[ChildSupervisor], stop: Stop) -> None:
+    """Keep all child processes running until `stop`.
+
+    If one reports a configuration error, stop the others and raise that error.
+    """
     ending_all = Stop()
-    tasks = [start(child.run(ending_all), name=child.role.name) for child in children]
+    tasks = [start_task(child.run(ending_all), name=child.role.name) for child in children]
     try:
-        await first_of(*tasks, stop.wait())
+        await wait_for_first(*tasks, stop.wait())
     finally:
         ending_all.set()
         done = await asyncio.gather(*tasks, return_exceptions=True)

@@ -3,5 +3,5 @@
     text ──syntax──▶ Condition ──checks──▶ Check ──evaluator──▶ a test for items in memory
                                                  └─sql────────▶ a condition for SQLite or DuckDB
 
-`checks` alone decides what a clause means. The evaluator and the SQL builder only carry that out, so they agree.
+`checks` alone decides what a clause means. The evaluator and the SQL builder only apply that decision, so they agree.
 """

@@ -1,4 +1,7 @@
-"""The meaning of a clause, from its dialect and the type of its field. Pure. Source: docs/protocol/http-api.md 1.7."""
+"""Compiles a query clause into a typed comparison, according to the dialect and the field's type.
+
+Pure. Source: docs/protocol/http-api.md 1.7.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ _IPV4 = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 
 
 class DateError(QueryError):
-    """The value is no date."""
+    """A value in a query is not a valid date."""
 
 
 class FieldKind(Enum):
@@ -34,13 +37,19 @@ class FieldKind(Enum):
     DATE = "date"
     VERSION = "version"
     MANY = "many"
-    """Several texts without an order."""
+    """A field with several strings, which cannot be compared with `<` or `>`."""
     ANY = "any"
-    """A member of a JSON record. It is ordered as a number when the query has a number, else as a text."""
+    """A field of a JSON record whose type is unknown.
+
+    It is compared as a number if the query's value is a number, and otherwise as text.
+    """
 
 
 class Reading(Enum):
-    """The form in which a check reads a value. A value without this form fails the check."""
+    """The form to which a field's value is converted before the comparison.
+
+    A value that cannot be converted fails the check.
+    """
 
     LOWER_CASE = auto()
     DATE_TEXT = auto()
@@ -53,17 +62,23 @@ class Reading(Enum):
 
 
 class Quantifier(Enum):
-    """How many values of a field must pass. A field has no value, one, or a list."""
+    """Specifies how many of a field's values must pass a comparison.
+
+    A field may have no value, one value, or a list of values.
+    """
 
     SOME = auto()
     NONE = auto()
     NONE_OF_SOME = auto()
-    """The field has a value, and none passes."""
+    """The field has at least one value, and none of its values passes the comparison."""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A value passes when `value op wanted` is true for one of `wanted`. `op` is that of a clause, or `exists`."""
+    """A compiled query clause: a value passes if `value op x` is true for some `x` in `wanted`.
+
+    `op` is a clause's operator, or `exists`.
+    """
 
     quantifier: Quantifier
     op: str
@@ -71,10 +86,10 @@ class Check:
     wanted: tuple[Any, ...]
 
 
-def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | None) -> Check:
-    """Return the check of a clause. Raises `QueryError`.
+def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, current_time: datetime | None) -> Check:
+    """Compile a `field op value` clause into a `Check` for a field of this type. Raises `QueryError`.
 
-    `at` is the present time for spans such as `7d`; without it they are refused.
+    Relative times such as `7d` count back from `current_time`; if that is None, they are refused.
     """
     op, value, quantifier = str(clause.op), clause.value, Quantifier.SOME
     if op == "!=":
@@ -93,7 +108,7 @@ def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, at: dateti
         op = "in"  # an IPv6 address has many spellings, also in the lists of 4.x
     if op == "=" or op in _REVERSED:
         if kind is FieldKind.DATE:
-            op, seconds = _date_comparison(op, value, dialect, at)
+            op, seconds = _parse_date_comparison(op, value, dialect, current_time)
             return Check(quantifier, op, Reading.SECONDS, (seconds,))
         if kind is FieldKind.MANY and op != "=":
             raise OperatorError(f"'{op}' cannot be used with {clause.field}, which has several values")
@@ -104,13 +119,16 @@ def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, at: dateti
                 return Check(quantifier, op, Reading.NUMBER, (number,))
             if kind is FieldKind.NUMBER and dialect.is_extended:
                 raise QueryError(f"{clause.field} is a number, and '{value[:60]}' is not")
-    wanted = value_spellings(value, op) if dialect.is_extended else (value,)
+    spellings = list_alternative_spellings(value, op) if dialect.is_extended else (value,)
     reading = Reading.DATE_TEXT if kind is FieldKind.DATE else Reading.LOWER_CASE
-    return Check(quantifier, op, reading, tuple(text.lower() for text in wanted))
+    return Check(quantifier, op, reading, tuple(text.lower() for text in spellings))
 
 
-def value_spellings(value: str, op: str) -> tuple[str, ...]:
-    """Return the forms of a value in records. Windows events double each backslash, and map IPv4 addresses to IPv6."""
+def list_alternative_spellings(value: str, op: str) -> tuple[str, ...]:
+    """Return all forms in which a query value may appear in alerts or events.
+
+    Windows events double each backslash, and write IPv4 addresses as IPv4-mapped IPv6 addresses.
+    """
     if op == "=" and _IPV4.fullmatch(value):
         return value, MAPPED_PREFIX + value
     backslash = "\\\\" if op == "like" else "\\"
@@ -119,19 +137,25 @@ def value_spellings(value: str, op: str) -> tuple[str, ...]:
     return (value,)
 
 
-def pattern_parts(pattern: str, literal: Callable[[str], str], any_character: str) -> list[str]:
-    """Return the parts between the stars of a `like` pattern, translated into another language of patterns."""
+def split_like_pattern(pattern: str, escape_literal: Callable[[str], str], any_character: str) -> list[str]:
+    """Split a wildcard pattern at each `*`, and return the parts in another pattern syntax, such as SQL LIKE.
+
+    `escape_literal` escapes each literal character, and `any_character` replaces each `?`.
+    """
     parts = [""]
     for token in re.findall(r"\\?.", pattern, re.DOTALL):
         if token == "*":
             parts.append("")
         else:
-            parts[-1] += any_character if token == "?" else literal(token[-1])
+            parts[-1] += any_character if token == "?" else escape_literal(token[-1])
     return parts
 
 
 def parse_number(text: str) -> float | None:
-    """Return the decimal number in `text`; None for any other text. Whole numbers of 64 bits, like inodes, stay exact."""
+    """Parse `text` as a decimal number, or return None if it is not one.
+
+    Integers that fit in 64 bits, such as inodes, are returned as exact ints.
+    """
     if not _NUMBER.fullmatch(text):
         return None
     return int(text) if "." not in text and abs(int(text)) < 1 << 63 else float(text)
@@ -139,26 +163,37 @@ def parse_number(text: str) -> float | None:
 
 @lru_cache(maxsize=4096)
 def parse_version(text: str) -> tuple[int, ...] | None:
-    """Return the number parts of `4.14.7`, `v4.14.7` or `Wazuh v4.14.7`; None when there are none."""
+    """Return the numeric components of a version such as `4.14.7`, `v4.14.7` or `Wazuh v4.14.7`.
+
+    Return None if the text has none.
+    """
     match = re.search(r"([0-9]{1,9})(?:\.([0-9]{1,9}))?(?:\.([0-9]{1,9}))?", text)
     return None if match is None else tuple(int(part) for part in match.groups() if part is not None)
 
 
 def parse_unix_time(text: str) -> float | None:
-    """Return the Unix time of an ISO time or date, which is in UTC unless it has a zone; None for any other text."""
-    at = parse_iso_time(text)
-    return at.timestamp() if at else None
+    """Parse an ISO 8601 date or time into Unix seconds, or return None if the text is invalid.
+
+    A time without a zone is read as UTC.
+    """
+    moment = parse_iso_time(text)
+    return moment.timestamp() if moment else None
 
 
-def _date_comparison(op: str, value: str, dialect: Dialect, at: datetime | None) -> tuple[str, float]:
-    """Return the operator and the Unix time. `<1d` means "less than a day ago", so a later time."""
-    if at is not None and dialect.is_extended and value == "now":
-        return op, at.timestamp()
-    if at is not None and (dialect.is_extended or _STOCK_DURATION.fullmatch(value)):
+def _parse_date_comparison(
+    op: str, value: str, dialect: Dialect, current_time: datetime | None
+) -> tuple[str, float]:
+    """Convert a comparison with a date or a duration into an operator and a Unix time.
+
+    `<1d` means "less than a day ago", so its operator becomes `>` for the Unix time.
+    """
+    if current_time is not None and dialect.is_extended and value == "now":
+        return op, current_time.timestamp()
+    if current_time is not None and (dialect.is_extended or _STOCK_DURATION.fullmatch(value)):
         with suppress(ValueError):
-            return _REVERSED.get(op, op), at.timestamp() - parse_duration(value)
+            return _REVERSED.get(op, op), current_time.timestamp() - parse_duration(value)
     if (seconds := parse_unix_time(value)) is None:
-        span = "" if at is None else ", 7d"
+        span = "" if current_time is None else ", 7d"
         raise DateError(f"'{value[:40]}' is not a date; write 2026-03-01{span} or 2026-03-01T08:15:30Z")
     return op, seconds
 
@@ -167,8 +202,8 @@ _RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE}
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
-def compile_record_clause(clause: Clause) -> Check:
-    """Return the check of a clause about alerts or events. Raises `QueryError`."""
+def compile_alert_query_clause(clause: Clause) -> Check:
+    """Compile a clause of a query about alerts or events into a `Check`. Raises `QueryError`."""
     is_equality = clause.op in ("=", "!=") and clause.value != "null"
     if is_equality and clause.field == "timestamp" and _DAY.fullmatch(clause.value):
         raise DateError(f"a day is no moment; write timestamp>={clause.value} AND timestamp<THE_NEXT_DAY")
@@ -181,5 +216,5 @@ def compile_record_clause(clause: Clause) -> Check:
 
 
 def parse_record_query(text: str) -> Condition:
-    """Return the tree of a query about alerts or events. Raises `QueryError`."""
-    return parse_query(text, SEARCH, compile_record_clause)
+    """Parse a query about alerts or events into its syntax tree. Raises `QueryError`."""
+    return parse_query(text, SEARCH, compile_alert_query_clause)

@@ -18,14 +18,14 @@ from garrison.query.checks import (
     parse_number,
     parse_unix_time,
     parse_version,
-    pattern_parts,
+    split_like_pattern,
 )
 from garrison.query.networks import is_in_network
 from garrison.query.syntax import AndCondition, Clause, Condition, OrCondition
 
-Test = Callable[[Any], bool]
+Predicate = Callable[[Any], bool]
 Getter = Callable[[str], Callable[[Any], Any]]
-"""Returns, once for all items, the function that reads a field of an item."""
+"""A function that takes a field's name and returns a function that reads that field from an item."""
 
 _COMPARISONS: dict[str, Callable[[Any, Any], Any]] = {
     "=": operator.eq,
@@ -39,58 +39,69 @@ _COMPARISONS: dict[str, Callable[[Any, Any], Any]] = {
 }
 
 
-def make_item_predicate(condition: Condition, check_of: Callable[[Clause], Check], getter: Getter) -> Test:
-    """Return a test for whole items. Errors of `check_of` are raised at once."""
+def make_item_predicate(
+    condition: Condition, clause_compiler: Callable[[Clause], Check], make_field_getter: Getter
+) -> Predicate:
+    """Return a predicate that is True for the items that match the query.
+
+    All clauses are compiled during this call, so errors of `clause_compiler` are raised here.
+    """
     if isinstance(condition, Clause):
-        test, get = make_value_predicate(check_of(condition)), getter(condition.field)
+        test, get = make_value_predicate(clause_compiler(condition)), make_field_getter(condition.field)
         return lambda item: test(get(item))
-    tests = [make_item_predicate(part, check_of, getter) for part in condition.parts]
+    tests = [make_item_predicate(part, clause_compiler, make_field_getter) for part in condition.parts]
     if isinstance(condition, AndCondition):
         return lambda item: all(test(item) for test in tests)
     is_wanted = isinstance(condition, OrCondition)
     return lambda item: any(test(item) for test in tests) is is_wanted
 
 
-def make_value_predicate(check: Check) -> Test:
-    """Return a test for the value of one field."""
-    read, comparisons = _READERS[check.reading], [_make_comparison(check, wanted) for wanted in check.wanted]
-    is_wanted, if_missing = check.quantifier is Quantifier.SOME, check.quantifier is Quantifier.NONE
+def make_value_predicate(compiled_clause: Check) -> Predicate:
+    """Return a predicate that applies a compiled clause to the value of one field."""
+    read, comparisons = (
+        _READERS[compiled_clause.reading],
+        [_make_comparison(compiled_clause, wanted) for wanted in compiled_clause.wanted],
+    )
+    is_wanted, if_missing = (
+        compiled_clause.quantifier is Quantifier.SOME,
+        compiled_clause.quantifier is Quantifier.NONE,
+    )
 
-    def passes(element: Any) -> bool:
+    def element_matches(element: Any) -> bool:
         if (form := read(element)) is not None:
             for holds in comparisons:
                 if holds(form):
                     return True
         return False
 
-    def test(value: Any) -> bool:
+    def value_matches(value: Any) -> bool:
         if isinstance(value, list | tuple):
-            return any(map(passes, value)) is is_wanted if value else if_missing
-        return if_missing if value is None else passes(value) is is_wanted
+            return any(map(element_matches, value)) is is_wanted if value else if_missing
+        return if_missing if value is None else element_matches(value) is is_wanted
 
-    return test
+    return value_matches
 
 
-def _make_comparison(check: Check, wanted: Any) -> Callable[[Any], Any]:
-    if check.op == "like":
-        first, *rest = pattern_parts(wanted, re.escape, ".")
+def _make_comparison(compiled_clause: Check, operand: Any) -> Callable[[Any], Any]:
+    if compiled_clause.op == "like":
+        first, *rest = split_like_pattern(operand, re.escape, ".")
         # Atomic groups keep the time linear in the number of stars.
         tail = "".join(f"(?>.*?{part})" for part in rest[:-1]) + "".join(f".*{part}" for part in rest[-1:])
         return re.compile(first + tail, re.DOTALL).fullmatch
-    holds = _COMPARISONS[check.op]
-    if check.reading is Reading.NUMBER_OR_TEXT and (limit := parse_number(wanted)) is not None:
+    compare = _COMPARISONS[compiled_clause.op]
+    if compiled_clause.reading is Reading.NUMBER_OR_TEXT and (limit := parse_number(operand)) is not None:
         return lambda text: (
-            holds(text, wanted) if (number := parse_number(text)) is None else holds(number, limit)
+            compare(text, operand) if (number := parse_number(text)) is None else compare(number, limit)
         )
-    return lambda form: holds(form, wanted)
+    return lambda form: compare(form, operand)
 
 
-def plain_text(value: Any) -> str:
-    """Return a value as people write it in a query."""
+def format_query_value(value: Any) -> str:
+    """Format a value as it is written in a query, with booleans in lower case."""
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _format_date(value: Any) -> str:
+def _format_lowercase_iso_date(value: Any) -> str:
     if isinstance(value, float):
         return datetime.fromtimestamp(value, UTC).strftime("%Y-%m-%dt%H:%M:%S+00:00")
     return str(value).lower()
@@ -98,9 +109,9 @@ def _format_date(value: Any) -> str:
 
 _READERS: dict[Reading, Callable[[Any], Any]] = {
     Reading.LOWER_CASE: lambda value: str(value).lower(),
-    Reading.DATE_TEXT: _format_date,
-    Reading.EXACT_TEXT: plain_text,
-    Reading.NUMBER_OR_TEXT: plain_text,
+    Reading.DATE_TEXT: _format_lowercase_iso_date,
+    Reading.EXACT_TEXT: format_query_value,
+    Reading.NUMBER_OR_TEXT: format_query_value,
     Reading.NUMBER: lambda value: parse_number(str(value)),
     Reading.SECONDS: lambda value: value if isinstance(value, float) else parse_unix_time(str(value)),
     Reading.VERSION: lambda value: parse_version(str(value)),

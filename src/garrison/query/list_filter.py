@@ -1,4 +1,4 @@
-"""The parameter `q` of a list: the types of its fields, and the numbers of its errors. Pure.
+"""Parses the filter parameter `q` of the API's list endpoints, and maps its errors to Wazuh error codes. Pure.
 
 Source: docs/protocol/http-api.md 1.7.
 """
@@ -18,7 +18,10 @@ Fields = Mapping[str, FieldKind]
 
 @contextmanager
 def translate_query_errors(dialect: Dialect) -> Iterator[None]:
-    """Convert a `QueryError` into error 1407, 1409 or 1412. The array lists of 4.x know only the first."""
+    """Context manager that re-raises a `QueryError` as Wazuh API error 1407, 1409 (bad operator) or 1412 (bad date).
+
+    The plain-text dialect reports a bad operator as 1407, as Wazuh 4.x does.
+    """
     try:
         yield
     except QueryError as error:
@@ -28,23 +31,27 @@ def translate_query_errors(dialect: Dialect) -> Iterator[None]:
         ) from error
 
 
-def parse(text: str, dialect: Dialect) -> Condition:
-    """Return the tree of a query. Errors 1407, 1409."""
+def parse_q_parameter(text: str, dialect: Dialect) -> Condition:
+    """Parse the API parameter `q` into a syntax tree. Raises `Refused` with Wazuh error code 1407 or 1409."""
     with translate_query_errors(dialect):
         return parse_query(text, dialect)
 
 
-def make_clause_compiler(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clause], Check]:
-    """Return the function that gives a clause its meaning in a list; it raises errors 1407 to 1409, and 1412.
+def make_clause_compiler(
+    fields: Fields, dialect: Dialect, current_time: datetime
+) -> Callable[[Clause], Check]:
+    """Return a function that compiles query clauses for an API list with these fields.
 
-    `at` is the present time.
+    That function raises Wazuh errors 1407 to 1409, and 1412.
+
+    Relative times such as `7d` count back from `current_time`.
     """
 
-    def check(clause: Clause) -> Check:
+    def compile_list_clause(clause: Clause) -> Check:
         if clause.field not in fields:
-            known = ", ".join(sorted(fields))
-            raise Refused(f"the list has no field '{clause.field[:60]}'; it has {known}", 1408)
+            field_names = ", ".join(sorted(fields))
+            raise Refused(f"the list has no field '{clause.field[:60]}'; it has {field_names}", 1408)
         with translate_query_errors(dialect):
-            return compile_clause(clause, fields[clause.field], dialect, at)
+            return compile_clause(clause, fields[clause.field], dialect, current_time)
 
-    return check
+    return compile_list_clause

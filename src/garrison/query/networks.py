@@ -1,4 +1,4 @@
-"""Finds the addresses of a network in texts, however they are spelled. Pure.
+"""Tests whether an IP address, in any spelling, belongs to a network. Pure.
 
 An IPv4 address equals its mapped form `::ffff:192.0.2.7`, which Windows and servers with one socket write. A zone, as in
 `fe80::1%eth0`, does not count. Source: RFC 4291 2.2 and 2.5.5.2.
@@ -17,7 +17,7 @@ _ZONE = "(?:%[^%/]+)?"
 
 
 @lru_cache(maxsize=256)
-def _as_ipv6(network: str) -> ipaddress.IPv6Network:
+def _parse_as_ipv6_network(network: str) -> ipaddress.IPv6Network:
     parsed = ipaddress.ip_network(network, strict=False)
     if isinstance(parsed, ipaddress.IPv6Network):
         return parsed
@@ -25,9 +25,9 @@ def _as_ipv6(network: str) -> ipaddress.IPv6Network:
 
 
 def is_network(text: str) -> bool:
-    """Return True for a network or an address without a zone."""
+    """Return True if the text is an IP network or an IP address, without an IPv6 zone."""
     try:
-        _as_ipv6(text)
+        _parse_as_ipv6_network(text)
     except ValueError:
         return False
     return "%" not in text
@@ -35,32 +35,43 @@ def is_network(text: str) -> bool:
 
 def is_in_network(text: object, network: str) -> bool:
     """Return True when `text` is an address in the network. Raises `ValueError` for an invalid network."""
-    wanted = _as_ipv6(network)
+    parsed_network = _parse_as_ipv6_network(network)
     if not isinstance(text, str):
         return False
     try:
         if ":" in text:
-            return ipaddress.IPv6Address(text) in wanted
-        return wanted.prefixlen >= _MAPPED.prefixlen and ipaddress.IPv6Address(MAPPED_PREFIX + text) in wanted
+            return ipaddress.IPv6Address(text) in parsed_network
+        return (
+            parsed_network.prefixlen >= _MAPPED.prefixlen
+            and ipaddress.IPv6Address(MAPPED_PREFIX + text) in parsed_network
+        )
     except ValueError:
         return False
 
 
-def network_pattern(network: str) -> str:
-    """Return a regular expression for the texts that `is_in_network` accepts, in lower case. RE2 reads it too."""
-    wanted = _as_ipv6(network)
-    first, last = wanted[0].packed, wanted[-1].packed
+def build_network_regex(network: str) -> str:
+    """Return a regular expression that matches every lower-case spelling of the IP addresses in the network.
+
+    The expression is valid in both Python and RE2.
+    """
+    parsed_network = _parse_as_ipv6_network(network)
+    first, last = parsed_network[0].packed, parsed_network[-1].packed
     ranges = [
-        (int.from_bytes(first[at : at + 2]), int.from_bytes(last[at : at + 2])) for at in range(0, 16, 2)
+        (int.from_bytes(first[offset : offset + 2]), int.from_bytes(last[offset : offset + 2]))
+        for offset in range(0, 16, 2)
     ]
-    groups = [(_hex_group_pattern(low, high), low == 0) for low, high in ranges]
-    dotted = r"\.".join(map(_octet_pattern, first[12:], last[12:]))
-    spellings = _ipv6_spelling_patterns(groups, []) + _ipv6_spelling_patterns(groups[:6], [dotted])
-    return f"(?:(?:{'|'.join(spellings)}){_ZONE}{f'|{dotted}' if wanted.subnet_of(_MAPPED) else ''})"
+    groups = [(_build_hex_group_range_regex(low, high), low == 0) for low, high in ranges]
+    dotted = r"\.".join(map(_build_octet_range_regex, first[12:], last[12:]))
+    spellings = _build_ipv6_notation_regexes(groups, []) + _build_ipv6_notation_regexes(groups[:6], [dotted])
+    return f"(?:(?:{'|'.join(spellings)}){_ZONE}{f'|{dotted}' if parsed_network.subnet_of(_MAPPED) else ''})"
 
 
-def _ipv6_spelling_patterns(groups: Sequence[tuple[str, bool]], tail: list[str]) -> list[str]:
-    """Return the full form, and one form for each run of groups that may be zero, which `::` replaces."""
+def _build_ipv6_notation_regexes(groups: Sequence[tuple[str, bool]], tail: list[str]) -> list[str]:
+    """Return a regular expression for each way to write an IPv6 address: in full, and with each possible `::`
+    abbreviation.
+
+    Each of `groups` is a hex group's pattern and whether that group may be zero. The patterns in `tail` are appended.
+    """
     patterns = [pattern for pattern, _ in groups] + tail
     return [":".join(patterns)] + [
         f"{':'.join(patterns[:begin])}::{':'.join(patterns[end:])}"
@@ -69,8 +80,8 @@ def _ipv6_spelling_patterns(groups: Sequence[tuple[str, bool]], tail: list[str])
     ]
 
 
-def _hex_group_pattern(low: int, high: int) -> str:
-    """Return the pattern of four hexadecimal digits, of which leading zeros may be missing."""
+def _build_hex_group_range_regex(low: int, high: int) -> str:
+    """Return a regular expression for one IPv6 group from `low` to `high`, with optional leading zeros."""
     if (low, high) == (0, 0xFFFF):
         return "[0-9a-f]{1,4}"
     digits = [
@@ -80,7 +91,7 @@ def _hex_group_pattern(low: int, high: int) -> str:
     return "(?:" + "|".join("".join(digits[-count:]) for count in range(len(f"{low:x}"), 5)) + ")"
 
 
-def _octet_pattern(low: int, high: int) -> str:
+def _build_octet_range_regex(low: int, high: int) -> str:
     if (low, high) == (0, 255):
         return "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
     return "(?:" + "|".join(map(str, range(low, high + 1))) + ")"

@@ -1,4 +1,4 @@
-"""The agents that one node knows, by id, name and address, in memory. Pure."""
+"""A node's in-memory copy of the registered agents, indexed by id, name and address. Pure."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.registry import keys_view, model
 from garrison.registry.model import Agent
-from garrison.wire.address import is_single
+from garrison.wire.address import is_single_host
 
 log = logging.getLogger(__name__)
 
 
 class AgentTable:
-    """All known agents. Removed agents stay in the table while their ids stay taken."""
+    """The in-memory table of all registered agents. A removed agent stays in the table while its id is reserved."""
 
-    def __init__(self, note_edit: Callable[[], None]) -> None:
-        """`note_edit` is called after each edit, so that the copy on disk is renewed."""
-        self._note_edit = note_edit
+    def __init__(self, on_edit: Callable[[], None]) -> None:
+        """Create an empty table. `on_edit` is called after each edit, so that the copy on disk is rewritten."""
+        self._on_edit = on_edit
         self._agents: dict[str, Agent] = {}
         self._names: dict[str, str] = {}
         self._addresses: dict[str, str] = {}
@@ -30,98 +30,106 @@ class AgentTable:
         self.highest_id = 0
         """The highest id that was ever in the table."""
 
-    def agent(self, identity: str) -> Agent | None:
-        """The live agent of that id."""
-        agent = self._agents.get(identity)
+    def agent(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id, or None if it is unknown or removed."""
+        agent = self._agents.get(agent_id)
         return None if agent is None or agent.removed else agent
 
     def by_name(self, name: str) -> Agent | None:
-        """The live agent of that name."""
+        """Return the agent with this name, or None if it is unknown or removed."""
         identity = self._names.get(name)
         return None if identity is None else self.agent(identity)
 
     def by_address(self, ip: str) -> Agent | None:
-        """The live agent that is registered with exactly this single address."""
+        """Return the agent that is registered with exactly this IP address, or None if there is none."""
         identity = self._addresses.get(ip)
         return None if identity is None else self.agent(identity)
 
     def agents(self) -> list[Agent]:
-        """All live agents, by id."""
+        """Return all agents that are not removed, sorted by id."""
         return keys_view.sort_by_id(agent for agent in self._agents.values() if not agent.removed)
 
     def count(self) -> int:
-        """The number of live agents."""
+        """Return the number of agents that are not removed."""
         removed: int = sum(map(attrgetter("removed"), self._agents.values()))
         return len(self._agents) - removed
 
-    def records(self) -> list[Agent]:
-        """All agents by id, including removed agents whose ids stay taken."""
+    def list_including_removed(self) -> list[Agent]:
+        """Return all agents sorted by id, including removed agents whose ids stay reserved."""
         return keys_view.sort_by_id(self._agents.values())
 
     def snapshot(self) -> list[Agent]:
-        """The same agents as `records`, unsorted. Fast, and safe in any thread."""
+        """Return all agents, including removed ones, unsorted. This is fast, and safe in any thread."""
         return list(self._agents.values())
 
-    def record(self, identity: str) -> Agent | None:
-        """The agent of that id, even a removed one."""
-        return self._agents.get(identity)
+    def get_including_removed(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id even if it is marked as removed; None if it is unknown."""
+        return self._agents.get(agent_id)
 
-    def on_change(self, listener: Callable[[Agent], None]) -> None:
-        """Calls `listener` with every agent that was added, changed or removed (see `Agent.removed`)."""
+    def add_change_listener(self, listener: Callable[[Agent], None]) -> None:
+        """Register a listener that is called with every agent that is added, changed or removed (see `Agent.removed`)."""
         self._listeners.append(listener)
 
     def apply_bucket_entry(self, entry: BucketEntry) -> None:
-        """Adds the agent of an engine record, unless the table has a newer one."""
-        known = self._agents.get(entry.key.removeprefix("agent."))
-        if known is not None and known.revision >= entry.revision:
+        """Store the agent from an entry of the NATS key-value bucket, unless the table already has that revision or a
+        newer one.
+        """
+        existing = self._agents.get(entry.key.removeprefix("agent."))
+        if existing is not None and existing.revision >= entry.revision:
             return
         try:
             agent = model.decode_agent(entry.value, entry.revision)
         except PeerError as error:
             log.error("Record %s of the registry ignored: %s", printable(entry.key), error.reason)
             return
-        self.remember(agent)
-        if known != agent:
+        self.put_without_notifying(agent)
+        if existing != agent:
             self._notify_listeners(agent)
 
     def apply_local_write(self, agent: Agent) -> None:
-        """Adds an agent that this node has just written, unless the watch already brought a newer one."""
-        known = self._agents.get(agent.id)
-        if known is None or known.revision < agent.revision:
-            self.remember(agent)
+        """Store an agent that this node has just written to the cluster, and notify the listeners.
+
+        Do nothing if the table already has that revision or a newer one.
+        """
+        existing = self._agents.get(agent.id)
+        if existing is None or existing.revision < agent.revision:
+            self.put_without_notifying(agent)
             self._notify_listeners(agent)
 
-    def remember(self, agent: Agent) -> None:
-        """Adds the agent without calling the listeners."""
-        self._forget_names(agent.id)
+    def put_without_notifying(self, agent: Agent) -> None:
+        """Add or replace an agent in the table without notifying the listeners."""
+        self._unindex_name_and_address(agent.id)
         self._agents[agent.id] = agent
         self.highest_id = max(self.highest_id, int(agent.id))
         if not agent.removed:
             self._names[agent.name] = agent.id
-            if is_single(agent.ip):
+            if is_single_host(agent.ip):
                 self._addresses[agent.ip] = agent.id
-        self._note_edit()
+        self._on_edit()
 
-    def drop(self, identity: str) -> None:
-        """Deletes the agent; listeners receive it as removed."""
-        self._forget_names(identity)
-        agent = self._agents.pop(identity, None)
+    def delete(self, agent_id: str) -> None:
+        """Delete an agent from the table, and notify the listeners of its removal."""
+        self._unindex_name_and_address(agent_id)
+        agent = self._agents.pop(agent_id, None)
         if agent is not None:
-            self._note_edit()
+            self._on_edit()
             self._notify_listeners(replace(agent, removed=True))
 
-    def forget_revisions(self, after: int) -> None:
-        """Sets revisions above `after` to 0, so that these records are read again."""
+    def reset_revisions(self, after: int) -> None:
+        """Set each agent revision that is above `after` to 0.
+
+        The records of these agents are then read again from the NATS key-value bucket.
+        """
         for agent in [agent for agent in self._agents.values() if agent.revision > after]:
             self._agents[agent.id] = replace(agent, revision=0)
 
-    def _forget_names(self, identity: str) -> None:
-        known = self._agents.get(identity)
-        if known is not None:
-            if self._names.get(known.name) == identity:
-                del self._names[known.name]
-            if self._addresses.get(known.ip) == identity:
-                del self._addresses[known.ip]
+    def _unindex_name_and_address(self, agent_id: str) -> None:
+        existing = self._agents.get(agent_id)
+        if existing is not None:
+            if self._names.get(existing.name) == agent_id:
+                del self._names[existing.name]
+            if self._addresses.get(existing.ip) == agent_id:
+                del self._addresses[existing.ip]
 
     def _notify_listeners(self, agent: Agent) -> None:
         for listener in self._listeners:

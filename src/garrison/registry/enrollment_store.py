@@ -1,4 +1,7 @@
-"""Enrolls an agent: replaces the former holder of its name or address where that is allowed, and finds a free id."""
+"""Enrolls new agents and finds free ids for them.
+
+An existing agent with the same name or address is replaced if the force settings allow it.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +20,19 @@ from garrison.registry.agent_table import AgentTable
 from garrison.registry.ids import IdAllocator
 from garrison.registry.lookup_store import AgentLookup
 from garrison.registry.model import Agent
-from garrison.registry.record_store import RecordStore
+from garrison.registry.record_store import AgentRecordStore
 from garrison.registry.statuses.model import AgentStatus
-from garrison.wire.address import is_single
-from garrison.wire.client_keys import next_id
+from garrison.wire.address import is_single_host
+from garrison.wire.client_keys import next_agent_id
 
 log = logging.getLogger(__name__)
 
 
 MAX_ID_TRIES = 10_000
-"""Ids that one enrollment tries."""
+"""Maximum number of agent ids that one enrollment tries."""
 
-MAX_OFFERS = 4096
-"""Enrolled agents in memory whose key may not have arrived."""
+MAX_UNCONFIRMED_ENROLLMENTS = 4096
+"""Maximum number of enrollments that are tracked in memory until the agent is confirmed to have received its key."""
 
 DEFAULT_FORCE = ForceConfig()
 
@@ -41,38 +44,45 @@ DEFAULT_FORCE = ForceConfig()
 
 @dataclass(frozen=True, slots=True)
 class NameHolder:
-    """The agent that has the name or address. `status` is None when it is unknown."""
+    """The existing agent that has the name or address that a new agent wants. `status` is None if it is unknown."""
 
     agent: Agent
     status: AgentStatus | None
 
 
-def why_not_replace(standing: NameHolder, force: ForceConfig, key_hash: str | None, now: float) -> str | None:
-    """The reason why the holder stays, as text for the manager's log; None when it may be replaced.
+def find_reason_not_to_replace(
+    holder: NameHolder, force_config: ForceConfig, key_hash: str | None, now: float
+) -> str | None:
+    """Return a log message that says why the existing agent `holder` may not be replaced by a new agent.
 
-    `now` is seconds since 1970. `key_hash` is the hash that the new agent sent as K.
+    Return None if the replacement is allowed.
+
+    `now` is seconds since 1970. `key_hash` is the hash in the `K` field of the new agent's enrollment request.
     """
-    agent, status = standing.agent, standing.status
-    who = f"Agent '{agent.id}'"
-    if not force.enabled:
-        return f"{who} won't be removed because the force option is disabled."
+    agent, status = holder.agent, holder.status
+    subject = f"Agent '{agent.id}'"
+    if not force_config.enabled:
+        return f"{subject} won't be removed because the force option is disabled."
     if status is None:
-        return f"{who} can't be replaced since it is not disconnected."
-    if force.disconnected_time_enabled and status.state != "never_connected":
+        return f"{subject} can't be replaced since it is not disconnected."
+    if force_config.disconnected_time_enabled and status.state != "never_connected":
         if status.state != "disconnected" or status.disconnected_at == 0:
-            return f"{who} can't be replaced since it is not disconnected."
-        if now - status.disconnected_at < force.disconnected_time_s:
-            return f"{who} has not been disconnected long enough to be replaced."
-    if force.after_registration_time_s and now - agent.added_at < force.after_registration_time_s:
-        return f"{who} doesn't comply with the registration time to be removed."
-    if force.key_mismatch and key_hash is not None and key_hash.lower() == agent.entry.hash():
-        return f"{who} key already exists on the manager."
+            return f"{subject} can't be replaced since it is not disconnected."
+        if now - status.disconnected_at < force_config.disconnected_time_s:
+            return f"{subject} has not been disconnected long enough to be replaced."
+    if (
+        force_config.after_registration_time_s
+        and now - agent.added_at < force_config.after_registration_time_s
+    ):
+        return f"{subject} doesn't comply with the registration time to be removed."
+    if force_config.key_mismatch and key_hash is not None and key_hash.lower() == agent.entry.key_hash():
+        return f"{subject} key already exists on the manager."
     return None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewAgent:
-    """A checked request for a new agent.
+    """A validated request to enroll a new agent.
 
     `source` is the address of the requester. `reserved_name` is the host's own name, which no agent may take. Only tools
     set `id` and `key`.
@@ -90,7 +100,7 @@ class NewAgent:
 
 
 class DuplicateAgent(Refused):
-    """The name or address belongs to an agent that stays. `reason` is for the manager's log."""
+    """The name or address belongs to an existing agent that may not be replaced. `reason` is for the manager's log."""
 
     def __init__(self, message: str, code: int, reason: str) -> None:
         super().__init__(message, code)
@@ -104,133 +114,162 @@ class DuplicateId(Refused):
 class StatusLookup(Protocol):
     """Returns the status of an agent; None for an agent that never connected."""
 
-    def __call__(self, identity: str) -> AgentStatus | None: ...
+    def __call__(self, agent_id: str) -> AgentStatus | None: ...
 
 
 class EnrollmentStore:
-    """Enrollments at this node."""
+    """Enrolls new agents at this node, and writes them to the cluster's registry."""
 
     def __init__(
         self,
         table: AgentTable,
         lookup: AgentLookup,
-        records: RecordStore,
+        records: AgentRecordStore,
         clock: Clock,
         entropy: Entropy,
         status_of: StatusLookup,
-        turn: Callable[[], tuple[int, int]],
+        node_position: Callable[[], tuple[int, int]],
     ) -> None:
-        """`turn` returns this node's place among the live nodes, from 0, and their number."""
+        """Create the store. `node_position` returns this node's zero-based index among the live nodes, and their
+        number.
+        """
         self._table = table
         self._lookup = lookup
         self._records = records
         self._clock = clock
         self._entropy = entropy
         self._status_of = status_of
-        self._turn = turn
+        self._node_position = node_position
         self._ids = IdAllocator()
-        self._offers: OrderedDict[str, int] = OrderedDict()
-        """Agent id -> revision of its name claim, until the agent has its key."""
+        self._unconfirmed: OrderedDict[str, int] = OrderedDict()
+        """Maps an agent's id to the revision of its name claim, until the delivery of its key is confirmed."""
 
-    async def enroll(self, order: NewAgent) -> Agent:
-        """See `Registry.enroll`."""
+    async def enroll(self, request: NewAgent) -> Agent:
+        """Register a new agent and return it.
+
+        An agent with the same name or address is replaced if the force settings allow that.
+        """
         now = self._clock.now().timestamp()
-        holder = await self._holder_of_address(order)
+        holder = await self._find_agent_with_address(request)
         if holder is not None:
-            if await self._is_repeated(holder, order):
+            if await self._is_retried_enrollment(holder, request):
                 return holder
-            await self._replace(holder, order, now, f"Duplicate IP: {order.ip}", 9007)
-        if order.name == order.reserved_name:
-            raise Refused(f"Invalid agent name: {order.name}", 9005)
-        holder = self._table.by_name(order.name)
+            await self._remove_duplicate_or_raise(holder, request, now, f"Duplicate IP: {request.ip}", 9007)
+        if request.name == request.reserved_name:
+            raise Refused(f"Invalid agent name: {request.name}", 9005)
+        holder = self._table.by_name(request.name)
         if holder is None:
             try:
-                return await self._create_agent(order, now)
+                return await self._create_agent(request, now)
             except DuplicateAgent:
-                holder = await self._lookup.claimant(model.name_key(order.name))
+                holder = await self._lookup.find_agent_by_claim_key(model.name_claim_key(request.name))
                 if holder is None:
                     raise
-        if await self._is_repeated(holder, order):
+        if await self._is_retried_enrollment(holder, request):
             return holder
-        await self._replace(holder, order, now, f"Duplicate agent name: {order.name}", 9008)
-        return await self._create_agent(order, now)
+        await self._remove_duplicate_or_raise(
+            holder, request, now, f"Duplicate agent name: {request.name}", 9008
+        )
+        return await self._create_agent(request, now)
 
-    async def confirm_delivery(self, agent: Agent) -> None:
-        """See `Registry.confirm_delivery`."""
-        if not (revision := self._offers.pop(agent.id, 0)):
-            if (claim := await self._records.name_claim(agent)) is None:
+    async def confirm_key_delivery(self, agent: Agent) -> None:
+        """Record that the agent has received its key, so that a repeated enrollment request no longer gets that key."""
+        if not (revision := self._unconfirmed.pop(agent.id, 0)):
+            if (claim := await self._records.read_name_claim(agent)) is None:
                 return
             revision = claim.revision
-        await self._records.end_offer(agent, revision)
+        await self._records.mark_key_delivered(agent, revision)
 
-    async def _holder_of_address(self, order: NewAgent) -> Agent | None:
-        if order.ip == "any":
+    async def _find_agent_with_address(self, request: NewAgent) -> Agent | None:
+        if request.ip == "any":
             return None
-        if not is_single(order.ip):
-            return next((agent for agent in self._table.agents() if agent.ip == order.ip), None)
-        return self._table.by_address(order.ip) or await self._lookup.claimant(model.address_key(order.ip))
+        if not is_single_host(request.ip):
+            return next((agent for agent in self._table.agents() if agent.ip == request.ip), None)
+        return self._table.by_address(request.ip) or await self._lookup.find_agent_by_claim_key(
+            model.address_claim_key(request.ip)
+        )
 
-    async def _is_repeated(self, holder: Agent, order: NewAgent) -> bool:
-        """True when an earlier request with the same content created `holder`, and its answer may have been lost."""
-        status = self._status_of(holder.id)
+    async def _is_retried_enrollment(self, existing_agent: Agent, request: NewAgent) -> bool:
+        """Return True if `request` repeats the enrollment request that created `existing_agent`.
+
+        The first response may have been lost in that case.
+        """
+        status = self._status_of(existing_agent.id)
         never_seen = status is None or status.state == "never_connected"
-        same = holder.name == order.name and holder.ip == order.ip and holder.groups == order.groups
-        if not (same and never_seen and order.source):
+        same = (
+            existing_agent.name == request.name
+            and existing_agent.ip == request.ip
+            and existing_agent.groups == request.groups
+        )
+        if not (same and never_seen and request.source):
             return False
-        claim = await self._records.name_claim(holder)
-        return claim is not None and model.decode_claim(claim.value).offered_to == order.source
+        claim = await self._records.read_name_claim(existing_agent)
+        return claim is not None and model.decode_claim(claim.value).offered_to == request.source
 
-    async def _replace(self, holder: Agent, order: NewAgent, now: float, text: str, code: int) -> None:
-        status = self._status_of(holder.id) or AgentStatus(id=holder.id)
-        reason = why_not_replace(NameHolder(holder, status), order.force, order.key_hash, now)
+    async def _remove_duplicate_or_raise(
+        self, existing_agent: Agent, request: NewAgent, now: float, error_message: str, error_code: int
+    ) -> None:
+        status = self._status_of(existing_agent.id) or AgentStatus(id=existing_agent.id)
+        reason = find_reason_not_to_replace(
+            NameHolder(existing_agent, status), request.force, request.key_hash, now
+        )
         if reason is not None:
-            raise DuplicateAgent(text, code, reason)
-        log.info("Duplicate name. Removing old agent '%s' (id '%s').", holder.name, holder.id)
-        await self._records.remove(holder.id, purge=False)
+            raise DuplicateAgent(error_message, error_code, reason)
+        log.info("Duplicate name. Removing old agent '%s' (id '%s').", existing_agent.name, existing_agent.id)
+        await self._records.remove(existing_agent.id, purge=False)
 
-    async def _create_agent(self, order: NewAgent, now: float) -> Agent:
+    async def _create_agent(self, request: NewAgent, now: float) -> Agent:
         agent = Agent(
-            id=order.id or "",
-            name=order.name,
-            ip=order.ip,
-            key=order.key or self._entropy.bytes(32).hex(),
-            groups=order.groups,
+            id=request.id or "",
+            name=request.name,
+            ip=request.ip,
+            key=request.key or self._entropy.bytes(32).hex(),
+            groups=request.groups,
             added_at=now,
         )
-        if order.id is None:
-            return await self._add_with_next_id(agent, order.source)
-        return await self._add_and_track_offer(agent, order.source)
+        if request.id is None:
+            return await self._add_with_next_id(agent, request.source)
+        return await self._add_agent_pending_key_delivery(agent, request.source)
 
-    async def _add_with_next_id(self, agent: Agent, source: str) -> Agent:
-        number = self._ids.take(self._table.highest_id, self._clock.monotonic())
+    async def _add_with_next_id(self, agent: Agent, requester_address: str) -> Agent:
+        number = self._ids.allocate(self._table.highest_id, self._clock.monotonic())
         try:
             for _ in range(MAX_ID_TRIES):
                 try:
-                    return await self._add_and_track_offer(replace(agent, id=next_id(number - 1)), source)
+                    return await self._add_agent_pending_key_delivery(
+                        replace(agent, id=next_agent_id(number - 1)), requester_address
+                    )
                 except DuplicateId:
-                    number = self._ids.allocate_after_conflict(number, self._table.highest_id, *self._turn())
+                    number = self._ids.allocate_after_conflict(
+                        number, self._table.highest_id, *self._node_position()
+                    )
             raise Refused("Internal error", 9001)
         except Refused:
-            self._ids.give_back(number)
+            self._ids.release(number)
             raise
 
-    async def _add_and_track_offer(self, agent: Agent, source: str) -> Agent:
-        agent, revision = await add_agent(self._records, agent, source)
-        if source:
-            self._offers[agent.id] = revision
-            if len(self._offers) > MAX_OFFERS:
-                self._offers.popitem(last=False)
+    async def _add_agent_pending_key_delivery(self, agent: Agent, requester_address: str) -> Agent:
+        agent, revision = await add_agent(self._records, agent, requester_address)
+        if requester_address:
+            self._unconfirmed[agent.id] = revision
+            if len(self._unconfirmed) > MAX_UNCONFIRMED_ENROLLMENTS:
+                self._unconfirmed.popitem(last=False)
         return agent
 
 
-async def add_agent(records: RecordStore, agent: Agent, source: str = "") -> tuple[Agent, int]:
-    """As `RecordStore.add`, with `DuplicateAgent` or `DuplicateId` in place of `Conflict`."""
+async def add_agent(
+    records: AgentRecordStore, agent: Agent, requester_address: str = ""
+) -> tuple[Agent, int]:
+    """Write a new agent to the registry. Return the agent and the revision of the bucket entry that reserves its name.
+
+    Raises `DuplicateAgent` or `DuplicateId` on a conflict.
+    """
     try:
-        return await records.add(agent, source)
+        return await records.add(agent, requester_address)
     except Conflict as conflict:
-        if model.name_key(agent.name) in conflict.keys:
+        if model.name_claim_key(agent.name) in conflict.keys:
             text, code = f"Duplicate agent name: {agent.name}", 9008
-        elif is_single(agent.ip) and model.address_key(agent.ip) in conflict.keys:
+        elif is_single_host(agent.ip) and model.address_claim_key(agent.ip) in conflict.keys:
             text, code = f"Duplicate IP: {agent.ip}", 9007
         else:
             raise DuplicateId("Duplicate ID", 9012) from None

@@ -11,47 +11,56 @@ from garrison.core.errors import ClusterUnavailable, Diagnostic, Refused
 from garrison.registry.enrollment_store import add_agent
 from garrison.registry.importing import DEFAULT_GROUPS, ImportPlan
 from garrison.registry.model import Agent
-from garrison.registry.record_store import RecordStore
+from garrison.registry.record_store import AgentRecordStore
 
-MAX_IMPORTED_AT_ONCE = 400
-"""Agents that are written concurrently."""
+MAX_CONCURRENT_IMPORTS = 400
+"""Maximum number of agents that an import writes concurrently."""
 
-IMPORT_WAITS_S = 30.0
-"""Time for which an import waits for an engine without an answer."""
+IMPORT_RETRY_TIMEOUT_S = 30.0
+"""Seconds for which an import retries while the cluster engine does not respond."""
 
 
 class ImportStore:
-    """Carries out the plan of `importing.plan_import`. Repeating an import adds nothing twice."""
+    """Writes the agents of an import plan (see `importing.plan_import`) to the registry.
 
-    def __init__(self, records: RecordStore, clock: Clock) -> None:
+    Repeating an import adds nothing twice.
+    """
+
+    def __init__(self, records: AgentRecordStore, clock: Clock) -> None:
         self._records = records
         self._clock = clock
 
-    async def carry_out(self, plan: ImportPlan, path: str) -> ImportPlan:
-        """The plan with a fault for each refused agent. `ClusterUnavailable` when the engine stays away; added agents
-        stay."""
+    async def apply_plan(self, plan: ImportPlan, key_file_path: str) -> ImportPlan:
+        """Add the plan's agents to the registry, and return the plan with a diagnostic for each refused agent.
+
+        Raises `ClusterUnavailable` if the cluster engine stays unavailable; agents that were already added remain.
+        """
         refused: list[Diagnostic] = []
-        for first in range(0, len(plan.add), MAX_IMPORTED_AT_ONCE):
-            refused += await self._add_with_retries(plan.add[first : first + MAX_IMPORTED_AT_ONCE], path)
-        for identity, wanted in plan.regroup:
-            await self._records.change(identity, _with_first_groups(wanted))
+        for first in range(0, len(plan.add), MAX_CONCURRENT_IMPORTS):
+            refused += await self._add_agents_with_retries(
+                plan.add[first : first + MAX_CONCURRENT_IMPORTS], key_file_path
+            )
+        for identity, groups in plan.regroup:
+            await self._records.update_agent(identity, _make_initial_groups_setter(groups))
         return replace(plan, faults=(*plan.faults, *refused))
 
-    async def _add_with_retries(self, agents: Sequence[Agent], path: str) -> list[Diagnostic]:
-        """Adds some agents and returns a fault for each refused agent.
+    async def _add_agents_with_retries(self, agents: Sequence[Agent], key_file_path: str) -> list[Diagnostic]:
+        """Add agents to the registry, retrying while the cluster is unavailable.
 
-        After a lost answer, or when another node imports the same file, some agents may be written already. The next try
-        adds only the others.
+        Return a diagnostic for each refused agent.
+
+        After a lost response, or when another node imports the same file, some agents may be written already. The next
+        try adds only the others.
         """
-        until, is_sure = self._clock.monotonic() + IMPORT_WAITS_S, True
-        left, blocked = agents, len(agents) + 1
+        deadline, is_sure = self._clock.monotonic() + IMPORT_RETRY_TIMEOUT_S, True
+        remaining, blocked = agents, len(agents) + 1
         while True:
             try:
                 if not is_sure:
-                    left = [agent for agent in agents if not await self._records.has(agent)]
-                refused = await self._add_agents(left)
+                    remaining = [agent for agent in agents if not await self._records.is_registered(agent)]
+                refused = await self._add_agents(remaining)
             except ClusterUnavailable:
-                if self._clock.monotonic() >= until:
+                if self._clock.monotonic() >= deadline:
                     raise
                 await self._clock.sleep(1.0)
                 is_sure = False
@@ -59,14 +68,20 @@ class ImportStore:
             if not refused or len(refused) >= blocked:
                 return [
                     Diagnostic(
-                        path=path, line=0, found=f"agent {agent.id} '{agent.name}'", expected=str(error)
+                        path=key_file_path,
+                        line=0,
+                        found=f"agent {agent.id} '{agent.name}'",
+                        expected=str(error),
                     )
                     for agent, error in refused
                 ]
             blocked, is_sure = len(refused), False
 
     async def _add_agents(self, agents: Sequence[Agent]) -> list[tuple[Agent, Refused]]:
-        """Adds agents concurrently and returns the refused ones. Raises the first other failure."""
+        """Add the agents to the registry concurrently, and return each refused agent with its error.
+
+        Any other failure is raised after all writes have finished.
+        """
         refused = []
         adding = (add_agent(self._records, agent) for agent in agents)
         outcomes = await asyncio.gather(*adding, return_exceptions=True)
@@ -78,6 +93,6 @@ class ImportStore:
         return refused
 
 
-def _with_first_groups(wanted: tuple[str, ...]) -> Callable[[Agent], Agent]:
-    """A change that sets the groups of an agent without groups of its own."""
-    return lambda agent: replace(agent, groups=wanted) if agent.groups in ((), DEFAULT_GROUPS) else agent
+def _make_initial_groups_setter(groups: tuple[str, ...]) -> Callable[[Agent], Agent]:
+    """Return a function that assigns `groups` to an agent that has no group or only the default group."""
+    return lambda agent: replace(agent, groups=groups) if agent.groups in ((), DEFAULT_GROUPS) else agent

@@ -20,20 +20,20 @@ Signature = tuple[int, int, int]
 
 
 class KeyFileStore:
-    """The key file of one home."""
+    """Writes a node's `client.keys` file, and backs up a version that another program wrote."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._own: Signature | None = None
+        self._own_signature: Signature | None = None
 
-    def trust(self) -> None:
-        """Marks the present file as written by this node."""
-        self._own = self._read_stat_signature()
+    def mark_as_written_by_this_node(self) -> None:
+        """Mark the current key file as written by this node, so that it is overwritten without a backup."""
+        self._own_signature = self._read_stat_signature()
 
     def write(self, content: bytes, now: datetime) -> None:
-        """Writes `content`; `StoreError`. Keeps a copy of a foreign file first."""
-        if self._read_stat_signature() != self._own:
-            copy = self.keep(now, instead_of=content)
+        """Write the key file atomically, after backing up a file that another program wrote. Raises `StoreError`."""
+        if self._read_stat_signature() != self._own_signature:
+            copy = self.back_up(now, new_content=content)
             if copy is not None:
                 log.warning(
                     "%s was not written by this node: a copy is kept as %s; garrison import-keys takes its agents over",
@@ -41,10 +41,12 @@ class KeyFileStore:
                     copy,
                 )
         write_atomic(self._path, content)
-        self._own = self._read_stat_signature()
+        self._own_signature = self._read_stat_signature()
 
-    def keep(self, now: datetime, instead_of: bytes = b"") -> Path | None:
-        """The path of a copy of the present file; None when the file has no agents or equals `instead_of`.
+    def back_up(self, now: datetime, new_content: bytes = b"") -> Path | None:
+        """Back up the current key file, and return the path of the copy.
+
+        Return None if the file has no agents or equals `new_content`.
 
         The same content is copied only once.
         """
@@ -54,7 +56,7 @@ class KeyFileStore:
             return None
         except OSError as error:
             raise StoreError(str(self._path), error.strerror or str(error)) from error
-        if content == instead_of or not decode_key_file(content.decode("utf-8", "replace")).entries:
+        if content == new_content or not decode_key_file(content.decode("utf-8", "replace")).entries:
             return None
         for path in sorted(self._path.parent.glob(f"{self._path.name}.kept-*")):
             if path.is_file() and path.read_bytes() == content:

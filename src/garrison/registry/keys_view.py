@@ -1,6 +1,7 @@
-"""The files of a node's copy of the registry: `client.keys` for tools, and the whole table for the node itself. Pure.
+"""Encodes the files of a node's local copy of the agent registry: `client.keys` for tools, and the whole table for the
+node itself. Pure.
 
-The node renews the copy from the engine, and serves it while the engine is away.
+The node renews the copy from the cluster engine, and serves it while the engine is unavailable.
 
 Source: docs/protocol/agent-channel.md 1, 2.7.
 """
@@ -18,19 +19,21 @@ from garrison.wire.client_keys import encode_key_file
 
 
 def sort_by_id(agents: Iterable[Agent]) -> list[Agent]:
-    """Agents sorted by id."""
+    """Return the agents sorted by their numeric id."""
     return sorted(agents, key=lambda agent: (int(agent.id), agent.id))
 
 
-def client_keys_text(agents: Iterable[Agent]) -> str:
-    """`client.keys`: live agents by id, then removed ones."""
+def format_client_keys(agents: Iterable[Agent]) -> str:
+    """Return the content of `client.keys`: the registered agents sorted by id, then the removed ones."""
     ordered = sort_by_id(agents)
     live = [agent.entry for agent in ordered if not agent.removed]
     return encode_key_file(live, [agent.entry for agent in ordered if agent.removed])
 
 
 def format_timestamps_file(agents: Iterable[Agent]) -> str:
-    """`queue/agents-timestamp`: the registration of each live agent, in local time."""
+    """Return the content of `queue/agents-timestamp`: the registration time, in local time, of each agent that is not
+    removed.
+    """
     return "".join(
         [
             f"{agent.id} {agent.name} {agent.ip} {strftime('%Y-%m-%d %H:%M:%S', localtime(agent.added_at))}\n"
@@ -42,9 +45,12 @@ def format_timestamps_file(agents: Iterable[Agent]) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegistryView:
-    """The agents with their revisions, complete up to the engine's revision `position`; 0 when that is unknown.
+    """A node's local copy of the agent registry.
 
-    `table` is the id of the engine's table that they come from; its `id` is empty when that is unknown.
+    It is complete up to the bucket revision `position`, which is 0 if unknown.
+
+    `table` identifies the instance of the agents bucket that this copy was read from. `table.id` is empty if that is
+    unknown.
     """
 
     agents: Sequence[Agent]
@@ -55,23 +61,28 @@ class RegistryView:
 _POSITION, _REVISION, _TABLE = b'{"position":', b'{"revision":', b'{"table":"'
 
 
-def encode_view(view: RegistryView) -> bytes:
-    """The text: a line with the table's id, one with the position, then each record with its revision.
+def encode_local_copy(local_copy: RegistryView) -> bytes:
+    """Encode the local copy of the registry as JSON lines: the table id, the bucket revision `position`, then each
+    agent record with its own revision.
 
-    The id of a restored table has a longer line before it, with the tables that it replaces. 0.3.0 uses the last line.
+    A restored table gets an extra first line that lists the tables which it replaces. The plain table id line still
+    follows, because release 0.3.0 uses the last such line.
     """
     lines = [
         b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:])
-        for agent in sort_by_id(view.agents)
+        for agent in sort_by_id(local_copy.agents)
     ]
-    table = b'%b%b"}\n' % (_TABLE, view.table.id.encode()) if view.table.id else b""
-    if view.table.replaces:
-        table = b"%b\n%b" % (encode_table_id(view.table), table)
-    return b"%b%b%d}\n%b" % (table, _POSITION, view.position, b"".join(lines))
+    table = b'%b%b"}\n' % (_TABLE, local_copy.table.id.encode()) if local_copy.table.id else b""
+    if local_copy.table.replaces:
+        table = b"%b\n%b" % (encode_table_id(local_copy.table), table)
+    return b"%b%b%d}\n%b" % (table, _POSITION, local_copy.position, b"".join(lines))
 
 
-def decode_view(text: bytes) -> tuple[RegistryView, int]:
-    """The copy, and the number of damaged lines. `position` is 0 when there are any."""
+def decode_local_copy(text: bytes) -> tuple[RegistryView, int]:
+    """Decode the local copy of the registry, and return it with the number of damaged lines.
+
+    If any line is damaged, the copy's bucket revision `position` is set to 0 (unknown).
+    """
     agents, position, table, damaged = [], 0, TableId(), 0
     for line in text.splitlines():
         try:

@@ -1,4 +1,4 @@
-"""Finds agents in the engine that this node's memory does not know yet."""
+"""Looks up agents in the cluster engine that are not yet in this node's in-memory table."""
 
 from __future__ import annotations
 
@@ -14,49 +14,66 @@ from garrison.registry.agent_table import AgentTable
 from garrison.registry.model import Agent
 from garrison.registry.sync import RegistrySync
 
-UNKNOWN_FOR_S = 1.0
-"""Time for which an unknown id is not asked for again."""
+NEGATIVE_CACHE_TTL_S = 1.0
+"""Seconds for which an id or address that was not found is not looked up again."""
 
-MAX_UNKNOWN = 4096
-"""Unknown ids in memory."""
+MAX_NEGATIVE_CACHE_ENTRIES = 4096
+"""Maximum number of ids and addresses that are remembered as not found."""
 
-LOOKUPS_PER_S = 500
-"""Lookups of unknown ids in the engine, which any peer can cause."""
+MAX_LOOKUPS_PER_S = 500
+"""Rate limit for lookups of unknown agents in the cluster engine, because any peer can cause them."""
 
 
 class AgentLookup:
-    """Asks the engine at a limited rate, because hostile peers may try one id after the other."""
+    """Looks up unknown agents in the cluster engine at a limited rate, because hostile peers may try one id after
+    another.
+    """
 
     def __init__(self, table: AgentTable, sync: RegistrySync, clock: Clock) -> None:
         self._table = table
         self._sync = sync
         self._clock = clock
         self._unknown: OrderedDict[str, float] = OrderedDict()
-        self.limit = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
+        self.limit = RateLimit(burst=MAX_LOOKUPS_PER_S, per_s=MAX_LOOKUPS_PER_S)
         self.failures = 0
-        """The number of lookups that the engine did not answer, for agents that may have enrolled at another node since.
+        """Number of failed cluster engine lookups for agents that may have just enrolled at another node.
 
-        An old id does not count, nor an agent that the engine has called unknown, because no node would take them.
+        Ids up to the highest known id are not counted, and neither are agents that the engine already reported as
+        unknown. No node would accept those agents.
         """
 
-    async def find(self, identity: str) -> Agent | None:
-        """The live agent of that id; None when there is none. `CoordinationError` when the engine cannot be asked now."""
+    async def find(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id, from memory or the cluster engine; None if there is none.
+
+        Raises `CoordinationError` if the engine is unavailable.
+        """
         if (
-            (agent := self._table.agent(identity)) is not None
-            or not identity.isdecimal()
-            or len(identity) > 8
+            (agent := self._table.agent(agent_id)) is not None
+            or not agent_id.isdecimal()
+            or len(agent_id) > 8
         ):
             return agent
-        is_old = int(identity) <= self._table.highest_id
-        return await self._look_up(f"id:{identity}", partial(self._read_agent, identity), is_old=is_old)
+        is_old = int(agent_id) <= self._table.highest_id
+        return await self._look_up_rate_limited(
+            f"id:{agent_id}", partial(self._read_agent, agent_id), is_old_id=is_old
+        )
 
     async def find_address(self, ip: str) -> Agent | None:
-        """The live agent with exactly this single address; otherwise as `find`."""
-        return self._table.by_address(ip) or await self._look_up(f"ip:{ip}", partial(self._read_address, ip))
+        """Return the agent registered with exactly this IP address, from memory or the cluster engine; None if there is
+        none.
 
-    async def claimant(self, claim_key: str) -> Agent | None:
-        """The live agent that holds a name or an address according to the engine."""
-        bucket = await self._sync.bucket()
+        Raises `CoordinationError` if the engine is unavailable.
+        """
+        return self._table.by_address(ip) or await self._look_up_rate_limited(
+            f"ip:{ip}", partial(self._read_agent_by_address, ip)
+        )
+
+    async def find_agent_by_claim_key(self, claim_key: str) -> Agent | None:
+        """Return the agent that holds the name or address reservation stored under `claim_key` in the cluster engine.
+
+        Return None if no agent holds it, or if that agent is removed.
+        """
+        bucket = await self._sync.get_bucket()
         entry = await bucket.get(claim_key)
         if entry is None:
             return None
@@ -65,42 +82,46 @@ class AgentLookup:
             return None
         self._table.apply_bucket_entry(record)
         agent = model.decode_agent(record.value, record.revision)
-        return agent if claim_key in model.claim_keys(agent) and not agent.removed else None
+        return (
+            agent
+            if claim_key in model.list_name_and_address_claim_keys(agent) and not agent.removed
+            else None
+        )
 
-    async def _look_up(
-        self, key: str, read: Callable[[], Awaitable[Agent | None]], *, is_old: bool = False
+    async def _look_up_rate_limited(
+        self, cache_key: str, read_agent: Callable[[], Awaitable[Agent | None]], *, is_old_id: bool = False
     ) -> Agent | None:
-        now, unknown_since = self._clock.monotonic(), self._unknown.get(key)
-        if unknown_since is not None and now - unknown_since < UNKNOWN_FOR_S:
+        now, unknown_since = self._clock.monotonic(), self._unknown.get(cache_key)
+        if unknown_since is not None and now - unknown_since < NEGATIVE_CACHE_TTL_S:
             return None
-        if not self.limit.allows("engine", now):
-            raise ClusterUnavailable(f"more than {LOOKUPS_PER_S} agents are looked up in a second")
+        if not self.limit.try_acquire("engine", now):
+            raise ClusterUnavailable(f"more than {MAX_LOOKUPS_PER_S} agents are looked up in a second")
         try:
-            self._sync.require_attached()
-            agent = await read()
+            self._sync.require_no_data_loss()
+            agent = await read_agent()
         except CoordinationError:
-            if not is_old and unknown_since is None:
+            if not is_old_id and unknown_since is None:
                 self.failures += 1
             raise
         if agent is None:
-            self._remember_unknown(key)
+            self._add_to_negative_cache(cache_key)
         return agent
 
-    async def _read_agent(self, identity: str) -> Agent | None:
-        entry = await (await self._sync.bucket()).get(model.agent_key(identity))
+    async def _read_agent(self, agent_id: str) -> Agent | None:
+        entry = await (await self._sync.get_bucket()).get(model.agent_key(agent_id))
         if entry is not None:
             self._table.apply_bucket_entry(entry)
-        return self._table.agent(identity)
+        return self._table.agent(agent_id)
 
-    async def _read_address(self, ip: str) -> Agent | None:
-        claim = await (await self._sync.bucket()).get(model.address_key(ip))
+    async def _read_agent_by_address(self, ip: str) -> Agent | None:
+        claim = await (await self._sync.get_bucket()).get(model.address_claim_key(ip))
         try:
             return await self._read_agent(model.decode_claim(claim.value).id) if claim is not None else None
         except PeerError as error:
             raise CoordinationError(f"the entry of this address is damaged: {error.reason}") from error
 
-    def _remember_unknown(self, key: str) -> None:
+    def _add_to_negative_cache(self, key: str) -> None:
         self._unknown[key] = self._clock.monotonic()
         self._unknown.move_to_end(key)
-        while len(self._unknown) > MAX_UNKNOWN:
+        while len(self._unknown) > MAX_NEGATIVE_CACHE_ENTRIES:
             self._unknown.popitem(last=False)

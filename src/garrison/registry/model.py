@@ -1,4 +1,4 @@
-"""The record of an agent in the bucket `agents`, and the claims of its name and address. Pure.
+"""The record of an agent in the NATS key-value bucket `agents`, and the claims that reserve its name and address. Pure.
 
     agent.<id>        the agent's record
     ~name.<name>      the claim of a name: the id that holds it
@@ -21,21 +21,23 @@ from typing import Any
 import msgspec
 import orjson
 
-from garrison.coordination.link import UNWATCHED
+from garrison.coordination.link import UNWATCHED_PREFIX
 from garrison.core.errors import PeerError
-from garrison.wire.address import is_single
+from garrison.wire.address import is_single_host
 from garrison.wire.client_keys import KeyEntry
 
 _ID = re.compile(r"\d{1,8}")
 _LINE_ENDS = re.compile(r"[\n\r\0]")
-_MAX_TEXT = 70_000
-"""Longest member."""
+_MAX_FIELD_CHARS = 70_000
+"""Maximum length of a text field in a record."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Agent:
-    """One agent. `added_at` is seconds since 1970. `revision` is the record's revision in the engine, 0 for an agent
-    from the copy on disk."""
+    """A registered agent. `added_at` is seconds since 1970.
+
+    `revision` is the record's revision in the cluster engine, 0 for an agent from the copy on disk.
+    """
 
     id: str
     name: str
@@ -48,7 +50,7 @@ class Agent:
 
     @property
     def entry(self) -> KeyEntry:
-        """The agent as a line of `client.keys`. The name of a removed agent begins with a mark."""
+        """The agent as an entry of `client.keys`. The name of a removed agent begins with `!`."""
         return KeyEntry(
             id=self.id, name=f"!{self.name}" if self.removed else self.name, ip=self.ip, key=self.key
         )
@@ -56,9 +58,10 @@ class Agent:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NameClaim:
-    """The claim of a name or address by the agent `id` since `at` (seconds since 1970).
+    """The reservation of a name or address for the agent `id`, made at the Unix time `at`.
 
-    In the claim of a name, `offered_to` is the address that requested the agent, until the agent has its key.
+    In a name claim, `offered_to` is the IP address that sent the enrollment request. It is cleared once the agent has
+    received its key.
     """
 
     id: str
@@ -66,28 +69,28 @@ class NameClaim:
     offered_to: str = ""
 
 
-def agent_key(identity: str) -> str:
-    """The key of an agent's record."""
-    return f"agent.{identity}"
+def agent_key(agent_id: str) -> str:
+    """Return the key of an agent's record in the NATS key-value bucket."""
+    return f"agent.{agent_id}"
 
 
-def name_key(name: str) -> str:
-    """The key of the claim of a name."""
-    return f"{UNWATCHED}name.{name}"
+def name_claim_key(name: str) -> str:
+    """Return the bucket key under which an agent name is reserved."""
+    return f"{UNWATCHED_PREFIX}name.{name}"
 
 
-def address_key(ip: str) -> str:
-    """The key of the claim of an address."""
-    return f"{UNWATCHED}address.{ip}"
+def address_claim_key(ip: str) -> str:
+    """Return the bucket key under which an agent's IP address is reserved."""
+    return f"{UNWATCHED_PREFIX}address.{ip}"
 
 
-def claim_keys(agent: Agent) -> list[str]:
-    """The keys of all claims of an agent."""
-    return [name_key(agent.name), *([address_key(agent.ip)] if is_single(agent.ip) else [])]
+def list_name_and_address_claim_keys(agent: Agent) -> list[str]:
+    """Return the bucket keys that reserve an agent's name and, if it has a single IP address, that address."""
+    return [name_claim_key(agent.name), *([address_claim_key(agent.ip)] if is_single_host(agent.ip) else [])]
 
 
 def encode_agent(agent: Agent) -> bytes:
-    """The record's text."""
+    """Encode an agent as the JSON record that is stored in the bucket."""
     fields = {
         "id": agent.id,
         "name": agent.name,
@@ -101,7 +104,7 @@ def encode_agent(agent: Agent) -> bytes:
 
 
 class _Record(msgspec.Struct):
-    """The usual form of a record. `_decode_agent_slow_path` reads all other forms."""
+    """The usual JSON form of an agent record, for fast decoding. `_decode_agent_slow_path` reads all other forms."""
 
     id: str
     name: str
@@ -116,8 +119,8 @@ _decode_record = msgspec.json.Decoder(_Record).decode
 
 
 def decode_agent(text: bytes, revision: int = 0) -> Agent:
-    """The agent of a record; `PeerError` when a member is missing or has another type."""
-    if b"\\" in text or len(text) > _MAX_TEXT:
+    """Decode an agent from its JSON record. Raises `PeerError` if a field is missing or has the wrong type."""
+    if b"\\" in text or len(text) > _MAX_FIELD_CHARS:
         return _decode_agent_slow_path(text, revision)
     try:
         record = _decode_record(text)
@@ -140,7 +143,7 @@ def decode_agent(text: bytes, revision: int = 0) -> Agent:
 
 def _decode_agent_slow_path(text: bytes, revision: int) -> Agent:
     fields = _parse_json_object(text)
-    identity = _require_text(fields, "id")
+    identity = _require_text_field(fields, "id")
     if not _ID.fullmatch(identity):
         raise PeerError("agent record with an invalid id")
     groups = fields.get("groups")
@@ -148,29 +151,32 @@ def _decode_agent_slow_path(text: bytes, revision: int) -> Agent:
         raise PeerError("agent record without groups")
     return Agent(
         id=identity,
-        name=_require_text(fields, "name"),
-        ip=_require_text(fields, "ip"),
-        key=_require_text(fields, "key"),
+        name=_require_text_field(fields, "name"),
+        ip=_require_text_field(fields, "ip"),
+        key=_require_text_field(fields, "key"),
         groups=tuple(groups),
-        added_at=_require_number(fields, "added_at"),
+        added_at=_require_number_field(fields, "added_at"),
         removed=fields.get("removed") is True,
         revision=revision,
     )
 
 
 def encode_claim(claim: NameClaim) -> bytes:
-    """The claim's text."""
+    """Encode the reservation of an agent's name or address as JSON."""
     fields = {"id": claim.id, "at": claim.at, "offered_to": claim.offered_to}
     return _encode_json(fields)
 
 
 def decode_claim(text: bytes) -> NameClaim:
-    """The claim; `PeerError` as in `decode_agent`."""
+    """Decode the reservation of an agent's name or address.
+
+    Raises `PeerError` if a field is missing or has the wrong type.
+    """
     fields = _parse_json_object(text)
     return NameClaim(
-        id=_require_text(fields, "id"),
-        at=_require_number(fields, "at"),
-        offered_to=_require_text(fields, "offered_to"),
+        id=_require_text_field(fields, "id"),
+        at=_require_number_field(fields, "at"),
+        offered_to=_require_text_field(fields, "offered_to"),
     )
 
 
@@ -198,14 +204,14 @@ def _parse_json(text: bytes) -> Any:
         return json.loads(text)
 
 
-def _require_text(fields: Mapping[str, Any], name: str) -> str:
+def _require_text_field(fields: Mapping[str, Any], name: str) -> str:
     value = fields.get(name)
-    if not isinstance(value, str) or len(value) > _MAX_TEXT or _LINE_ENDS.search(value):
+    if not isinstance(value, str) or len(value) > _MAX_FIELD_CHARS or _LINE_ENDS.search(value):
         raise PeerError(f"record without a text '{name}'")
     return value
 
 
-def _require_number(fields: Mapping[str, Any], name: str) -> float:
+def _require_number_field(fields: Mapping[str, Any], name: str) -> float:
     value = fields.get(name)
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise PeerError(f"record without a number '{name}'")

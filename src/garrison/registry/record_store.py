@@ -1,4 +1,4 @@
-"""Writes the records and claims of agents to the engine.
+"""Writes agent records, and the claims that reserve their names and addresses, to the cluster engine.
 
 Each write names the revision that it replaces, so that concurrent changes of two nodes are never lost. The record and its
 claims are written together: all of them, or none. So each id, name and address has one agent in the whole cluster.
@@ -19,32 +19,39 @@ from garrison.registry.model import Agent, NameClaim
 from garrison.registry.sync import RegistrySync
 
 MAX_CHANGE_TRIES = 20
-"""Tries to change a record that other nodes change too."""
+"""Maximum number of attempts to update an agent record that other nodes change concurrently."""
 
 
-class RecordStore:
-    """The write side of the bucket `agents`. Each written agent is in the table when the method returns."""
+class AgentRecordStore:
+    """Writes agent records to the NATS key-value bucket `agents`.
+
+    Each written agent is in the local table when the method returns.
+    """
 
     def __init__(self, table: AgentTable, sync: RegistrySync, clock: Clock, gather_s: float) -> None:
-        """`gather_s` as in `WriteBatcher`."""
+        """Create the store. `gather_s` is the pause in which writes are collected into one batch (see `WriteBatcher`)."""
         self._table = table
         self._sync = sync
-        self._batcher = WriteBatcher(sync.bucket, clock, gather_s)
+        self._batcher = WriteBatcher(sync.get_bucket, clock, gather_s)
 
-    async def end(self) -> None:
-        """Ends all writes that are under way."""
-        await self._batcher.end()
+    async def close(self) -> None:
+        """Cancel all pending writes to the bucket. Their callers get `ClusterUnavailable`."""
+        await self._batcher.close()
 
     async def add(self, agent: Agent, source: str) -> tuple[Agent, int]:
-        """The written agent and the revision of its name claim. `Conflict` when its id or a claim is taken.
+        """Write a new agent and the claims that reserve its name and address.
 
-        `source` is the address that asked for the agent; see `NameClaim.offered_to`.
+        Return the agent and the revision of its name claim.
+
+        Raises `Conflict` if its id, name or address is taken.
+
+        `source` is the address that sent the enrollment request; see `NameClaim.offered_to`.
         """
         claim = NameClaim(id=agent.id, at=agent.added_at, offered_to=source)
         record = BucketWrite(key=model.agent_key(agent.id), value=model.encode_agent(agent), revision=0)
         claims = [
             BucketWrite(key=key, value=model.encode_claim(claim), revision=0)
-            for key in model.claim_keys(agent)
+            for key in model.list_name_and_address_claim_keys(agent)
             if not agent.removed
         ]
         revisions = await self._batcher.write([record, *claims])
@@ -52,69 +59,83 @@ class RecordStore:
         self._table.apply_local_write(agent)
         return agent, revisions[1] if claims else 0
 
-    async def name_claim(self, agent: Agent) -> BucketEntry | None:
-        """The claim of the agent's name."""
-        entry = await (await self._sync.bucket()).get(model.name_key(agent.name))
+    async def read_name_claim(self, agent: Agent) -> BucketEntry | None:
+        """Return the bucket entry that reserves the agent's name; None if it is missing or belongs to another agent."""
+        entry = await (await self._sync.get_bucket()).get(model.name_claim_key(agent.name))
         return entry if entry is not None and model.decode_claim(entry.value).id == agent.id else None
 
-    async def end_offer(self, agent: Agent, revision: int) -> None:
-        """Removes the address from the name claim with this revision, because the agent has its key."""
+    async def mark_key_delivered(self, agent: Agent, revision: int) -> None:
+        """Record in the bucket that the agent has received its key.
+
+        This clears the requester's address in the agent's name claim. `revision` is the expected current revision of
+        that claim.
+        """
         claim = model.encode_claim(NameClaim(id=agent.id, at=agent.added_at))
         await self._batcher.write(
-            [BucketWrite(key=model.name_key(agent.name), value=claim, revision=revision)]
+            [BucketWrite(key=model.name_claim_key(agent.name), value=claim, revision=revision)]
         )
 
-    async def has(self, agent: Agent) -> bool:
-        """True when the cluster has exactly this agent."""
-        if (known := self._table.record(agent.id)) is not None and known.entry == agent.entry:
+    async def is_registered(self, agent: Agent) -> bool:
+        """Return True if the cluster has an agent with the same id, name, address and key."""
+        if (
+            cached := self._table.get_including_removed(agent.id)
+        ) is not None and cached.entry == agent.entry:
             return True
-        entry = await (await self._sync.bucket()).get(model.agent_key(agent.id))
+        entry = await (await self._sync.get_bucket()).get(model.agent_key(agent.id))
         return entry is not None and model.decode_agent(entry.value).entry == agent.entry
 
-    async def remove(self, identity: str, purge: bool) -> Agent:
-        """See `Registry.remove`."""
-        self._sync.require_attached()
-        bucket = await self._sync.bucket()
+    async def remove(self, agent_id: str, purge: bool) -> Agent:
+        """Remove an agent, free its name and address, and return it.
+
+        Its id stays reserved unless `purge` is set. Raises `Refused` if it does not exist.
+        """
+        self._sync.require_no_data_loss()
+        bucket = await self._sync.get_bucket()
         for _ in range(MAX_CHANGE_TRIES):
-            agent = await _read_live_agent(bucket, identity)
+            agent = await _require_registered_agent(bucket, agent_id)
             removed = replace(agent, removed=True)
             text = None if purge else model.encode_agent(removed)
-            writes = [BucketWrite(key=model.agent_key(identity), value=text, revision=agent.revision)]
-            for key in model.claim_keys(agent):
+            writes = [BucketWrite(key=model.agent_key(agent_id), value=text, revision=agent.revision)]
+            for key in model.list_name_and_address_claim_keys(agent):
                 entry = await bucket.get(key)
-                if entry is not None and model.decode_claim(entry.value).id == identity:
+                if entry is not None and model.decode_claim(entry.value).id == agent_id:
                     writes.append(BucketWrite(key=key, value=None, revision=entry.revision))
             try:
                 revisions = await self._batcher.write(writes)
             except Conflict:
                 continue
             if purge:
-                self._table.drop(identity)
+                self._table.delete(agent_id)
                 return agent
             removed = replace(removed, revision=revisions[0])
             self._table.apply_local_write(removed)
             return removed
-        raise _concurrent_change_error(identity)
+        raise _concurrent_change_error(agent_id)
 
-    async def change(
-        self, identity: str, change: Callable[[Agent], Agent], known: Agent | None = None
+    async def update_agent(
+        self, agent_id: str, change: Callable[[Agent], Agent], cached: Agent | None = None
     ) -> Agent:
-        """The agent after `change`, which runs again when another node changed the record meanwhile.
+        """Apply `change` to an agent's record with compare-and-swap, and return the updated agent.
 
-        `known` is tried first. It saves a read when the engine still has the same record.
+        Retry if another node changed the record meanwhile.
+
+        If `cached` is given, the first attempt starts from that copy of the record, which saves a read while the copy
+        is current.
         """
-        self._sync.require_attached()
-        bucket = await self._sync.bucket()
+        self._sync.require_no_data_loss()
+        bucket = await self._sync.get_bucket()
         for _ in range(MAX_CHANGE_TRIES):
             before = (
-                known if known is not None and known.revision else await _read_live_agent(bucket, identity)
+                cached
+                if cached is not None and cached.revision
+                else await _require_registered_agent(bucket, agent_id)
             )
-            known = None
+            cached = None
             after = change(before)
             if after == before:
                 return before
             write = BucketWrite(
-                key=model.agent_key(identity), value=model.encode_agent(after), revision=before.revision
+                key=model.agent_key(agent_id), value=model.encode_agent(after), revision=before.revision
             )
             try:
                 (revision,) = await self._batcher.write([write])
@@ -123,16 +144,16 @@ class RecordStore:
             after = replace(after, revision=revision)
             self._table.apply_local_write(after)
             return after
-        raise _concurrent_change_error(identity)
+        raise _concurrent_change_error(agent_id)
 
 
-async def _read_live_agent(bucket: Bucket, identity: str) -> Agent:
-    entry = await bucket.get(model.agent_key(identity))
+async def _require_registered_agent(bucket: Bucket, agent_id: str) -> Agent:
+    entry = await bucket.get(model.agent_key(agent_id))
     agent = model.decode_agent(entry.value, entry.revision) if entry is not None else None
     if agent is None or agent.removed:
         raise Refused("Agent does not exist", 1701)
     return agent
 
 
-def _concurrent_change_error(identity: str) -> Refused:
-    return Refused(f"agent {identity} is being changed by others; try again", 9001)
+def _concurrent_change_error(agent_id: str) -> Refused:
+    return Refused(f"agent {agent_id} is being changed by others; try again", 9001)

@@ -1,4 +1,7 @@
-"""Writes a node's agents back into an engine that lost them. It can be repeated after an interruption."""
+"""Writes a node's copy of the agents back into a cluster engine that lost them.
+
+It can be repeated after an interruption.
+"""
 
 from __future__ import annotations
 
@@ -7,23 +10,23 @@ import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from garrison.coordination.link import MAX_TOGETHER, Bucket, BucketWrite
-from garrison.coordination.table_id import TableCopy, stored_table_id
+from garrison.coordination.link import MAX_BATCH_KEYS, Bucket, BucketWrite
+from garrison.coordination.table_id import TableCopy, get_stored_table_id
 from garrison.core.errors import ClusterUnavailable, Conflict, PeerError
 from garrison.registry import model
 from garrison.registry.importing import DEFAULT_GROUPS
 from garrison.registry.model import Agent, NameClaim
 from garrison.registry.sync import TABLE_KEY
-from garrison.wire.address import is_single
+from garrison.wire.address import is_single_host
 
 log = logging.getLogger(__name__)
 
 
 MAX_TRIES = 5
-"""Attempts at one write that collides with enrollments."""
+"""Maximum number of attempts at a restore whose writes collide with enrollments."""
 
-AGENTS_AT_ONCE = MAX_TOGETHER // 3
-"""Each agent needs a record and at most two claims."""
+MAX_AGENTS_PER_WRITE = MAX_BATCH_KEYS // 3
+"""Maximum number of agents in one atomic write. Each agent needs a record and at most two claims."""
 
 
 # Plans which agents of a node's copy return to an engine that lost them.
@@ -35,7 +38,8 @@ AGENTS_AT_ONCE = MAX_TOGETHER // 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryPlan:
-    """The steps: `add` creates records with their claims, `change` replaces records, `drop` deletes agents first.
+    """The steps that restore lost agents: `add` creates records with their claims, `change` replaces records, and
+    `drop` deletes agents that took a restored id.
 
     `left` names each host that enrolled again, and the consequence. `present` is the number of unchanged agents.
     """
@@ -44,63 +48,72 @@ class RecoveryPlan:
     change: tuple[Agent, ...] = ()
     drop: tuple[Agent, ...] = ()
     outdated: tuple[Agent, ...] = ()
-    """Agents from an older copy that the newer copy has removed. They are deleted before all other steps."""
+    """Agents that came back with an older copy of the registry, although the newer copy has removed them.
+
+    They are deleted before the rest of the plan is applied.
+    """
     present: int = 0
     left: tuple[str, ...] = ()
 
 
-def plan_recovery(snapshot: Iterable[Agent], engine: Iterable[Agent]) -> RecoveryPlan:
-    """The plan that restores the agents of `snapshot`. After it was carried out, the next plan is empty."""
+def plan_recovery(snapshot: Iterable[Agent], engine_agents: Iterable[Agent]) -> RecoveryPlan:
+    """Plan how to restore the agents of `snapshot` into a cluster engine that now has `engine_agents`.
+
+    Recovery is idempotent: after the plan is applied, planning again gives an empty plan.
+    """
     former = {agent.id: agent for agent in snapshot}
-    there = {agent.id: agent for agent in engine}
+    in_engine = {agent.id: agent for agent in engine_agents}
     newer = [
         agent
-        for agent in there.values()
+        for agent in in_engine.values()
         if not agent.removed and not _has_same_key(former.get(agent.id), agent)
     ]
     names = {agent.name: agent for agent in newer}
-    addresses = {agent.ip: agent for agent in newer if is_single(agent.ip)}
-    add, change, drop, left, present = [], [], [], [], 0
+    addresses = {agent.ip: agent for agent in newer if is_single_host(agent.ip)}
+    add, change, drop, warnings, present = [], [], [], [], 0
     for agent in former.values():
-        known = there.get(agent.id)
-        if known is not None and _has_same_key(agent, known):
+        existing = in_engine.get(agent.id)
+        if existing is not None and _has_same_key(agent, existing):
             present += 1
-            if known.groups in ((), DEFAULT_GROUPS) and agent.groups not in ((), known.groups):
-                change.append(replace(known, groups=agent.groups))
+            if existing.groups in ((), DEFAULT_GROUPS) and agent.groups not in ((), existing.groups):
+                change.append(replace(existing, groups=agent.groups))
             continue
-        if known is not None:
-            drop.append(known)
-            if not known.removed:
-                left.append(f"'{known.name}' got id {known.id} of '{agent.name}' and has to enroll once more")
+        if existing is not None:
+            drop.append(existing)
+            if not existing.removed:
+                warnings.append(
+                    f"'{existing.name}' got id {existing.id} of '{agent.name}' and has to enroll once more"
+                )
         taken = None if agent.removed else names.get(agent.name) or addresses.get(agent.ip)
         if taken is not None:
             groups = ", ".join(agent.groups)
-            left.append(
+            warnings.append(
                 f"'{agent.name}' enrolled anew: its former agent {agent.id} (groups {groups}) is removed"
             )
         add.append(agent if taken is None else replace(agent, removed=True))
     return RecoveryPlan(
-        add=tuple(add), change=tuple(change), drop=tuple(drop), present=present, left=tuple(left)
+        add=tuple(add), change=tuple(change), drop=tuple(drop), present=present, left=tuple(warnings)
     )
 
 
-def plan_update(
-    snapshot: Iterable[Agent], engine: Iterable[Agent], known_until: int, restored_at: int
+def plan_update_after_restore(
+    snapshot: Iterable[Agent], engine_agents: Iterable[Agent], known_until: int, restored_at: int
 ) -> RecoveryPlan:
-    """The plan for an engine that was restored from an older copy than `snapshot`.
+    """Return a plan that updates the cluster engine's agents from `snapshot`, after the engine was restored from an
+    older copy.
 
-    The older copy had the snapshot's revisions up to `known_until`. The engine's revisions above `restored_at` are
-    changes since that restore, and they stay.
+    `known_until` is the last revision of `snapshot` that the older copy contained. Engine records with a revision above
+    `restored_at` changed after the restore, and are kept.
     """
     newer = {agent.id: agent for agent in snapshot}
     outdated, regrouped, remaining = [], [], {}
-    for agent in engine:
-        wanted = newer.get(agent.id)
-        if agent.revision <= restored_at and wanted != agent:
-            if wanted is None or wanted.entry != agent.entry:
+    for agent in engine_agents:
+        snapshot_agent = newer.get(agent.id)
+        if agent.revision <= restored_at and snapshot_agent != agent:
+            if snapshot_agent is None or snapshot_agent.entry != agent.entry:
                 outdated.append(agent)
                 continue
-            regrouped.append(replace(agent, groups=wanted.groups))
+            regrouped.append(replace(agent, groups=snapshot_agent.groups))
         remaining[agent.id] = agent
     restored = [
         agent
@@ -111,29 +124,41 @@ def plan_update(
     return replace(plan, outdated=tuple(outdated), change=tuple(regrouped))
 
 
-def _has_same_key(one: Agent | None, other: Agent) -> bool:
-    return one is not None and one.key == other.key
+def _has_same_key(agent: Agent | None, other: Agent) -> bool:
+    return agent is not None and agent.key == other.key
 
 
-async def plan_from_bucket(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
-    """The plan for the engine's present agents. `copy` is the origin of `snapshot`."""
-    entries = [entry for entry in await bucket.entries() if entry.key.startswith("agent.")]
-    table = await stored_table_id(bucket, TABLE_KEY)
+async def plan_recovery_from_bucket(
+    bucket: Bucket, snapshot: Sequence[Agent], snapshot_origin: TableCopy
+) -> RecoveryPlan:
+    """Read the agents that the bucket has now, and plan how to restore `snapshot` into it.
+
+    `snapshot_origin` identifies the table that `snapshot` came from.
+    """
+    entries = [entry for entry in await bucket.list_entries() if entry.key.startswith("agent.")]
+    table = await get_stored_table_id(bucket, TABLE_KEY)
     present = []
     for entry in entries:
         try:
             present.append(model.decode_agent(entry.value, entry.revision))
         except PeerError as error:
             log.error("A record of the registry is ignored: %s", error.reason)
-    if table.is_behind(copy):
-        known_until = table.positions.get(copy.table.id, 0)
-        return await asyncio.to_thread(plan_update, snapshot, present, known_until, table.restored_at)
+    if table.is_behind(snapshot_origin):
+        known_until = table.positions.get(snapshot_origin.table.id, 0)
+        return await asyncio.to_thread(
+            plan_update_after_restore, snapshot, present, known_until, table.restored_at
+        )
     return await asyncio.to_thread(plan_recovery, snapshot, present)
 
 
-async def restore_agents(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
-    """The plan that was carried out; `ClusterUnavailable` when the engine did not take all of it."""
-    first = await plan_from_bucket(bucket, snapshot, copy)
+async def restore_agents(
+    bucket: Bucket, snapshot: Sequence[Agent], snapshot_origin: TableCopy
+) -> RecoveryPlan:
+    """Write the agents of `snapshot` back into the bucket, and return the applied plan.
+
+    Raises `ClusterUnavailable` if not all writes succeeded.
+    """
+    first = await plan_recovery_from_bucket(bucket, snapshot, snapshot_origin)
     plan, tries = first, 0
     while True:
         try:
@@ -142,7 +167,7 @@ async def restore_agents(bucket: Bucket, snapshot: Sequence[Agent], copy: TableC
         except (
             Conflict,
             ClusterUnavailable,
-        ) as error:  # another write came between, or an answer was lost: compare again
+        ) as error:  # another write came between, or a response was lost: compare again
             tries += 1
             if tries == MAX_TRIES:
                 raise ClusterUnavailable(
@@ -150,46 +175,51 @@ async def restore_agents(bucket: Bucket, snapshot: Sequence[Agent], copy: TableC
                 ) from error
             log.info("Restoring agents continues: %s", error)
             await asyncio.sleep(0)
-        plan = await plan_from_bucket(bucket, snapshot, copy)
+        plan = await plan_recovery_from_bucket(bucket, snapshot, snapshot_origin)
 
 
 async def _execute_plan(bucket: Bucket, plan: RecoveryPlan) -> None:
-    """Deletes agents last, because a repeated try must still see which hosts enrolled again."""
+    """Apply a recovery plan to the bucket.
+
+    Conflicting agents are deleted last, because a retry must still see which hosts enrolled again.
+    """
     taken = {agent.id for agent in plan.drop}
     for agent in plan.outdated:
-        await bucket.write(await _deletion_writes(bucket, agent))
+        await bucket.write(await _build_agent_deletion_writes(bucket, agent))
     for agent in plan.change:
-        await bucket.write([_record_write(agent, agent.revision)])
+        await bucket.write([_build_agent_record_write(agent, agent.revision)])
     await _add_agents(bucket, [agent for agent in plan.add if agent.id not in taken])
     for agent in plan.drop:
-        await bucket.write(await _deletion_writes(bucket, agent))
+        await bucket.write(await _build_agent_deletion_writes(bucket, agent))
     await _add_agents(bucket, [agent for agent in plan.add if agent.id in taken])
 
 
 async def _add_agents(bucket: Bucket, agents: Sequence[Agent]) -> None:
-    for first in range(0, len(agents), AGENTS_AT_ONCE):
+    for first in range(0, len(agents), MAX_AGENTS_PER_WRITE):
         writes: list[BucketWrite] = []
-        for agent in agents[first : first + AGENTS_AT_ONCE]:
-            writes += [_record_write(agent, 0), *_claim_writes(agent)]
+        for agent in agents[first : first + MAX_AGENTS_PER_WRITE]:
+            writes += [_build_agent_record_write(agent, 0), *_build_name_and_address_claim_writes(agent)]
         await bucket.write(writes)
 
 
-async def _deletion_writes(bucket: Bucket, agent: Agent) -> list[BucketWrite]:
-    """The writes that delete the record and its claims."""
+async def _build_agent_deletion_writes(bucket: Bucket, agent: Agent) -> list[BucketWrite]:
+    """Return the bucket writes that delete an agent's record and its name and address claims."""
     writes = [BucketWrite(key=model.agent_key(agent.id), value=None, revision=agent.revision)]
-    for key in model.claim_keys(agent):
+    for key in model.list_name_and_address_claim_keys(agent):
         entry = await bucket.get(key)
         if entry is not None and model.decode_claim(entry.value).id == agent.id:
             writes.append(BucketWrite(key=key, value=None, revision=entry.revision))
     return writes
 
 
-def _record_write(agent: Agent, revision: int) -> BucketWrite:
+def _build_agent_record_write(agent: Agent, revision: int) -> BucketWrite:
     return BucketWrite(key=model.agent_key(agent.id), value=model.encode_agent(agent), revision=revision)
 
 
-def _claim_writes(agent: Agent) -> list[BucketWrite]:
+def _build_name_and_address_claim_writes(agent: Agent) -> list[BucketWrite]:
     if agent.removed:
         return []
     claim = model.encode_claim(NameClaim(id=agent.id, at=agent.added_at))
-    return [BucketWrite(key=key, value=claim, revision=0) for key in model.claim_keys(agent)]
+    return [
+        BucketWrite(key=key, value=claim, revision=0) for key in model.list_name_and_address_claim_keys(agent)
+    ]

@@ -1,7 +1,7 @@
 """The registry: all agents of the cluster, as one node sees and changes them.
 
-The truth is the bucket `agents` in the cluster engine. Each node keeps all agents in memory and a copy on its disk, and
-serves them while the engine is away.
+The authoritative state is the bucket `agents` in the cluster engine. Each node keeps all agents in memory and a copy on
+its disk, and serves them while the engine is unavailable.
 
     agent_table       the agents in memory
     sync              follows the engine
@@ -27,7 +27,7 @@ from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterDataLost, CoordinationError
-from garrison.core.tasks import Stop, TaskSet, keep_running
+from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.enrollment_store import EnrollmentStore, NewAgent, StatusLookup
 from garrison.registry.import_store import ImportStore
@@ -35,18 +35,21 @@ from garrison.registry.importing import Groups, ImportPlan, highest_agent_id, pl
 from garrison.registry.keys_view import RegistryView
 from garrison.registry.lookup_store import AgentLookup
 from garrison.registry.model import Agent
-from garrison.registry.record_store import RecordStore
+from garrison.registry.record_store import AgentRecordStore
 from garrison.registry.sync import RegistrySync
-from garrison.registry.view_store import ViewStore
+from garrison.registry.view_store import LocalCopyStore
 
 log = logging.getLogger(__name__)
 
-GATHER_S = 0.04
+WRITE_BATCH_DELAY_S = 0.04
 """Pause between two writes of a node, so that many enrollments share one commit."""
 
 
 class Registry(AgentTable):
-    """The table of agents, kept equal to the engine's by `run`."""
+    """The table of all registered agents, which `run` keeps in sync with the cluster engine.
+
+    It also enrolls, changes and removes agents.
+    """
 
     def __init__(
         self,
@@ -55,135 +58,160 @@ class Registry(AgentTable):
         clock: Clock,
         entropy: Entropy,
         status_of: StatusLookup = lambda identity: None,
-        turn: Callable[[], tuple[int, int]] = lambda: (0, 1),
+        node_position: Callable[[], tuple[int, int]] = lambda: (0, 1),
         gather_s: float = 0.0,
     ) -> None:
-        """`turn` as in `EnrollmentStore`, `gather_s` as in `WriteBatcher`."""
+        """Create the registry. `node_position` returns this node's index among the live nodes, and their number.
+
+        `gather_s` is the pause in which writes are batched.
+        """
         self._clock = clock
-        self.view = ViewStore(home, clock, self._current_view)
-        super().__init__(self.view.is_old.set)
-        self.sync = RegistrySync(self, link, clock, entropy, self.view.is_old.set)
+        self.local_copy = LocalCopyStore(home, clock, self._build_local_copy)
+        super().__init__(self.local_copy.is_stale.set)
+        self.sync = RegistrySync(self, link, clock, entropy, self.local_copy.is_stale.set)
         self.lookup = AgentLookup(self, self.sync, clock)
-        self.record_store = RecordStore(self, self.sync, clock, gather_s)
+        self.record_store = AgentRecordStore(self, self.sync, clock, gather_s)
         self._enrollments = EnrollmentStore(
-            self, self.lookup, self.record_store, clock, entropy, status_of, turn
+            self, self.lookup, self.record_store, clock, entropy, status_of, node_position
         )
         self._imports = ImportStore(self.record_store, clock)
-        self.suspended: Callable[[], str] = lambda: ""
+        self.enrollment_block_reason: Callable[[], str] = lambda: ""
         """Returns the reason why no agent may enroll now; empty when agents may."""
         self.caught_up = self.sync.caught_up
 
     async def run(self, stop: Stop) -> None:
-        """Follows the engine and keeps the copy on disk until `stop`."""
-        view = await self.view.load()
+        """Load the registry's local copy from disk, then apply the cluster engine's changes to it until `stop` is set."""
+        view = await self.local_copy.load()
         if view is not None:
-            self.sync.use_view(view)
-            self.view.is_old.clear()
+            self.sync.load_local_copy(view)
+            self.local_copy.is_stale.clear()
         task_set = TaskSet("registry")
-        task_set.start(keep_running(self._clock, self.view.run, stop, name="key file"), name="view")
+        task_set.start(
+            run_with_restart_on_error(self._clock, self.local_copy.run, stop, name="key file"), name="view"
+        )
         try:
             await self.sync.run(stop)
         finally:
-            await self.record_store.end()
-            await task_set.end()
-            if self.view.is_old.is_set():
-                await self.view.save()
+            await self.record_store.close()
+            await task_set.cancel_all()
+            if self.local_copy.is_stale.is_set():
+                await self.local_copy.save()
 
-    def _current_view(self) -> RegistryView:
-        copy = self.sync.copy()
+    def _build_local_copy(self) -> RegistryView:
+        copy = self.sync.get_table_origin()
         return RegistryView(agents=self.snapshot(), position=copy.position, table=copy.table)
 
-    async def ready(self) -> None:
-        """Waits until the table has the agents of the engine or of the copy on disk."""
+    async def wait_until_loaded(self) -> None:
+        """Wait until the agents are loaded, from the cluster engine or from the copy on disk."""
         await self.sync.has_agents.wait()
 
     @property
-    def has_view(self) -> bool:
-        """True once there are agents to serve, from the engine or from the copy on disk."""
+    def is_loaded(self) -> bool:
+        """True once the agents are loaded, from the cluster engine or from the copy on disk."""
         return self.sync.has_agents.is_set()
 
     @property
-    def found_keys(self) -> Path | None:
-        """See `ViewStore.found_keys`."""
-        return self.view.found_keys
+    def preexisting_keys_backup(self) -> Path | None:
+        """Path of the backup of a `client.keys` that existed before the node's first start; None if there was none."""
+        return self.local_copy.preexisting_keys_backup
 
-    def alarm(self) -> str:
-        """See `RegistrySync.alarm`."""
-        return self.sync.alarm()
+    def data_loss_alarm(self) -> str:
+        """Return a warning if the cluster engine has lost agents that this node still knows, or "" if it has not.
 
-    def kept(self) -> int:
-        """See `RegistrySync.kept`."""
-        return self.sync.kept()
+        The warning names the recovery command.
+        """
+        return self.sync.data_loss_alarm()
 
-    async def find(self, identity: str) -> Agent | None:
-        """See `AgentLookup.find`."""
-        return await self.lookup.find(identity)
+    def count_agents_needing_recovery(self) -> int:
+        """Return the number of agents that need recovery.
+
+        If the cluster engine has lost agent data and could reassign agent ids, these are all agents that this node
+        knows.
+
+        Return 0 if there is no such loss.
+        """
+        return self.sync.count_agents_needing_recovery()
+
+    async def find(self, agent_id: str) -> Agent | None:
+        """Return the agent with this id, from memory or the cluster engine; None if there is none."""
+        return await self.lookup.find(agent_id)
 
     async def find_address(self, ip: str) -> Agent | None:
-        """See `AgentLookup.find_address`."""
+        """Return the agent registered with exactly this IP address, from memory or the cluster engine; None if there is
+        none.
+        """
         return await self.lookup.find_address(ip)
 
-    async def enroll(self, order: NewAgent) -> Agent:
-        """The new agent. `ClusterUnavailable`, or `Refused`.
+    async def enroll(self, new_agent: NewAgent) -> Agent:
+        """Register a new agent in the cluster, and return it. Raises `ClusterUnavailable` or `Refused`.
 
-        The texts and codes of a refusal are those of docs/protocol/agent-channel.md 2.3, 2.9.
+        Sections 2.3 and 2.9 of docs/protocol/agent-channel.md list the refusal messages and codes.
 
         A repeated request from the same address gets the same agent, until the agent has confirmed its key.
         """
-        self.sync.require_attached()
-        if reason := self.suspended():
+        self.sync.require_no_data_loss()
+        if reason := self.enrollment_block_reason():
             raise ClusterDataLost(reason)
-        return await self._enrollments.enroll(order)
+        return await self._enrollments.enroll(new_agent)
 
-    async def confirm_delivery(self, identity: str) -> None:
-        """Notes that the agent has its key: a repeated request does not get it any more.
+    async def confirm_key_delivery(self, agent_id: str) -> None:
+        """Record that the agent has received its key, so that a repeated enrollment request no longer gets that key.
 
-        Does nothing while the engine is away.
+        Does nothing while the cluster engine is unavailable.
         """
-        if (agent := self.agent(identity)) is None:
+        if (agent := self.agent(agent_id)) is None:
             return
         try:
-            self.sync.require_attached()
-            await self._enrollments.confirm_delivery(agent)
+            self.sync.require_no_data_loss()
+            await self._enrollments.confirm_key_delivery(agent)
         except CoordinationError as error:
-            log.debug("delivery to agent %s not noted: %s", identity, error)
+            log.debug("delivery to agent %s not noted: %s", agent_id, error)
 
-    async def remove(self, identity: str, purge: bool) -> Agent:
-        """The removed agent. Its id stays taken unless `purge` is set. `Refused` 1701 when there is no such agent."""
-        return await self.record_store.remove(identity, purge)
+    async def remove(self, agent_id: str, purge: bool) -> Agent:
+        """Remove an agent and return it.
+
+        Its id stays reserved unless `purge` is set. Raises `Refused` (error 1701) if there is no such agent.
+        """
+        return await self.record_store.remove(agent_id, purge)
 
     async def change_groups(
-        self, identity: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]
+        self, agent_id: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]
     ) -> Agent:
-        """The agent with the groups that `change` returns. Errors of `change` pass through.
+        """Replace an agent's groups with those that `change` returns, and return the updated agent.
 
-        `change` gets the engine's present groups. It runs again when another node changed them meanwhile, so that no
-        change is lost.
+        Exceptions from `change` propagate to the caller.
+
+        `change` receives the agent's current groups from the cluster engine. It is called again if another node changes
+        the agent meanwhile, so that no update is lost.
         """
-        return await self.record_store.change(
-            identity, lambda record: replace(record, groups=change(record.groups))
+        return await self.record_store.update_agent(
+            agent_id, lambda record: replace(record, groups=change(record.groups))
         )
 
-    async def assign_groups(self, identity: str, groups: tuple[str, ...]) -> None:
-        """Gives these groups to an agent without any."""
-        known = self.agent(identity)
-        if known is not None and not known.groups:
-            await self.record_store.change(
-                identity, lambda record: replace(record, groups=record.groups or groups), known
+    async def assign_groups_if_ungrouped(self, agent_id: str, groups: tuple[str, ...]) -> None:
+        """Assign these groups to an agent, but only if it has no group yet."""
+        cached = self.agent(agent_id)
+        if cached is not None and not cached.groups:
+            await self.record_store.update_agent(
+                agent_id, lambda record: replace(record, groups=record.groups or groups), cached
             )
 
     async def import_keys(
-        self, text: str, path: str, groups: Groups | None = None, *, is_tried: bool = False
+        self, text: str, path: str, groups: Groups | None = None, *, dry_run: bool = False
     ) -> ImportPlan:
-        """Adds the agents of a key file with their `groups`; see `plan_import` and `ImportStore`.
+        """Add the agents of a `client.keys` file, with their `groups`, to the registry.
 
-        `is_tried` returns the plan and writes nothing.
+        Return the plan, with a diagnostic for each refused line.
+
+        `dry_run` returns the plan and writes nothing.
         """
-        known = {agent.id: agent for agent in self.snapshot()}
-        plan = await asyncio.to_thread(plan_import, text, known, self._clock.now().timestamp(), path, groups)
-        if is_tried:
+        registered = {agent.id: agent for agent in self.snapshot()}
+        plan = await asyncio.to_thread(
+            plan_import, text, registered, self._clock.now().timestamp(), path, groups
+        )
+        if dry_run:
             return plan
-        self.sync.require_attached()
-        done = await self._imports.carry_out(plan, path)
+        self.sync.require_no_data_loss()
+        done = await self._imports.apply_plan(plan, path)
         self.highest_id = max(self.highest_id, highest_agent_id(plan.add))
         return done

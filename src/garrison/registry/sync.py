@@ -1,4 +1,4 @@
-"""Keeps a node's table of agents equal to the engine's, and protects it from an engine that lost its data.
+"""Keeps a node's table of agents in sync with the cluster engine, and protects it from an engine that lost its data.
 
 The engine's table has an id (see `coordination.table_id`). If the id shows another history, the node keeps its own
 agents and raises an alarm until the cluster is recovered.
@@ -12,11 +12,17 @@ from collections.abc import Callable
 from heapq import nlargest
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Removed
-from garrison.coordination.table_id import TableCopy, TableId, decode_table_id, is_mass_removal, read_table_id
+from garrison.coordination.table_id import (
+    TableCopy,
+    TableId,
+    decode_table_id,
+    get_or_create_table_id,
+    is_mass_removal,
+)
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterDataLost, PeerError
-from garrison.core.tasks import Stop, follow, pause
+from garrison.core.tasks import Stop, keep_bucket_watch_running, sleep_or_stop
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.keys_view import RegistryView
@@ -24,17 +30,17 @@ from garrison.registry.keys_view import RegistryView
 log = logging.getLogger(__name__)
 
 TABLE_KEY = "table"
-"""The key of the table's id in the bucket. Earlier versions ignore it."""
+"""The bucket key under which the id of the agent table is stored. Earlier releases ignore it."""
 
-MAX_PROOFS = 16
-"""Records that are compared to recognize the engine's table."""
+MAX_COMPARED_RECORDS = 16
+"""Maximum number of agent records that are compared to check that the cluster engine has the same table as this node."""
 
-LOOK_AGAIN_S = 2.0
-"""Interval at which a node with a lost engine checks for a recovery."""
+RECOVERY_CHECK_INTERVAL_S = 2.0
+"""Seconds between checks for a recovery, after the cluster engine lost its agents."""
 
 
 class RegistrySync:
-    """Follows the bucket `agents`."""
+    """Watches the NATS key-value bucket `agents`, and applies its changes to this node's table of agents."""
 
     def __init__(
         self,
@@ -42,213 +48,263 @@ class RegistrySync:
         link: ClusterLink,
         clock: Clock,
         entropy: Entropy,
-        note_edit: Callable[[], None],
+        on_edit: Callable[[], None],
     ) -> None:
-        """`note_edit` is called when the copy on disk names an old table id."""
+        """Create the watcher. `on_edit` is called when the table id changes, so that the copy on disk is rewritten."""
         self._agents = table
         self._link = link
         self._clock = clock
         self._entropy = entropy
-        self._note_edit = note_edit
+        self._on_edit = on_edit
         self._open_bucket: Bucket | None = None
         self.position = 0
         """The engine's revision up to which the agents in memory are complete."""
         self._table = TableId()
         """The id of the engine's table that the agents in memory come from; empty before there is one."""
         self._followed = TableId()
-        """The id of the table that is being read. It becomes `_table` once the whole table was read."""
+        """The id of the cluster engine's agent table that is currently being read.
+
+        It is copied to `_table` once all records are read.
+        """
         self.former: TableCopy | None = None
-        """The copy that this node had of a lost table, if it had no agents and so needed no alarm."""
+        """The id and revision of an agent table that this node followed before the cluster engine lost it.
+
+        It is set only if this node had no agents, in which case no data loss alarm is raised.
+        """
         self._is_detached = False
         self._missing: set[str] = set()
-        """Agents that the engine lacks without a deletion record, until the whole table was read."""
-        self._kept: set[str] = set()
+        """Agents that the cluster engine lacks without a deletion record.
+
+        They are collected until the whole table is read.
+        """
+        self._retained: set[str] = set()
         """Missing agents that the engine probably lost. The node serves them until the cluster is recovered."""
         self._lacks_newest = False
-        """True when the highest id is among them. An engine from an older copy of its disk would give it away again."""
+        """True if the cluster engine lacks the agent with the highest id.
+
+        An engine restored from an older disk would assign that id again.
+        """
         self.is_loss_expected: Callable[[], bool] = lambda: False
-        """True while this node fills a new engine, so that the log has no alarm."""
+        """Returns True while this node fills a new cluster engine, which suppresses the log's data loss alarm."""
         self.has_agents = asyncio.Event()
         self.caught_up = asyncio.Event()
 
     async def run(self, stop: Stop) -> None:
-        """Applies the engine's changes until `stop`."""
-        await follow(self._clock, self._watch_table, stop, name="registry")
+        """Apply the changes of the bucket `agents` to the local table until `stop`."""
+        await keep_bucket_watch_running(self._clock, self._watch_agents_bucket, stop, name="registry")
 
-    async def _watch_table(self, stop: Stop) -> None:
-        """Watches again at once when another table replaces the followed one."""
+    async def _watch_agents_bucket(self, stop: Stop) -> None:
+        """Watch the NATS key-value bucket `agents` until `stop` is set.
+
+        The watch restarts whenever the bucket's table id changes to that of an unrelated table.
+        """
         while not stop.is_set():
-            await self._follow_changes(await self.bucket(), stop)
+            await self._follow_changes(await self.get_bucket(), stop)
 
-    async def bucket(self) -> Bucket:
-        """The bucket `agents`."""
+    async def get_bucket(self) -> Bucket:
+        """Return the NATS key-value bucket `agents`, opening it on first use."""
         if self._open_bucket is None:
-            self._open_bucket = await self._link.bucket("agents")
+            self._open_bucket = await self._link.open_bucket("agents")
         return self._open_bucket
 
-    def use_view(self, view: RegistryView) -> None:
-        """Starts from the copy on disk."""
-        for agent in view.agents:
-            self._agents.remember(agent)
-        self.position, self._table = view.position, view.table
-        if view.agents:
+    def load_local_copy(self, local_copy: RegistryView) -> None:
+        """Fill the table of agents from the copy on disk, before the cluster engine is read."""
+        for agent in local_copy.agents:
+            self._agents.put_without_notifying(agent)
+        self.position, self._table = local_copy.position, local_copy.table
+        if local_copy.agents:
             self.has_agents.set()
 
-    def copy(self) -> TableCopy:
-        """The origin of the agents in memory. Its position is unknown while another table is being read."""
+    def get_table_origin(self) -> TableCopy:
+        """Return the table id and bucket revision that the agents in memory come from.
+
+        The revision is 0 while the node is still reading a table with a different id.
+        """
         return TableCopy(self._table, self.position if self._followed.id in ("", self._table.id) else 0)
 
-    def alarm(self) -> str:
-        """The reason why this node keeps its own agents, and the remedy; empty while it follows the engine."""
+    def data_loss_alarm(self) -> str:
+        """Return a warning if the cluster engine has lost agents that this node still knows, or "" if it has not.
+
+        The warning names the recovery command.
+        """
         count = self._agents.count()
         if self._is_detached:
             return (
                 f"the cluster engine lost the agents, and this node keeps the {count} that it knows: "
                 "run garrison cluster recover --dry-run, then garrison cluster recover"
             )
-        if self._kept:
+        if self._retained:
             return (
-                f"the cluster engine lacks {len(self._kept)} of the {count} agents that this node knows, and "
+                f"the cluster engine lacks {len(self._retained)} of the {count} agents that this node knows, and "
                 "it keeps them: run garrison cluster recover, or with --accept-loss when they were removed on purpose"
             )
         return ""
 
-    def kept(self) -> int:
-        """The number of agents of this node while the engine would give their ids to others; else 0."""
-        return self._agents.count() if self._is_ahead() else 0
+    def count_agents_needing_recovery(self) -> int:
+        """Return the number of agents that need recovery.
 
-    def _is_ahead(self) -> bool:
-        return self._is_detached or (self._lacks_newest and bool(self._kept))
+        If the cluster engine has lost agent data and could reassign agent ids, these are all agents that this node
+        knows.
 
-    def require_attached(self) -> None:
-        """Raises `ClusterDataLost` while the engine has another table than this node, or an older one."""
-        if self._is_ahead():
-            raise ClusterDataLost(self.alarm())
+        Return 0 if there is no such loss.
+        """
+        return self._agents.count() if self._has_engine_lost_agent_data() else 0
+
+    def _has_engine_lost_agent_data(self) -> bool:
+        return self._is_detached or (self._lacks_newest and bool(self._retained))
+
+    def require_no_data_loss(self) -> None:
+        """Raise `ClusterDataLost` if the cluster engine has a different or older table of agents than this node."""
+        if self._has_engine_lost_agent_data():
+            raise ClusterDataLost(self.data_loss_alarm())
 
     async def _follow_changes(self, bucket: Bucket, stop: Stop) -> None:
-        """Applies the table's changes until `stop`, or until the engine has another table."""
+        """Apply the bucket's changes to the local table until `stop`, or until the cluster engine has a different table
+        id.
+        """
         table = await self._read_table_id(bucket)
-        if not await self._is_table_continuous(table, bucket):
-            self._detach()
-            await pause(self._clock, LOOK_AGAIN_S, stop)
+        if not await self._is_continuation_of_local_table(table, bucket):
+            self._detach_from_engine()
+            await sleep_or_stop(self._clock, RECOVERY_CHECK_INTERVAL_S, stop)
             return
-        after = await self._attach(table, bucket)
-        known = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
+        after = await self._attach_to_table(table, bucket)
+        known_keys = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
 
-        async def is_same() -> bool:
+        async def is_same_table() -> bool:
             return (
                 await self._read_table_id(bucket)
-            ).id == self._followed.id and await self._has_last_change(bucket)
+            ).id == self._followed.id and await self._bucket_has_latest_change(bucket)
 
-        async for change in bucket.watch(stop, after, known, is_same):
+        async for change in bucket.watch(stop, after, known_keys, is_same_table):
             if isinstance(change, CaughtUp):
-                self._end_catching_up()
+                self._reconcile_missing_agents_after_catch_up()
                 continue
             if change.key == TABLE_KEY:
                 if isinstance(change, BucketEntry) and not self._apply_table_id(change):
                     return
             elif change.key.startswith("agent."):
-                self._apply_change(change, change.key.removeprefix("agent."))
+                self._apply_agent_record_change(change, change.key.removeprefix("agent."))
             self.position = max(self.position, change.revision)
 
-    def _apply_change(self, change: BucketEntry | Removed, identity: str) -> None:
+    def _apply_agent_record_change(self, change: BucketEntry | Removed, agent_id: str) -> None:
         if isinstance(change, Removed) and not change.revision:
-            self._missing.add(identity)
+            self._missing.add(agent_id)
             return
-        self._missing.discard(identity)
-        self._kept.discard(identity)
+        self._missing.discard(agent_id)
+        self._retained.discard(agent_id)
         if isinstance(change, BucketEntry):
             self._agents.apply_bucket_entry(change)
         else:
-            self._agents.drop(identity)
+            self._agents.delete(agent_id)
 
     async def _read_table_id(self, bucket: Bucket) -> TableId:
         try:
-            return await read_table_id(bucket, TABLE_KEY, self._entropy)
+            return await get_or_create_table_id(bucket, TABLE_KEY, self._entropy)
         except PeerError as error:
             log.error("The id of the engine's table of agents is ignored: %s", error.reason)
             return TableId()
 
-    async def _is_table_continuous(self, table: TableId, bucket: Bucket) -> bool:
-        """True when the engine's table continues the agents in memory; False when the engine lost them.
+    async def _is_continuation_of_local_table(self, table: TableId, bucket: Bucket) -> bool:
+        """Return True if the cluster engine's agent table is a continuation of the table in memory.
 
-        Copies of an early version have no table id. One agent with the same key in the engine proves such a copy.
+        Return False if the engine has lost those agents.
+
+        A local copy from an early release has no table id. In that case, it is enough that one agent has the same key
+        in the engine.
         """
         agents = self._agents.snapshot()
-        if self._table.id and table.is_continuation_of(self.copy()):
+        if self._table.id and table.is_continuation_of(self.get_table_origin()):
             return True
         if not agents:
-            self.former = self.copy() if self._table.id else None
+            self.former = self.get_table_origin() if self._table.id else None
             return True
         if self._table.id and table.id:
             return False
-        for agent in nlargest(MAX_PROOFS, agents, key=lambda agent: agent.revision):
+        for agent in nlargest(MAX_COMPARED_RECORDS, agents, key=lambda agent: agent.revision):
             entry = await bucket.get(model.agent_key(agent.id))
             if entry is not None and model.decode_agent(entry.value).key == agent.key:
                 return True
         return False
 
-    async def _has_last_change(self, bucket: Bucket) -> bool:
-        """False when the engine may be older than this node's agents. Their revisions then have to be proven again."""
+    async def _bucket_has_latest_change(self, bucket: Bucket) -> bool:
+        """Return True if the bucket has the newest agent change that this node knows.
+
+        False means that the cluster engine may have older data.
+        """
         last = max(self._agents.snapshot(), key=lambda agent: agent.revision, default=None)
         if last is None or not last.revision:
             return True
         entry = await bucket.get(model.agent_key(last.id))
         return entry is not None and entry.revision >= last.revision
 
-    def _detach(self) -> None:
-        """Keeps the agents as they are, in memory and on disk."""
+    def _detach_from_engine(self) -> None:
+        """Stop following a cluster engine that lost the agents, and log an alarm.
+
+        The agents in memory and on disk stay as they are.
+        """
         if not self._is_detached:
             self._is_detached = True
             if not self.is_loss_expected():
-                log.critical("%s", self.alarm())
+                log.critical("%s", self.data_loss_alarm())
         self.caught_up.set()
 
-    async def _attach(self, table: TableId, bucket: Bucket) -> int:
-        """The revision up to which memory has the whole table; 0 to read all of it."""
-        self._is_detached, self._missing, self._kept, self._followed = False, set(), set(), table
+    async def _attach_to_table(self, table: TableId, bucket: Bucket) -> int:
+        """Start following the cluster engine's agent table, and return the bucket revision after which the watch
+        resumes.
+
+        A result of 0 means that the whole table must be read.
+        """
+        self._is_detached, self._missing, self._retained, self._followed = False, set(), set(), table
         if self._table.id in ("", table.id):
             self._table = table
             self.position = await self._find_common_revision(bucket)
         else:
             self.position = 0
-        self._agents.forget_revisions(self.position)
+        self._agents.reset_revisions(self.position)
         return self.position
 
     async def _find_common_revision(self, bucket: Bucket) -> int:
-        """The revision up to which this node and the engine have the same history; 0 when this is not certain.
+        """Return the revision up to which this node and the cluster engine have the same history; 0 if that is
+        uncertain.
 
-        The newest unchanged record proves it, because no other engine has the same key at the same revision by chance.
+        The result is the revision of the newest agent record that is identical on both sides. An unrelated engine would
+        not have the same agent key at the same revision.
         """
         whole = [agent for agent in self._agents.snapshot() if 0 < agent.revision <= self.position]
-        for agent in nlargest(MAX_PROOFS, whole, key=lambda agent: agent.revision):
+        for agent in nlargest(MAX_COMPARED_RECORDS, whole, key=lambda agent: agent.revision):
             entry = await bucket.get(model.agent_key(agent.id))
             if entry is not None and entry.revision == agent.revision:
                 return agent.revision if model.decode_agent(entry.value) == agent else 0
         return 0
 
-    def _end_catching_up(self) -> None:
+    def _reconcile_missing_agents_after_catch_up(self) -> None:
         is_recovered = self._table.id != self._followed.id
         ids = [agent.id for agent in self._agents.snapshot()]
-        self._lacks_newest = max(ids, key=int, default="") in self._missing | self._kept
+        self._lacks_newest = max(ids, key=int, default="") in self._missing | self._retained
         if is_recovered or not (self._lacks_newest or is_mass_removal(len(self._missing), len(ids))):
-            self._drop_all(self._missing)
+            self._delete_agents(self._missing)
         elif self._missing:
-            self._kept |= self._missing
-            log.critical("%s", self.alarm())
+            self._retained |= self._missing
+            log.critical("%s", self.data_loss_alarm())
         self._missing = set()
         if is_recovered:
             self._table = self._followed
-            self._note_edit()
+            self._on_edit()
         self.has_agents.set()
         self.caught_up.set()
 
-    def _drop_all(self, identities: set[str]) -> None:
-        for identity in identities:
-            self._agents.drop(identity)
+    def _delete_agents(self, agent_ids: set[str]) -> None:
+        for identity in agent_ids:
+            self._agents.delete(identity)
 
     def _apply_table_id(self, entry: BucketEntry) -> bool:
-        """False when the engine has another table. A new id that replaces the followed one means a recovery."""
+        """Adopt the table id in a bucket entry if that table is a continuation of the table that this node watches, as
+        after a recovery.
+
+        Return False if the entry names an unrelated table, and True otherwise.
+
+        An entry that cannot be decoded is logged and ignored.
+        """
         try:
             table = decode_table_id(entry.value)
         except PeerError as error:
@@ -260,8 +316,8 @@ class RegistrySync:
             return False
         if self._table.id == self._followed.id:
             self._table = table
-            self._note_edit()
+            self._on_edit()
         self._followed = table
-        self._drop_all(self._kept)
-        self._kept = set()
+        self._delete_agents(self._retained)
+        self._retained = set()
         return True

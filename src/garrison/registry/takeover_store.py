@@ -19,33 +19,39 @@ from garrison.config.home import Home
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
 from garrison.registry.importing import Groups
-from garrison.wire.names import MAX_GROUPS, EnrollRefusal, check_groups
+from garrison.wire.names import MAX_GROUPS, EnrollRefusal, parse_and_validate_group_names
 
 MAX_KEYS_BYTES = 256 << 20
 MAX_GROUPS_BYTES = 256 << 20
-"""Limits of the files that are taken over. Those of a few million agents fit."""
+"""Maximum size of the staged key file and of the groups file. The files for a few million agents fit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Takeover:
-    """The text of a key file, and the groups of its agents by id."""
+    """Another manager's agents that wait for import: the text of its key file, and their groups by agent id."""
 
     keys: str
     groups: Groups
 
     @property
     def is_empty(self) -> bool:
-        """True when there is nothing to import."""
+        """True if the other manager's key file is empty, so that there are no agents to import."""
         return not self.keys.strip()
 
 
-def keys_text(content: bytes) -> str:
-    """A key file as text. Bytes that are not UTF-8 become escapes, so that only their line is refused."""
+def key_file_to_text(content: bytes) -> str:
+    """Decode a key file as UTF-8.
+
+    Invalid bytes become backslash escapes, so that the import refuses only the lines that contain them.
+    """
     return content.decode("utf-8", "backslashreplace")
 
 
 def stage_takeover(home: Home, takeover: Takeover) -> None:
-    """Writes the agents for the node's next import; `StoreError`, also when others wait already."""
+    """Store another manager's agents on disk for the node's next import.
+
+    Raises `StoreError`, also if other agents are already staged.
+    """
     folder = home.takeover
     try:
         folder.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
@@ -61,16 +67,21 @@ def stage_takeover(home: Home, takeover: Takeover) -> None:
 
 
 def load_takeover(home: Home) -> Takeover | None:
-    """The waiting agents; None when there are none. `StoreError` when the files cannot be read."""
+    """Return another manager's agents that are staged on disk for import, or None if there are none.
+
+    Raises `StoreError` if the files cannot be read.
+    """
     if not home.takeover.is_dir():
         return None
     keys = _read_file_or_empty(home.takeover / "client.keys", MAX_KEYS_BYTES)
     groups = _read_file_or_empty(home.takeover / "groups.json", MAX_GROUPS_BYTES)
-    return Takeover(keys=keys_text(keys), groups=decode_groups(groups or b"{}", "groups.json"))
+    return Takeover(
+        keys=key_file_to_text(keys), groups=decode_groups_by_agent_id(groups or b"{}", "groups.json")
+    )
 
 
-def drop_takeover(home: Home) -> None:
-    """Deletes the files after the import; `StoreError` when the folder stays."""
+def delete_staged_takeover(home: Home) -> None:
+    """Delete the staged key and group files after their import. Raises `StoreError` on failure."""
     try:
         shutil.rmtree(home.takeover)
     except FileNotFoundError:
@@ -79,8 +90,8 @@ def drop_takeover(home: Home) -> None:
         raise StoreError(str(home.takeover), error.strerror or str(error)) from error
 
 
-def decode_groups(text: bytes, path: str) -> dict[str, list[str]]:
-    """Groups by agent id; `StoreError` for another shape or an invalid group name."""
+def decode_groups_by_agent_id(text: bytes, path: str) -> dict[str, list[str]]:
+    """Decode a JSON object of group names by agent id. Raises `StoreError` for another shape or an invalid group name."""
     try:
         groups: Any = json.loads(text)
     except (ValueError, RecursionError) as error:
@@ -94,20 +105,25 @@ def _are_valid_group_names(names: object) -> bool:
     if not isinstance(names, list) or not 0 < len(names) <= MAX_GROUPS:
         return False
     try:
-        return all(isinstance(name, str) and check_groups(name) == (name,) for name in names)
+        return all(
+            isinstance(name, str) and parse_and_validate_group_names(name) == (name,) for name in names
+        )
     except EnrollRefusal:
         return False
 
 
-def _read_file_or_empty(path: Path, maximum: int) -> bytes:
-    """The content of a file; empty when there is no file."""
+def _read_file_or_empty(path: Path, max_bytes: int) -> bytes:
+    """Return the content of a file, or empty bytes if it does not exist.
+
+    Raises `StoreError` if the file is unreadable or larger than `max_bytes`.
+    """
     try:
         with path.open("rb") as file:
-            content = file.read(maximum + 1)
+            content = file.read(max_bytes + 1)
     except FileNotFoundError:
         return b""
     except OSError as error:
         raise StoreError(str(path), error.strerror or str(error)) from error
-    if len(content) > maximum:
-        raise StoreError(str(path), f"it is larger than {maximum} bytes")
+    if len(content) > max_bytes:
+        raise StoreError(str(path), f"it is larger than {max_bytes} bytes")
     return content

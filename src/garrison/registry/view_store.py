@@ -12,75 +12,89 @@ from garrison.config.home import Home
 from garrison.core.clock import Clock
 from garrison.core.errors import StoreError
 from garrison.core.files import make_folder, write_atomic
-from garrison.core.tasks import Stop, pause
+from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.registry import keys_view
 from garrison.registry.key_file_store import KeyFileStore
 from garrison.registry.keys_view import RegistryView
 
 log = logging.getLogger(__name__)
 
-VIEW_EVERY_S = 1.0
-"""Shortest pause between two writes."""
+MIN_WRITE_INTERVAL_S = 1.0
+"""Minimum pause between two writes of the registry's copy on disk."""
 
-VIEW_SHARE = 0.05
-"""Largest share of the time that goes into writing, because 100,000 agents take seconds."""
+MAX_WRITE_TIME_SHARE = 0.05
+"""Maximum fraction of its time that a node spends rewriting the registry's copy on disk.
+
+One write takes seconds with 100,000 agents.
+"""
 
 
-class ViewStore:
-    """Writes the copy whenever it is old."""
+class LocalCopyStore:
+    """Loads the registry's copy on disk, and rewrites it whenever the agents change."""
 
-    def __init__(self, home: Home, clock: Clock, view: Callable[[], RegistryView]) -> None:
-        """`view` returns the present table."""
+    def __init__(self, home: Home, clock: Clock, build_copy: Callable[[], RegistryView]) -> None:
+        """Create the store. `build_copy` returns the current content of the registry."""
         self._home = home
         self._clock = clock
-        self._view = view
+        self._build_copy = build_copy
         self._lock = threading.Lock()
         self._key_file = KeyFileStore(home.client_keys)
-        self.is_old = asyncio.Event()
-        self.found_keys: Path | None = None
-        """A copy of a key file from before the node's first start. The operator may import its agents."""
+        self.is_stale = asyncio.Event()
+        self.preexisting_keys_backup: Path | None = None
+        """Path of the backup of a key file that existed before the node's first start.
+
+        The operator may import its agents.
+        """
 
     async def load(self) -> RegistryView | None:
-        """The copy on disk; None before the first start."""
+        """Read the registry's copy from disk.
+
+        At the node's first start there is no copy. Any existing key file is then backed up, and None is returned.
+        """
         path = self._home.registry_view
         if not path.is_file():
-            self.found_keys = await asyncio.to_thread(self._key_file.keep, self._clock.now())
+            self.preexisting_keys_backup = await asyncio.to_thread(self._key_file.back_up, self._clock.now())
             return None
-        view, damaged = keys_view.decode_view(await asyncio.to_thread(path.read_bytes))
+        view, damaged = keys_view.decode_local_copy(await asyncio.to_thread(path.read_bytes))
         if damaged:
             log.error("%d damaged lines in %s ignored", damaged, path)
-        if await asyncio.to_thread(self._is_key_file_of, view):
-            self._key_file.trust()
+        if await asyncio.to_thread(self._key_file_matches, view):
+            self._key_file.mark_as_written_by_this_node()
         return view
 
-    def _is_key_file_of(self, view: RegistryView) -> bool:
+    def _key_file_matches(self, local_copy: RegistryView) -> bool:
         try:
-            return self._home.client_keys.read_bytes() == keys_view.client_keys_text(view.agents).encode()
+            return (
+                self._home.client_keys.read_bytes()
+                == keys_view.format_client_keys(local_copy.agents).encode()
+            )
         except OSError:
             return False
 
     async def run(self, stop: Stop) -> None:
-        """Writes the copy after changes until `stop`."""
+        """Rewrite the registry's copy on disk after each change, at a limited rate, until `stop`."""
         while not stop.is_set():
-            await self.is_old.wait()
+            await self.is_stale.wait()
             began = self._clock.monotonic()
             await self.save()
             took = self._clock.monotonic() - began
-            await pause(self._clock, max(VIEW_EVERY_S, took / VIEW_SHARE), stop)
+            await sleep_or_stop(self._clock, max(MIN_WRITE_INTERVAL_S, took / MAX_WRITE_TIME_SHARE), stop)
 
     async def save(self) -> None:
-        """Writes the copy now; a failure is logged, and the copy stays marked as old."""
-        self.is_old.clear()
+        """Write the registry's copy to disk now. A failure is logged, and the copy stays marked as stale."""
+        self.is_stale.clear()
         try:
-            await asyncio.to_thread(self._write, self._view())
+            await asyncio.to_thread(self._write_registry_and_key_files, self._build_copy())
         except StoreError as error:
-            self.is_old.set()
+            self.is_stale.set()
             log.error("The key file is not up to date: %s", error)
 
-    def _write(self, view: RegistryView) -> None:
+    def _write_registry_and_key_files(self, local_copy: RegistryView) -> None:
         with self._lock:
             for path in (self._home.registry_view, self._home.client_keys):
                 make_folder(path.parent)
-            self._key_file.write(keys_view.client_keys_text(view.agents).encode(), self._clock.now())
-            write_atomic(self._home.registry_view, keys_view.encode_view(view))
-            write_atomic(self._home.agents_timestamp, keys_view.format_timestamps_file(view.agents).encode())
+            self._key_file.write(keys_view.format_client_keys(local_copy.agents).encode(), self._clock.now())
+            write_atomic(self._home.registry_view, keys_view.encode_local_copy(local_copy))
+            write_atomic(
+                self._home.agents_timestamp, keys_view.format_timestamps_file(local_copy.agents).encode()
+            )

@@ -10,7 +10,10 @@ from pathlib import Path
 FOLDER = Path(__file__).parent
 
 NAMES = frozenset(path.name for path in FOLDER.glob("*/*.xml"))
-"""The names of its files. A file with such a name belongs to the starter ruleset, in whichever folder it lies."""
+"""The file names of the starter ruleset.
+
+A file with such a name belongs to the starter ruleset, in whichever folder it lies.
+"""
 
 FORMER_NAMES = (
     *(

@@ -1,4 +1,4 @@
-"""Converts Sigma rules from YAML into a set for the nodes. Pure: texts in, rules and refusals out.
+"""Converts Sigma rules from YAML into a rule set that nodes can load. Pure: texts in, rules and refusals out.
 
 All files are converted together, because correlations and filters name rules of other files.
 """
@@ -19,7 +19,7 @@ from sigma.exceptions import SigmaError
 from sigma.filters import SigmaFilter
 from sigma.rule import SigmaRule
 
-from garrison.analysis.sigma.compile import in_counting_order
+from garrison.analysis.sigma.compile import sort_correlations_by_dependency
 from garrison.analysis.sigma.conditions import MAX_DEPTH, TOO_DEEP, compile_formula
 from garrison.analysis.sigma.model import (
     MAX_COUNT,
@@ -29,24 +29,24 @@ from garrison.analysis.sigma.model import (
     CorrelationLogic,
     DetectionLogic,
 )
-from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, fields_of
+from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, get_source_fields
 from garrison.analysis.source import SourceFile
 from garrison.core.log import printable
-from garrison.sigma.formula import NotExpressible, missing_fields, translate_rule
+from garrison.sigma.formula import NotExpressible, find_missing_fields, translate_rule
 
 LEVELS = {"INFORMATIONAL": 3, "LOW": 5, "MEDIUM": 8, "HIGH": 12, "CRITICAL": 14}
-"""Our levels for Sigma's. A rule without a level counts as medium."""
+"""The alert level for each Sigma severity level. A rule without a level counts as medium."""
 
 MAX_FILE_BYTES = 1 << 20
-"""One file of Sigma rules."""
-MAX_TEXT = 300
-"""Characters of a title, an author or a reason."""
+"""Maximum size of one file of Sigma rules."""
+MAX_TEXT_CHARS = 300
+"""Maximum length of a rule's title or author, or of the reason for a refusal."""
 
 _TECHNIQUE = re.compile(r"attack\.(t[0-9]{4}(?:\.[0-9]{3})?)", re.IGNORECASE)
 _SafeLoader: Any = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
 _CANONICAL = re.compile(r"true|false|-?(?:0|[1-9][0-9]*)(?:\.0|\.[0-9]*[1-9])?", re.IGNORECASE)
 _WRONG_TYPE = (TypeError, LookupError, AttributeError, OverflowError)
-"""pySigma uses some members without checking their types."""
+"""The exceptions that pySigma raises for a field of the wrong type, because it does not check some types."""
 _WRONG_INPUT = (SigmaError, yaml.YAMLError, ValueError, RecursionError, *_WRONG_TYPE)
 
 _Parsed = SigmaRule | SigmaCorrelationRule
@@ -54,15 +54,17 @@ _Parsed = SigmaRule | SigmaCorrelationRule
 
 # Translates the correlation rules that pySigma parsed.
 #
-# A node decides when an event arrives. So it supports conditions that more events can only make true: `gt` and `gte`.
+# A node evaluates a correlation only when an event arrives. So it supports only conditions that more events can only
+# make true: `gt` and `gte`.
 
 
 def convert_correlation(
-    rule: SigmaCorrelationRule, uuids: Mapping[str, set[str]], names: Mapping[str, str]
+    rule: SigmaCorrelationRule, uuids: Mapping[str, set[str]], field_renames: Mapping[str, str]
 ) -> CorrelationLogic:
-    """Return the logic of a correlation. Raises `NotExpressible`.
+    """Convert a Sigma correlation rule into `CorrelationLogic`. Raises `NotExpressible` if it is not supported.
 
-    `uuids` has the rules that each name or id stands for. The fields in `names` are renamed.
+    `uuids` maps each rule name or id to the UUIDs of the rules that have it. `field_renames` maps Sigma field names to
+    the names to use instead.
     """
     kind: Any = rule.type.name.lower()
     condition = rule.condition
@@ -79,13 +81,17 @@ def convert_correlation(
     }
     counted = []
     for uuid in (_resolve_rule_uuid(rule_reference.reference, uuids) for rule_reference in rule.rules or ()):
-        own = (aliases.get((uuid, name), name) for name in (*(rule.group_by or ()), condition.fieldref or ""))
-        *group_by, field = (names.get(name, name) for name in own)
+        aliased_fields = (
+            aliases.get((uuid, name), name) for name in (*(rule.group_by or ()), condition.fieldref or "")
+        )
+        *group_by, field = (field_renames.get(name, name) for name in aliased_fields)
         counted.append(CorrelatedRule(uuid, tuple(group_by), field))
     if not counted:
         raise NotExpressible("the correlation names no rule")
     minimum = len(counted) if kind == "temporal_ordered" else 1
-    count = _parse_threshold(condition, minimum, len(counted) if kind.startswith("temporal") else MAX_COUNT)
+    count = _parse_correlation_threshold(
+        condition, minimum, len(counted) if kind.startswith("temporal") else MAX_COUNT
+    )
     return CorrelationLogic(kind, tuple(counted), count, rule.timespan.seconds, rule.generate)
 
 
@@ -98,7 +104,7 @@ def _resolve_rule_uuid(reference: str, uuids: Mapping[str, set[str]]) -> str:
     return next(iter(candidates))
 
 
-def _parse_threshold(condition: SigmaCorrelationCondition, minimum: int, maximum: int) -> int:
+def _parse_correlation_threshold(condition: SigmaCorrelationCondition, minimum: int, maximum: int) -> int:
     operator = condition.op.name.lower()
     if operator not in ("gt", "gte"):
         raise NotExpressible(f"the condition `{operator}` is decided only after the time span; use gt or gte")
@@ -109,7 +115,10 @@ def _parse_threshold(condition: SigmaCorrelationCondition, minimum: int, maximum
 
 
 class _RuleLoader(_SafeLoader):  # type: ignore[misc]
-    """Keeps `0x1010`, `0755` and `no` as texts, as logs have them. YAML would read 4112, 493 and false."""
+    """A YAML loader that keeps `0x1010`, `0755` and `no` as strings, as logs have them.
+
+    Plain YAML would read 4112, 493 and false.
+    """
 
     def resolve(self, kind: type, value: str, implicit: object) -> str:
         tag: str = super().resolve(kind, value, implicit)
@@ -119,7 +128,11 @@ class _RuleLoader(_SafeLoader):  # type: ignore[misc]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceOptions:
-    """The operator's choices: the decoder whose events all rules test, and other names for Sigma's fields."""
+    """The operator's options for a Sigma conversion.
+
+    `decoder` makes all rules apply to the events of that decoder. `names` maps Sigma field names to the names to use
+    instead.
+    """
 
     decoder: str | None = None
     names: Mapping[str, str] = field(default_factory=dict)
@@ -127,7 +140,10 @@ class SourceOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnconvertedRule:
-    """A refused rule, or a refused file without `title`. `title` and `reason` are printable."""
+    """A Sigma rule that could not be converted, or a whole file if `title` is empty.
+
+    `title` and `reason` are safe to print.
+    """
 
     path: str
     reason: str
@@ -136,19 +152,22 @@ class UnconvertedRule:
 
 @dataclass(slots=True)
 class Conversion:
-    """The converted rules by their ids in Sigma, the files that they came from, and the refusals."""
+    """The result of a Sigma conversion: the converted rules and their source files by Sigma id, and the refused rules."""
 
     rules: dict[str, ConvertedRule] = field(default_factory=dict)
     paths: dict[str, str] = field(default_factory=dict)
     refused: list[UnconvertedRule] = field(default_factory=list)
 
 
-def convert(
-    files: Iterable[SourceFile], options: SourceOptions, number_of: Callable[[str], int]
+def convert_sigma_files(
+    files: Iterable[SourceFile], options: SourceOptions, assign_rule_id: Callable[[str], int]
 ) -> Conversion:
-    """Return the conversion of YAML files. `number_of` gives our id for an id in Sigma."""
+    """Convert the Sigma rules in YAML files, and return the converted and the refused rules.
+
+    `assign_rule_id` returns the numeric rule id for a Sigma id.
+    """
     result = Conversion()
-    parsed, filters = _parse_all(files, result.refused)
+    parsed, filters = _parse_rule_files(files, result.refused)
     uuids: dict[str, set[str]] = {}
     for _, rule in parsed:
         for name in (str(rule.id), str(rule.name or rule.id)):
@@ -156,22 +175,26 @@ def convert(
     for path, rule in parsed:
         uuid = str(rule.id)
         try:
-            _validate_rule(rule, result.paths)
+            _require_convertible_rule(rule, result.paths)
             if isinstance(rule, SigmaRule):
-                made = _make_converted_rule(rule, _convert_detection(rule, filters, options), number_of)
+                converted = _make_converted_rule(
+                    rule, _convert_detection(rule, filters, options), assign_rule_id
+                )
             else:
-                made = _make_converted_rule(rule, convert_correlation(rule, uuids, options.names), number_of)
+                converted = _make_converted_rule(
+                    rule, convert_correlation(rule, uuids, options.names), assign_rule_id
+                )
         except _WRONG_INPUT as error:
             result.refused.append(
                 UnconvertedRule(path=path, title=_to_single_line(rule.title), reason=_describe_error(error))
             )
         else:
-            result.rules[uuid], result.paths[uuid] = made, path
+            result.rules[uuid], result.paths[uuid] = converted, path
     _refuse_broken_correlations(result)
     return result
 
 
-def _parse_all(
+def _parse_rule_files(
     files: Iterable[SourceFile], refused: list[UnconvertedRule]
 ) -> tuple[list[tuple[str, _Parsed]], list[SigmaFilter]]:
     rules: list[tuple[str, _Parsed]] = []
@@ -184,9 +207,11 @@ def _parse_all(
             continue
         rules += [(file.path, rule) for rule in collection.rules]
         filters += [sigma_filter for sigma_filter in collection.filters if not sigma_filter.errors]
-        of_rules = {id(fault) for rule in collection.rules for fault in rule.errors}
-        others = (fault for fault in collection.errors if id(fault) not in of_rules)
-        refused += [UnconvertedRule(path=file.path, reason=_describe_error(fault)) for fault in others]
+        rule_error_ids = {id(parse_error) for rule in collection.rules for parse_error in rule.errors}
+        others = (parse_error for parse_error in collection.errors if id(parse_error) not in rule_error_ids)
+        refused += [
+            UnconvertedRule(path=file.path, reason=_describe_error(parse_error)) for parse_error in others
+        ]
     return rules, filters
 
 
@@ -208,20 +233,20 @@ def _parse_collection(text: bytes) -> SigmaCollection:
     )
 
 
-def _validate_rule(rule: _Parsed, paths: Mapping[str, str]) -> None:
+def _require_convertible_rule(rule: _Parsed, paths_by_sigma_id: Mapping[str, str]) -> None:
     if rule.errors:
         raise NotExpressible("; ".join(map(str, rule.errors)))
     if rule.id is None:
         raise NotExpressible("the rule has no id")
     if rule.status is not None and rule.status.name in ("DEPRECATED", "UNSUPPORTED"):
         raise NotExpressible(f"its status is {rule.status.name.lower()}")
-    if str(rule.id) in paths:
-        raise NotExpressible(f"a rule in {paths[str(rule.id)]} has the same id")
+    if str(rule.id) in paths_by_sigma_id:
+        raise NotExpressible(f"a rule in {paths_by_sigma_id[str(rule.id)]} has the same id")
 
 
 def _convert_detection(rule: SigmaRule, filters: list[SigmaFilter], options: SourceOptions) -> DetectionLogic:
-    words = (rule.logsource.product, rule.logsource.category, rule.logsource.service)
-    source = "/".join(filter(None, words)).lower()
+    source_parts = (rule.logsource.product, rule.logsource.category, rule.logsource.service)
+    source = "/".join(filter(None, source_parts)).lower()
     if options.decoder is not None:
         source = DECODER_SOURCE + options.decoder
     elif source not in SOURCES:
@@ -230,18 +255,18 @@ def _convert_detection(rule: SigmaRule, filters: list[SigmaFilter], options: Sou
         sigma_filter.apply_on_rule(rule)
     formula = translate_rule(rule, options.names)
     compile_formula(formula)
-    provided = fields_of(source)
-    if provided is not None and (missing := missing_fields(formula, provided)):
+    provided = get_source_fields(source)
+    if provided is not None and (missing := find_missing_fields(formula, provided)):
         raise NotExpressible(f"logs of the source {source} have no field {', '.join(sorted(missing))}")
     return DetectionLogic(source, formula)
 
 
 def _make_converted_rule(
-    rule: _Parsed, logic: DetectionLogic | CorrelationLogic, number_of: Callable[[str], int]
+    rule: _Parsed, logic: DetectionLogic | CorrelationLogic, assign_rule_id: Callable[[str], int]
 ) -> ConvertedRule:
     techniques = (match[1].upper() for tag in rule.tags if (match := _TECHNIQUE.fullmatch(str(tag))))
-    made = ConvertedRule(
-        id=number_of(str(rule.id)),
+    converted = ConvertedRule(
+        id=assign_rule_id(str(rule.id)),
         uuid=str(rule.id),
         title=_to_single_line(rule.title),
         level=LEVELS[rule.level.name if rule.level is not None else "MEDIUM"],
@@ -250,15 +275,15 @@ def _make_converted_rule(
         techniques=tuple(dict.fromkeys(techniques)),
     )
     # Read it as a node will, so that one odd rule cannot break the whole set.
-    return msgspec.json.decode(msgspec.json.encode(made), type=ConvertedRule)
+    return msgspec.json.decode(msgspec.json.encode(converted), type=ConvertedRule)
 
 
 def _refuse_broken_correlations(result: Conversion) -> None:
-    """Refuse the correlations that count a refused rule or themselves."""
+    """Move the correlation rules that depend on a refused rule, or on themselves, to the refused rules."""
     correlations = {
         uuid: rule.logic for uuid, rule in result.rules.items() if isinstance(rule.logic, CorrelationLogic)
     }
-    usable = in_counting_order(correlations, result.rules.keys() - correlations.keys())
+    usable = sort_correlations_by_dependency(correlations, result.rules.keys() - correlations.keys())
     reason = "the correlation counts a refused rule or itself"
     for uuid in correlations:
         if uuid not in usable:
@@ -267,7 +292,7 @@ def _refuse_broken_correlations(result: Conversion) -> None:
 
 
 def _to_single_line(text: object) -> str:
-    return printable(" ".join(str(text or "").split()), MAX_TEXT)
+    return printable(" ".join(str(text or "").split()), MAX_TEXT_CHARS)
 
 
 def _describe_error(error: Exception) -> str:

@@ -17,7 +17,7 @@ from sigma.rule import SigmaRule
 
 from garrison.analysis.sigma import model
 from garrison.analysis.sigma.model import Conjunction, Disjunction, Formula, Negation, TextTest
-from garrison.analysis.sigma.record import field_key
+from garrison.analysis.sigma.record import normalize_field_name
 from sigma import conditions, types
 
 _STAR, _ONE = types.SpecialChars.WILDCARD_MULTI, types.SpecialChars.WILDCARD_SINGLE
@@ -28,50 +28,61 @@ _RELATIONS: dict[tuple[bool, bool], Literal["equals", "startswith", "endswith", 
     (True, False): "endswith",
     (True, True): "contains",
 }
-"""The relation, by whether other text may stand before and after the value."""
+"""The string comparison to use, keyed by whether other text may come before and after the value."""
 
 
 class NotExpressible(ValueError):
     """A Sigma rule cannot be converted; the text has the reason."""
 
 
-def translate_rule(rule: SigmaRule, names: Mapping[str, str]) -> Formula:
-    """Return the formula of a rule, with the fields in `names` renamed. Raises `NotExpressible` or `SigmaError`."""
+def translate_rule(rule: SigmaRule, field_renames: Mapping[str, str]) -> Formula:
+    """Translate a Sigma rule's detection into a boolean formula, renaming the fields in `field_renames`.
+
+    Raises `NotExpressible` or `SigmaError`.
+    """
     return _make_disjunction(
-        _translate_node(condition.parsed, names) for condition in rule.detection.parsed_condition
+        _translate_condition_node(condition.parsed, field_renames)
+        for condition in rule.detection.parsed_condition
     )
 
 
-def missing_fields(formula: Formula, provided: Container[bytes]) -> set[str]:
-    """Return the missing fields that keep a formula from ever holding; empty if it can hold with the provided keys."""
+def find_missing_fields(formula: Formula, provided: Container[bytes]) -> set[str]:
+    """Return the log fields whose absence from `provided` makes it impossible for the formula to match.
+
+    An empty set means that the formula can match.
+    """
     match formula:
         case Conjunction(parts):
-            return {name for part in parts for name in missing_fields(part, provided)}
+            return {name for part in parts for name in find_missing_fields(part, provided)}
         case Disjunction(parts):
-            missing = [missing_fields(part, provided) for part in parts]
+            missing = [find_missing_fields(part, provided) for part in parts]
             return set().union(*missing) if all(missing) else set()
         case Negation():
             return set()
-    return set() if field_key(formula.field.encode()) in provided else {formula.field}
+    return set() if normalize_field_name(formula.field.encode()) in provided else {formula.field}
 
 
-def _translate_node(node: Any, names: Mapping[str, str]) -> Formula:
+def _translate_condition_node(node: Any, field_renames: Mapping[str, str]) -> Formula:
     match node:
         case conditions.ConditionAND():
-            return Conjunction(tuple(_translate_node(operand, names) for operand in node.args))
+            return Conjunction(
+                tuple(_translate_condition_node(operand, field_renames) for operand in node.args)
+            )
         case conditions.ConditionOR():
-            return _make_disjunction(_translate_node(operand, names) for operand in node.args)
+            return _make_disjunction(
+                _translate_condition_node(operand, field_renames) for operand in node.args
+            )
         case conditions.ConditionNOT():
-            return Negation(_translate_node(node.args[0], names))
+            return Negation(_translate_condition_node(node.args[0], field_renames))
         case conditions.ConditionFieldEqualsValueExpression():
-            return _translate_value(names.get(node.field, node.field), node.value, names)
+            return _translate_value(field_renames.get(node.field, node.field), node.value, field_renames)
         case conditions.ConditionValueExpression():
-            return _translate_value("", node.value, names)
+            return _translate_value("", node.value, field_renames)
     raise NotExpressible("a part of the condition selects nothing")
 
 
 def _make_disjunction(formulas: Iterable[Formula]) -> Formula:
-    """Return the disjunction, with all texts of one field in one test."""
+    """Combine formulas with OR, merging all string tests of the same field into one test."""
     texts: dict[str, list[TextTest]] = {}
     others: list[Formula] = []
     for formula in formulas:
@@ -94,24 +105,26 @@ def _merge_text_tests(tests: list[TextTest]) -> TextTest:
     )
 
 
-def _translate_value(field: str, value: Any, names: Mapping[str, str]) -> Formula:
+def _translate_value(field: str, value: Any, field_renames: Mapping[str, str]) -> Formula:
     match value:
         case types.SigmaString():
-            return _translate_text(field, list(value.s), is_cased=isinstance(value, types.SigmaCasedString))
+            return _translate_wildcard_string(
+                field, list(value.s), is_case_sensitive=isinstance(value, types.SigmaCasedString)
+            )
         case types.SigmaExpansion():
             return _make_disjunction(
-                _translate_value(field, alternative, names) for alternative in value.values
+                _translate_value(field, alternative, field_renames) for alternative in value.values
             )
         case types.SigmaNull() | types.SigmaExists(exists=False):
             return Negation(model.ExistsTest(field))
         case types.SigmaExists():
             return model.ExistsTest(field)
         case types.SigmaBool():
-            return _translate_text(field, [str(value.boolean).lower()])
+            return _translate_wildcard_string(field, [str(value.boolean).lower()])
         case types.SigmaTimestampPart() | types.SigmaCompareExpression(number=types.SigmaTimestampPart()):
             raise NotExpressible("the rule compares a part of a timestamp")
         case types.SigmaNumber():
-            return _translate_text(field, [str(value.number)])
+            return _translate_wildcard_string(field, [str(value.number)])
         case types.SigmaRegularExpression():
             _refuse_placeholders(value.regexp.s)
             flags = "".join(sorted(_FLAGS[flag.name] for flag in value.flags))
@@ -125,26 +138,29 @@ def _translate_value(field: str, value: Any, names: Mapping[str, str]) -> Formul
             relation: Any = value.op.name.lower()
             return model.NumberTest(field, relation, float(value.number.number))
         case types.SigmaFieldReference():
-            other = names.get(value.field, value.field)
+            other = field_renames.get(value.field, value.field)
             return model.ReferenceTest(field, other, _RELATIONS[value.ends_with, value.starts_with])
     raise NotExpressible(f"a value of the type {type(value).__name__} is not supported")
 
 
-def _translate_text(field: str, parts: list[Any], *, is_cased: bool = False) -> Formula:
-    """Return the test of a text with wildcards. A keyword has no field and may stand anywhere."""
+def _translate_wildcard_string(field: str, parts: list[Any], *, is_case_sensitive: bool = False) -> Formula:
+    """Translate a Sigma string with wildcards into a formula that tests `field`.
+
+    An empty `field` stands for a Sigma keyword, which matches anywhere in the log text.
+    """
     _refuse_placeholders(parts)
     if field and parts in ([], [""], ["-"]):
         return Negation(model.ExistsTest(field))
-    inner = [place for place, part in enumerate(parts) if part is not _STAR]
+    inner = [index for index, part in enumerate(parts) if part is not _STAR]
     if not inner:
         return model.ExistsTest(field)
     is_open_before, is_open_after = not field or parts[0] is _STAR, not field or parts[-1] is _STAR
     parts = parts[inner[0] : inner[-1] + 1]
-    if not is_cased and all(isinstance(part, str) for part in parts):
+    if not is_case_sensitive and all(isinstance(part, str) for part in parts):
         return TextTest(field, **{_RELATIONS[is_open_before, is_open_after]: ("".join(parts),)})
     body = "".join(".*" if part is _STAR else "." if part is _ONE else re.escape(part) for part in parts)
     begin, end = "" if is_open_before else r"\A", "" if is_open_after else r"\z"
-    return model.RegexTest(field, f"(?{'s' if is_cased else 'is'}){begin}{body}{end}")
+    return model.RegexTest(field, f"(?{'s' if is_case_sensitive else 'is'}){begin}{body}{end}")
 
 
 def _refuse_placeholders(parts: list[Any]) -> None:

@@ -2,7 +2,7 @@
 
 {"ids": {"<Sigma id>": [300000], ...}}
 
-The first number of a row counts. Version 0.1 used several for one rule; these stay reserved.
+The first number in each list is the rule's id. Release 0.1 used several ids for one rule, and the others stay reserved.
 """
 
 from __future__ import annotations
@@ -18,16 +18,19 @@ FIRST_ID = 300_000
 _IDENTITY = re.compile(r"[0-9a-f-]{36}")
 
 
-class RuleNumbers:
-    """Assigns and remembers rule ids."""
+class RuleIdMap:
+    """Assigns numeric rule ids to Sigma rules, and remembers them."""
 
-    def __init__(self, first_id: int = FIRST_ID, known: Mapping[str, list[int]] | None = None) -> None:
-        self._ids = {identity: list(ids) for identity, ids in (known or {}).items()}
+    def __init__(self, first_id: int = FIRST_ID, assigned: Mapping[str, list[int]] | None = None) -> None:
+        self._ids = {identity: list(ids) for identity, ids in (assigned or {}).items()}
         self._next = max([first_id - 1, *(number for ids in self._ids.values() for number in ids)]) + 1
 
-    def number_of(self, identity: str) -> int:
-        """Return our id of a Sigma rule. Raises `PeerError` if no id is free."""
-        ids = self._ids.setdefault(identity, [])
+    def get_or_assign_id(self, sigma_id: str) -> int:
+        """Return the numeric rule id of a Sigma rule, assigning the next free id if it has none.
+
+        Raises `PeerError` if no id is free.
+        """
+        ids = self._ids.setdefault(sigma_id, [])
         if not ids:
             if self._next > LAST_ID:
                 raise PeerError(f"no id up to {LAST_ID} is left")
@@ -36,30 +39,30 @@ class RuleNumbers:
         return ids[0]
 
     def encode(self) -> str:
-        """Return the text of the file."""
+        """Return the assigned rule ids as JSON text."""
         return json.dumps({"ids": self._ids}, indent=1, sort_keys=True) + "\n"
 
 
-def decode(text: str, first_id: int) -> RuleNumbers:
-    """Return the ids from the text of `RuleNumbers.encode`. Raises `PeerError` for invalid texts and for duplicate
-    ids.
-    """
+def decode_rule_id_map(text: str, first_id: int) -> RuleIdMap:
+    """Parse the JSON text of `RuleIdMap.encode`. Raises `PeerError` for invalid text and for duplicate ids."""
     try:
         ids = json.loads(text)["ids"]
     except (ValueError, KeyError, TypeError, RecursionError) as error:
         raise PeerError("it is not a list of ids that garrison sigma made") from error
-    if not isinstance(ids, dict) or not all(_is_row(identity, row) for identity, row in ids.items()):
+    if not isinstance(ids, dict) or not all(
+        _is_valid_id_entry(identity, row) for identity, row in ids.items()
+    ):
         raise PeerError("it is not a list of ids that garrison sigma made")
     numbers = [number for row in ids.values() for number in row]
     if len(set(numbers)) < len(numbers):
         raise PeerError("two Sigma rules have the same id in it")
-    return RuleNumbers(first_id, ids)
+    return RuleIdMap(first_id, ids)
 
 
-def _is_row(identity: object, row: object) -> bool:
+def _is_valid_id_entry(sigma_id: object, rule_ids: object) -> bool:
     return (
-        isinstance(identity, str)
-        and _IDENTITY.fullmatch(identity) is not None
-        and isinstance(row, list)
-        and all(type(number) is int and 1 <= number <= LAST_ID for number in row)
+        isinstance(sigma_id, str)
+        and _IDENTITY.fullmatch(sigma_id) is not None
+        and isinstance(rule_ids, list)
+        and all(type(number) is int and 1 <= number <= LAST_ID for number in rule_ids)
     )

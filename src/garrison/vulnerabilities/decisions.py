@@ -1,4 +1,6 @@
-"""Decisions about findings, and their form in OpenVEX 0.2.0. Pure. Source: github.com/openvex/spec.
+"""Operators' triage decisions about vulnerability findings, and their conversion to and from OpenVEX 0.2.0.
+
+Pure. Source: github.com/openvex/spec.
 
 In OpenVEX, the product is the fleet, a group or an agent, and the package is its subcomponent.
 """
@@ -16,7 +18,14 @@ from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import Document, Name, convert, encode, text_limit, to_json_values
+from garrison.core.rpc import (
+    Document,
+    Name,
+    encode,
+    max_length_constraint,
+    to_json_values,
+    validate_and_convert,
+)
 from garrison.vulnerabilities.feeds.model import CVE
 from garrison.vulnerabilities.verdicts.package_scope import (
     PackageScope,
@@ -26,7 +35,7 @@ from garrison.vulnerabilities.verdicts.package_scope import (
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
-"""Decisions of a cluster. Each change copies the file with all of them."""
+"""Maximum number of decisions in a cluster. Each change copies the file with all of them."""
 
 CveId = Annotated[str, Meta(pattern=rf"\A{CVE.pattern}\Z")]
 DecisionKind = Literal["accepted", "not_affected", "false"]
@@ -41,23 +50,27 @@ Justification = Literal[
 
 _PRODUCT = "urn:garrison:"
 _NOTES = re.compile(r"(accepted|not_affected|false)(?: until (\d{4}-\d\d-\d\d))?")
-"""OpenVEX has no member for an end date or a false finding, so `status_notes` holds both."""
+"""Matches the text that Garrison stores in OpenVEX's `status_notes`: the decision's kind and its optional end date.
+
+OpenVEX has no fields for an end date or a false positive.
+"""
 
 
 class FindingDecision(Struct, frozen=True, kw_only=True):
-    """A decision about one CVE. Empty `agent`, `group`, `package` and `version` mean all.
+    """An operator's triage decision about one CVE. An empty `agent`, `group`, `package` or `version` means all.
 
     `package` is a binary or a source package: its name, or its purl without a version (see `package_scope`).
-    `until` is the last valid day in UTC. The master sets the last four; `is_scoped` is False if that was 0.3.0.
+    `until` is the last valid day in UTC. The master sets `id`, `who`, `at` and `is_scoped`; `is_scoped` is False for
+    decisions stored by release 0.3.0.
     """
 
     cve: CveId
     kind: DecisionKind
-    reason: Annotated[str, text_limit(1000)]
+    reason: Annotated[str, max_length_constraint(1000)]
     agent: Annotated[str, Meta(pattern=r"\A[0-9]{0,8}\Z")] = ""
-    group: Annotated[str, text_limit(255)] = ""
-    package: Annotated[str, text_limit(255)] = ""
-    version: Annotated[str, text_limit(255)] = ""
+    group: Annotated[str, max_length_constraint(255)] = ""
+    package: Annotated[str, max_length_constraint(255)] = ""
+    version: Annotated[str, max_length_constraint(255)] = ""
     until: date | None = None
     justification: Justification = ""
     id: Name = ""
@@ -78,7 +91,10 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
 
     @property
     def packages(self) -> PackageScope:
-        """The packages of the decision. An unusable purl, which 0.3.0 accepted, matches none."""
+        """The packages that the decision applies to.
+
+        An unusable package URL (purl), which release 0.3.0 accepted, matches no package.
+        """
         try:
             return parse_package_scope(self.package)
         except ValueError:
@@ -86,20 +102,23 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
 
     @property
     def may_be_too_broad(self) -> bool:
-        """True if 0.3.0 may have imported it from a statement about one system, of whose purl it kept only the name."""
+        """True if this decision may hide findings on more systems than intended.
+
+        Release 0.3.0 kept only the package name of a purl when it imported an OpenVEX statement about one system.
+        """
         is_plain = bool(self.package) and not self.package.startswith("pkg:")
         return is_plain and not self.is_scoped and (self.kind, self.scope) == ("not_affected", "fleet")
 
     @property
     def scope(self) -> str:
-        """`fleet`, `group:NAME` or `agent:ID`."""
+        """The agents that the decision applies to, as `fleet`, `group:NAME` or `agent:ID`."""
         return (
             f"agent:{self.agent.zfill(3)}" if self.agent else f"group:{self.group}" if self.group else "fleet"
         )
 
-    def holds_at(self, at: datetime) -> bool:
-        """Return whether the decision has not expired at a time in UTC."""
-        return self.until is None or at.date() <= self.until
+    def is_valid_at(self, moment: datetime) -> bool:
+        """Return True if the decision has not expired at `moment`, a time in UTC."""
+        return self.until is None or moment.date() <= self.until
 
     def __str__(self) -> str:
         return (
@@ -115,16 +134,24 @@ class DecisionFile(Struct, frozen=True):
     decisions: tuple[FindingDecision, ...] = ()
 
 
-def stamp_decision(decision: FindingDecision, who: str, at: datetime) -> FindingDecision:
-    """Return the decision with author, time and id. Decisions about the same subject have the same id."""
+def with_author_time_and_id(decision: FindingDecision, author: str, decided_at: datetime) -> FindingDecision:
+    """Return the decision with its author, time and id set.
+
+    Decisions about the same CVE, scope, package and version get the same id.
+    """
     subject = encode([decision.cve, decision.scope, decision.package, decision.version])
-    return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=who, at=at, is_scoped=True)
+    return replace(
+        decision, id=hashlib.sha256(subject).hexdigest()[:16], who=author, at=decided_at, is_scoped=True
+    )
 
 
-def find_superseded(
-    known: Iterable[FindingDecision], added: Iterable[FindingDecision]
+def find_superseded_legacy_decisions(
+    existing: Iterable[FindingDecision], added: Iterable[FindingDecision]
 ) -> list[FindingDecision]:
-    """Return the decisions that 0.3.0 imported from the same statements as the `added` ones, without their purl."""
+    """Return the `existing` triage decisions that the `added` decisions replace.
+
+    These are decisions that release 0.3.0 imported from the same OpenVEX statements, but without the package URL.
+    """
     statements = {
         (new.cve, new.packages.name, new.version, new.reason)
         for new in added
@@ -132,14 +159,19 @@ def find_superseded(
     }
     return [
         old
-        for old in known
+        for old in existing
         if old.may_be_too_broad and (old.cve, old.package, old.version, old.reason) in statements
     ]
 
 
-def describe_broad_decisions(decisions: Iterable[FindingDecision], at: datetime) -> str:
-    """Return a text for the status about valid decisions that may be too broad; empty without any."""
-    broad = [decision for decision in decisions if decision.may_be_too_broad and decision.holds_at(at)]
+def format_broad_decisions_warning(decisions: Iterable[FindingDecision], current_time: datetime) -> str:
+    """Return a status warning about triage decisions from release 0.3.0 that may hide findings on too many systems.
+
+    Return "" if no such decision is still valid.
+    """
+    broad = [
+        decision for decision in decisions if decision.may_be_too_broad and decision.is_valid_at(current_time)
+    ]
     if not broad:
         return ""
     return (
@@ -152,14 +184,14 @@ def _format_status_notes(decision: FindingDecision) -> str:
     return decision.kind + (f" until {decision.until}" if decision.until else "")
 
 
-def to_openvex(decisions: Sequence[FindingDecision], author: str, at: datetime) -> Document:
+def to_openvex(decisions: Sequence[FindingDecision], author: str, created_at: datetime) -> Document:
     """Return an OpenVEX document with one statement for each decision."""
     statements = [_to_vex_statement(decision) for decision in decisions]
     return {
         "@context": "https://openvex.dev/ns/v0.2.0",
         "@id": f"{_PRODUCT}vex:{hashlib.sha256(encode(statements)).hexdigest()}",
         "author": author,
-        "timestamp": to_json_values(at),
+        "timestamp": to_json_values(created_at),
         "version": 1,
         "statements": statements,
     }
@@ -216,25 +248,29 @@ class _VexDocument(Struct):
 
 
 def from_openvex(document: Document) -> tuple[list[FindingDecision], int]:
-    """Return the decisions in a document, and the number of statements that gave none. Raises `Refused`.
+    """Parse an OpenVEX document, and return its decisions and the number of statements that gave no decision.
 
-    The newest statement about a product counts. Statements about other products, such as an image or a package
-    of an unknown release, are left out.
+    Raises `Refused` for an invalid document.
+
+    Only the newest statement about each product is used. Statements about unsupported products, such as a container
+    image or a package of an unknown release, are left out.
     """
     try:
-        parsed = convert(document, _VexDocument)
+        parsed = validate_and_convert(document, _VexDocument)
         newest = {}
         for statement in sorted(
             parsed.statements, key=lambda statement: statement.timestamp or parsed.timestamp
         ):
-            for subject in _parse_subjects(statement) if CVE.fullmatch(statement.vulnerability.name) else ():
+            for subject in (
+                _iter_statement_targets(statement) if CVE.fullmatch(statement.vulnerability.name) else ()
+            ):
                 newest[encode(subject)] = subject, statement
         used = [
             (subject | verdict, statement)
             for subject, statement in newest.values()
             if (verdict := _parse_decision_fields(statement))
         ]
-        decisions = [convert(members, FindingDecision) for members, _ in used]
+        decisions = [validate_and_convert(members, FindingDecision) for members, _ in used]
     except (PeerError, ValueError) as error:
         raise Refused(f"This is not a valid OpenVEX document: {error}", 1307) from error
     return decisions, len(parsed.statements) - len({id(statement) for _, statement in used})
@@ -249,27 +285,30 @@ def _parse_decision_fields(statement: _VexStatement) -> Document:
     return {"kind": kind, "until": until, "reason": reason[:1000], "justification": statement.justification}
 
 
-def _parse_subjects(statement: _VexStatement) -> Iterator[Document]:
+def _iter_statement_targets(statement: _VexStatement) -> Iterator[Document]:
     for product in statement.products:
         subject = {"cve": statement.vulnerability.name}
-        own = re.fullmatch(rf"{_PRODUCT}(?:fleet|(agent|group):(.+))", product.id)
-        if own and own[1]:
-            subject[own[1]] = unquote(own[2])
-        if own and not product.subcomponents:
+        garrison_product = re.fullmatch(rf"{_PRODUCT}(?:fleet|(agent|group):(.+))", product.id)
+        if garrison_product and garrison_product[1]:
+            subject[garrison_product[1]] = unquote(garrison_product[2])
+        if garrison_product and not product.subcomponents:
             yield subject
-        for component in product.subcomponents if own else (product,):
-            if package := _parse_purl(component.identifiers.get("purl", component.id), is_own=bool(own)):
+        for component in product.subcomponents if garrison_product else (product,):
+            if package := _parse_purl(
+                component.identifiers.get("purl", component.id), is_garrison_product=bool(garrison_product)
+            ):
                 yield subject | package
 
 
-def _parse_purl(text: str, *, is_own: bool) -> Document:
-    """Return `package` and `version` for a purl; nothing if no host can have it.
+def _parse_purl(text: str, *, is_garrison_product: bool) -> Document:
+    """Return the decision fields `package` and `version` for a package URL (purl); an empty dict if no host can have
+    that package.
 
-    In our own products, `generic` means any type.
+    In OpenVEX documents that Garrison wrote, the purl type `generic` matches packages of any type.
     """
     from packageurl import PackageURL
 
-    if not re.match(r"pkg:(deb|rpm|apk|generic)/" if is_own else r"pkg:(deb|rpm|apk)/", text):
+    if not re.match(r"pkg:(deb|rpm|apk|generic)/" if is_garrison_product else r"pkg:(deb|rpm|apk)/", text):
         return {}
     purl = PackageURL.from_string(text).to_dict()
     qualifiers = purl["qualifiers"] or {}
@@ -281,12 +320,14 @@ def _parse_purl(text: str, *, is_own: bool) -> Document:
         return {"package": purl["name"], "version": version}
     if "rpmmod" in qualifiers and not version:  # hosts do not report their module streams
         return {}
-    kept = {
+    retained_qualifiers = {
         name: value
         for name, value in (("arch", qualifiers.get("arch")), ("distro", get_distro_qualifier(qualifiers)))
         if value
     }
-    package = PackageURL(purl["type"], purl["namespace"], purl["name"], qualifiers=kept).to_string()
+    package = PackageURL(
+        purl["type"], purl["namespace"], purl["name"], qualifiers=retained_qualifiers
+    ).to_string()
     try:
         parse_package_scope(package)
     except ValueError:

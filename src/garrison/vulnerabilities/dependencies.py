@@ -1,4 +1,4 @@
-"""The parts of a node that feeds, findings and decisions use."""
+"""The node components that the vulnerability feeds, findings and decisions depend on."""
 
 from __future__ import annotations
 
@@ -20,20 +20,27 @@ from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 
 
 class FindingEventPort(Protocol):
-    """The analysis, in this process or in another."""
+    """The event analysis that receives events about vulnerability findings.
+
+    It runs in this process or in the analyzer process.
+    """
 
     def has_room(self) -> bool:
-        """True while it takes more events."""
+        """Return True if the analysis can accept more events."""
         ...
 
-    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
-        """Take an event about an agent."""
+    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, timestamp: float) -> None:
+        """Submit an event that this node generated about an agent to the analysis."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VulnerabilityDependencies:
-    """`hosts_moment` changes with the host states. `run_audited` runs a command and records it in the journal."""
+    """The node components that vulnerability detection uses.
+
+    `hosts_moment` returns a number that changes whenever the host states change. `run_audited` runs a command and
+    records it in the audit log.
+    """
 
     folder: VulnerabilityFolder
     config: FeedsConfig
@@ -49,8 +56,10 @@ class VulnerabilityDependencies:
     hosts_moment: Callable[[], int]
     run_audited: Callable[[Request[Any], str], Awaitable[Any]]
 
-    def require_trusted(self) -> None:
-        """Raise `Refused` on a restricted node."""
+    def require_trusted_node(self) -> None:
+        """Raise `Refused` if this node is a restricted worker, which has no host states and may not change the
+        vulnerability feed.
+        """
         if self.is_restricted:
             raise Refused(
                 "A restricted node has no host states and changes no feed. Ask a trusted node.", 1307

@@ -1,4 +1,6 @@
-"""Findings in the forms of other programs: CSV, CycloneDX 1.6, and the events, documents and items of 4.x. Pure."""
+"""Exports vulnerability findings as CSV, as CycloneDX 1.6, and as the events, index documents and API items of Wazuh
+4.x. Pure.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +12,11 @@ from typing import Literal
 from urllib.parse import quote
 
 from garrison.core.rpc import Document, encode, to_json_values
-from garrison.core.spreadsheet import guard_cell
+from garrison.core.spreadsheet import escape_csv_formula
 from garrison.vulnerabilities.reports import HostExposure, HostFinding
 
 MAX_BINARIES = 20
-"""Binary packages that an alert names. `binary_count` counts all."""
+"""Maximum number of binary packages that an alert lists. `binary_count` counts all."""
 
 _REFERENCES = {
     "debian": "https://security-tracker.debian.org/tracker/{cve}",
@@ -30,16 +32,16 @@ _COLUMNS = "cve package version architecture fixed_version severity cvss epss ke
 _ANALYSIS = {"accepted": "exploitable", "not_affected": "not_affected", "false": "false_positive"}
 _SYSTEM_NAMES = {"almalinux": "alma"}
 _NAMESPACES = _SYSTEM_NAMES | {"sles": "suse", "opensuse-leap": "opensuse", "opensuse-tumbleweed": "opensuse"}
-"""Trivy skips a package whose purl has another namespace than these."""
+"""The purl namespace for each distribution, where it differs. Trivy skips a package whose purl has another namespace."""
 _METHODS = {"2.0": "CVSSv2", "3.0": "CVSSv3", "3.1": "CVSSv31", "4.0": "CVSSv4"}
 
 
 def advisory_url(release: str, record: str, cve: str) -> str:
-    """Return the address of the distribution's page about a finding."""
+    """Return the URL of the distribution's advisory page for a finding."""
     return _REFERENCES.get(release.partition(":")[0], _SUSE).format(cve=quote(cve), record=quote(record, ":"))
 
 
-def _non_empty_members(**members: object) -> Document:
+def _dict_without_empty_values(**members: object) -> Document:
     return {name: value for name, value in members.items() if value not in (None, "", {}, [])}
 
 
@@ -47,7 +49,7 @@ def _cvss_version(finding: HostFinding) -> str:
     return finding.vector[5:8] if finding.vector.startswith("CVSS:") else "2.0" if finding.vector else ""
 
 
-def _format_condition(finding: HostFinding) -> str:
+def _format_version_condition(finding: HostFinding) -> str:
     return f"Package less than {finding.fixed_version}" if finding.fixed_version else "Package unfixed"
 
 
@@ -56,13 +58,16 @@ def _format_published_time(finding: HostFinding) -> str:
 
 
 def to_csv(findings: Sequence[HostFinding]) -> bytes:
-    """Return one row for each finding. A cell that a spreadsheet would run as a formula gets an apostrophe."""
+    """Return the findings as CSV, one row each.
+
+    A cell that a spreadsheet would run as a formula is prefixed with an apostrophe.
+    """
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow(_COLUMNS)
     for finding in findings:
         members = to_json_values(finding) | {"decision": finding.decision}
-        writer.writerow(guard_cell(members[name]) for name in _COLUMNS)
+        writer.writerow(escape_csv_formula(members[name]) for name in _COLUMNS)
     return text.getvalue().encode(errors="replace")
 
 
@@ -82,40 +87,44 @@ def _format_purl(finding: HostFinding) -> str:
 
 
 def to_cyclonedx(
-    findings: Sequence[HostFinding], host: str, exposure: HostExposure, at: datetime
+    findings: Sequence[HostFinding], host: str, exposure: HostExposure, created_at: datetime
 ) -> Document:
-    """Return a vulnerability disclosure report. Its packages are the affected ones only, so it is marked incomplete.
+    """Return a host's findings as a CycloneDX vulnerability disclosure report.
 
-    Trivy needs an `application` as the root, the operating system as the parent of the packages, and its own properties
-    for their sources.
+    It lists only the affected packages, so it is marked incomplete.
+
+    The layout suits Trivy: the root is an `application`, and the operating system is the parent of the packages.
+    Trivy's own properties name each source package.
     """
     named = [(_format_purl(host_finding), host_finding) for host_finding in findings]
     vendor, _, version = exposure.release.partition(":")
-    system = _non_empty_members(
+    system = _dict_without_empty_values(
         type="operating-system", name=_SYSTEM_NAMES.get(vendor, vendor), version=version
     )
     gaps = [{"name": "garrison:not_judged", "value": sentence} for sentence in exposure.not_judged]
-    root = _non_empty_members(type="application", name=host, properties=gaps)
+    root = _dict_without_empty_values(type="application", name=host, properties=gaps)
     return {
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "metadata": {"timestamp": to_json_values(at), "component": {"bom-ref": "host", **root}},
+        "metadata": {"timestamp": to_json_values(created_at), "component": {"bom-ref": "host", **root}},
         "components": [
             {"bom-ref": "system", **system},
-            *(_cyclonedx_package(purl, host_finding) for purl, host_finding in dict(named).items()),
+            *(_build_cyclonedx_component(purl, host_finding) for purl, host_finding in dict(named).items()),
         ],
         "dependencies": [
             {"ref": "host", "dependsOn": ["system"]},
             {"ref": "system", "dependsOn": list(dict(named))},
         ],
         "compositions": [{"aggregate": "incomplete", "dependencies": ["system"]}],
-        "vulnerabilities": [_cyclonedx_entry(purl, host_finding) for purl, host_finding in named],
+        "vulnerabilities": [
+            _build_cyclonedx_vulnerability(purl, host_finding) for purl, host_finding in named
+        ],
     }
 
 
-def _cyclonedx_package(purl: str, finding: HostFinding) -> Document:
-    source = _non_empty_members(
+def _build_cyclonedx_component(purl: str, finding: HostFinding) -> Document:
+    source = _dict_without_empty_values(
         SrcName=finding.source, SrcVersion=finding.source_version if finding.format == "deb" else ""
     )
     return {
@@ -130,16 +139,18 @@ def _cyclonedx_package(purl: str, finding: HostFinding) -> Document:
     }
 
 
-def _cyclonedx_entry(purl: str, finding: HostFinding) -> Document:
+def _build_cyclonedx_vulnerability(purl: str, finding: HostFinding) -> Document:
     severity, method = (
         finding.severity.lower().replace("untriaged", "unknown"),
         _METHODS.get(_cvss_version(finding)),
     )
-    return _non_empty_members(
+    return _dict_without_empty_values(
         id=finding.cve,
         source={"name": finding.record, "url": finding.reference},
         ratings=[
-            _non_empty_members(severity=severity, score=finding.cvss, method=method, vector=finding.vector)
+            _dict_without_empty_values(
+                severity=severity, score=finding.cvss, method=method, vector=finding.vector
+            )
         ],
         description=finding.title,
         detail=finding.reason,
@@ -151,9 +162,9 @@ def _cyclonedx_entry(purl: str, finding: HostFinding) -> Document:
     )
 
 
-def _stock_members(finding: HostFinding) -> Document:
-    score = _non_empty_members(base=finding.cvss, version=_cvss_version(finding))
-    return _non_empty_members(
+def _build_wazuh_score_and_severity_fields(finding: HostFinding) -> Document:
+    score = _dict_without_empty_values(base=finding.cvss, version=_cvss_version(finding))
+    return _dict_without_empty_values(
         enumeration="CVE",
         classification=score and "CVSS",
         score=score,
@@ -170,22 +181,23 @@ def to_alert_event(
     escalation: str = "",
     omitted: int = 0,
 ) -> str:
-    """Return the JSON log that the rules 23501 to 23506 expect.
+    """Format a finding as the JSON event that Wazuh's vulnerability rules 23501 to 23506 expect.
 
-    `record`, `reason`, `epss` and `kev` are our own, and so are the keyword arguments: the affected packages of the
-    source, `critical` or `exploited` for a known finding that got worse, and the number of findings without an alert.
+    Garrison adds the fields `record`, `reason`, `epss` and `kev`, and one field for each keyword argument. `binaries`
+    lists the affected binary packages. `escalation` is `critical` or `exploited` if a known finding got worse.
+    `omitted` is the number of findings that got no alert.
     """
     is_active, name = status == "Active", finding.package
-    package = _non_empty_members(
+    package = _dict_without_empty_values(
         name=name,
         source=finding.source,
         version=finding.version,
         architecture=finding.architecture,
-        condition=_format_condition(finding),
+        condition=_format_version_condition(finding),
         binaries=list(binaries[:MAX_BINARIES]),
         binary_count=len(binaries) or None,
     )
-    members = _non_empty_members(
+    members = _dict_without_empty_values(
         cve=finding.cve,
         status=status,
         title=f"{finding.cve} affects {name}" if is_active else f"{finding.cve} affecting {name} was solved",
@@ -201,30 +213,34 @@ def to_alert_event(
         escalation=escalation,
         omitted=omitted or None,
     )
-    return encode({"vulnerability": members | _stock_members(finding)}).decode()
+    return encode({"vulnerability": members | _build_wazuh_score_and_severity_fields(finding)}).decode()
 
 
-def to_state_document(finding: HostFinding) -> Document:
+def to_vulnerability_index_document(finding: HostFinding) -> Document:
     """Return the members `package` and `vulnerability` of a document in `wazuh-states-vulnerabilities-*`."""
-    members = _non_empty_members(
+    members = _dict_without_empty_values(
         id=finding.cve,
         category="OS" if finding.format == "win" else "Packages",
         description=finding.title,
         detected_at=to_json_values(finding.since),
         published_at=_format_published_time(finding),
-        scanner={"vendor": "Garrison", "source": finding.record, "condition": _format_condition(finding)},
+        scanner={
+            "vendor": "Garrison",
+            "source": finding.record,
+            "condition": _format_version_condition(finding),
+        },
         under_evaluation=finding.severity == "Untriaged",
     )
-    package = _non_empty_members(
+    package = _dict_without_empty_values(
         name=finding.package, version=finding.version, architecture=finding.architecture, type=finding.format
     )
-    return {"package": package, "vulnerability": members | _stock_members(finding)}
+    return {"package": package, "vulnerability": members | _build_wazuh_score_and_severity_fields(finding)}
 
 
 def to_legacy_api_item(finding: HostFinding) -> Document:
-    """Return an item of `GET /vulnerability/{agent_id}` of 4.7, which writes 0 for an unknown score."""
+    """Format a finding as an item of Wazuh 4.7's `GET /vulnerability/{agent_id}`, which has 0 for an unknown score."""
     scores = {_cvss_version(finding)[:1]: finding.cvss}
-    return _non_empty_members(
+    return _dict_without_empty_values(
         cve=finding.cve,
         name=finding.package,
         version=finding.version,
@@ -236,7 +252,7 @@ def to_legacy_api_item(finding: HostFinding) -> Document:
         cvss3_score=scores.get("3", 0),
         detection_time=to_json_values(finding.since),
         title=f"{finding.cve} affects {finding.package}",
-        condition=_format_condition(finding),
+        condition=_format_version_condition(finding),
         published=to_json_values(finding.published),
         external_references=[finding.reference],
     )

@@ -1,6 +1,9 @@
-"""Hands new and solved findings to the rules. Only the master does this, so that each alert is raised once.
+"""Sends new and solved vulnerability findings to the rules as events.
 
-The cursor is in a bucket, and it moves after the events. The successor of a master that dies may repeat one batch.
+Only the master does this, so that each alert is raised once.
+
+The cursor is stored in a NATS key-value bucket, and it is advanced after the events are sent. The successor of a master
+that dies may repeat one batch.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ log = logging.getLogger(__name__)
 
 
 class FindingAlerts:
-    """The master's work on alerts."""
+    """Raises alerts about new, worse and solved vulnerability findings. It works only on the master."""
 
     def __init__(self, deps: VulnerabilityDependencies, client: FindingClient) -> None:
         self._deps = deps
@@ -30,17 +33,21 @@ class FindingAlerts:
         self._seen: tuple[int, PublishedFeed] | None = None
         self._unsaved: AlertCursor | None = None
         self.omitted = 0
-        """Number of alerts that were not raised, because one change of a host had too many."""
+        """Number of vulnerability alerts that were suppressed because a single change on one host exceeded the alert
+        limit.
+        """
 
-    async def step(self, feed: PublishedFeed) -> bool:
-        """Raise the next batch of alerts. Return whether more work is waiting."""
+    async def emit_next_alert_batch(self, feed: PublishedFeed) -> bool:
+        """Raise the next batch of vulnerability alerts, and return True if more are waiting."""
         deps, state = self._deps, (self._deps.hosts_moment(), feed)
         if not deps.is_master():
             self._seen = self._unsaved = None
         if not deps.is_master() or state == self._seen or not deps.analysis.has_room():
             return False
         cursor = await self._load_cursor()
-        batch = await self._client.ask(EventRequest(self._client.context(feed), cursor), FindingEvents)
+        batch = await self._client.send_request(
+            EventRequest(self._client.build_context(feed), cursor), FindingEvents
+        )
         if not deps.is_master():
             return False
         for identity, text in batch.events:
@@ -68,12 +75,12 @@ class FindingAlerts:
 
     async def _save_cursor(self) -> None:
         if self._unsaved:
-            await (await self._deps.link.bucket(BUCKET)).put(KEY, encode(self._unsaved))
+            await (await self._deps.link.open_bucket(BUCKET)).put(KEY, encode(self._unsaved))
             self._unsaved = None
 
     async def _load_cursor(self) -> AlertCursor:
         await self._save_cursor()
-        entry = await (await self._deps.link.bucket(BUCKET)).get(KEY)
+        entry = await (await self._deps.link.open_bucket(BUCKET)).get(KEY)
         try:
             return decode(entry.value, AlertCursor) if entry else AlertCursor()
         except PeerError as error:

@@ -25,18 +25,21 @@ from garrison.vulnerabilities.rpc import MAX_FEED_BYTES, PublishedFeed
 SHARED = "etc/vulnerabilities"
 FEED, DECISIONS = manifest.FEED, f"{SHARED}/decisions.json"
 
-MAX_KEPT_BYTES = 1 << 30
-"""Former feeds on a node."""
+MAX_RETAINED_FEED_BYTES = 1 << 30
+"""Total size of a node's feed copies above which older copies are deleted."""
 MAX_UPLOADS = 4
-"""Unfinished uploads."""
-UPLOAD_IDLE_S = 3_600.0
-"""Time without a chunk after which an upload is deleted. Its tool then gets an error."""
+"""Maximum number of unfinished feed uploads on a node."""
+UPLOAD_IDLE_TIMEOUT_S = 3_600.0
+"""Time without a new chunk after which an unfinished feed upload is deleted.
+
+The uploading client then gets an error for its next chunk.
+"""
 
 T = TypeVar("T")
 
 
-def part_path(digest: str) -> str:
-    """Return the shared file of a feed's part."""
+def feed_part_path(digest: str) -> str:
+    """Return the path of the shared file that holds the feed part with this digest."""
     return f"{SHARED}/{digest}.part"
 
 
@@ -45,18 +48,18 @@ def _parse_import_timestamp(path: Path) -> int:
 
 
 class VulnerabilityFolder:
-    """The files below one home folder. Readers raise StoreError for a damaged file."""
+    """The feed and decision files in a node's home folder. Reading methods raise `StoreError` for a damaged file."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self._kept = root / "queue/feeds"
+        self._feeds_folder = root / "queue/feeds"
         self._decoded: dict[str, tuple[bytes, Any]] = {}
 
-    def _read_json_file(self, name: str, kind: type[T]) -> T | None:
+    def _read_json_file(self, name: str, value_type: type[T]) -> T | None:
         try:
             content = (self.root / name).read_bytes()
             if name not in self._decoded or self._decoded[name][0] != content:
-                self._decoded[name] = content, decode(content, kind)
+                self._decoded[name] = content, decode(content, value_type)
         except FileNotFoundError:
             return None
         except (OSError, PeerError) as error:
@@ -64,74 +67,91 @@ class VulnerabilityFolder:
         value: T = self._decoded[name][1]
         return value
 
-    def published(self) -> PublishedFeed | None:
-        """Return the cluster's feed."""
+    def read_published_feed(self) -> PublishedFeed | None:
+        """Return the description of the feed that is published in the cluster, or None if there is none."""
         return self._read_json_file(FEED, PublishedFeed)
 
-    def decisions(self) -> tuple[FindingDecision, ...]:
-        """Return all decisions, oldest first."""
+    def read_decisions(self) -> tuple[FindingDecision, ...]:
+        """Return all triage decisions about findings, oldest first."""
         file = self._read_json_file(DECISIONS, DecisionFile) or DecisionFile()
         if file.format > DECISIONS_FORMAT:
             raise StoreError(DECISIONS, f"it has format {file.format}, which only a newer release reads")
         return file.decisions
 
-    def parts(self) -> set[str]:
-        """Return the shared files of all parts on this disk."""
-        return {part_path(part_file.stem) for part_file in (self.root / SHARED).glob("*.part")}
+    def list_part_paths(self) -> set[str]:
+        """Return the paths of all shared feed parts on this node's disk."""
+        return {feed_part_path(part_file.stem) for part_file in (self.root / SHARED).glob("*.part")}
 
-    def copy_of(self, feed: PublishedFeed) -> Path:
-        """Return the place of a feed's whole copy."""
-        return self._kept / f"{to_timestamp_us(feed.imported)}-{feed.digest}.feed"
+    def feed_copy_path(self, feed: PublishedFeed) -> Path:
+        """Return the path of this node's assembled copy of a feed."""
+        return self._feeds_folder / f"{to_timestamp_us(feed.imported)}-{feed.digest}.feed"
 
-    def assemble(self, feed: PublishedFeed) -> None:
-        """Make the whole copy unless it exists. Raises OSError while a part is missing."""
-        if self.copy_of(feed).exists():
+    def assemble_feed(self, feed: PublishedFeed) -> None:
+        """Join a feed's shared parts into one local file unless it exists, and prune old copies.
+
+        Raises `OSError` while a part is missing.
+        """
+        if self.feed_copy_path(feed).exists():
             return
-        make_folder(self._kept)
-        with (unfinished := self._kept / "assembled").open("wb") as file:
-            file.writelines((self.root / part_path(digest)).read_bytes() for digest in feed.parts)
-        unfinished.replace(self.copy_of(feed))
-        copies = self.copies()
-        while len(copies) > 3 and sum(feed_copy.stat().st_size for feed_copy in copies) > MAX_KEPT_BYTES:
+        make_folder(self._feeds_folder)
+        with (unfinished := self._feeds_folder / "assembled").open("wb") as file:
+            file.writelines((self.root / feed_part_path(digest)).read_bytes() for digest in feed.parts)
+        unfinished.replace(self.feed_copy_path(feed))
+        copies = self.list_feed_copies()
+        while (
+            len(copies) > 3
+            and sum(feed_copy.stat().st_size for feed_copy in copies) > MAX_RETAINED_FEED_BYTES
+        ):
             # The removal that leaves the smallest gap keeps the past covered evenly. The newest two are in use.
             gaps = {
-                at: _parse_import_timestamp(copies[at + 1]) - _parse_import_timestamp(copies[at - 1])
-                for at in range(1, len(copies) - 2)
+                index: _parse_import_timestamp(copies[index + 1]) - _parse_import_timestamp(copies[index - 1])
+                for index in range(1, len(copies) - 2)
             }
             copies.pop(min(gaps, key=gaps.__getitem__)).unlink()
 
-    def copies(self) -> list[Path]:
-        """Return the whole copies, oldest first."""
+    def list_feed_copies(self) -> list[Path]:
+        """Return the paths of this node's assembled feed files, oldest first."""
         return sorted(
-            (path for path in self._kept.glob("*.feed") if re.match(r"\d+-", path.name)),
+            (path for path in self._feeds_folder.glob("*.feed") if re.match(r"\d+-", path.name)),
             key=_parse_import_timestamp,
         )
 
-    def find_copy_as_of(self, at: datetime) -> Path:
-        """Return the newest copy that was imported up to a time. Raises FeedError without one."""
+    def find_feed_copy_as_of(self, moment: datetime) -> Path:
+        """Return the path of the newest feed that was imported at or before `moment`.
+
+        Raises `FeedError` if there is none.
+        """
         if earlier := [
-            path for path in self.copies() if _parse_import_timestamp(path) <= to_timestamp_us(at)
+            path
+            for path in self.list_feed_copies()
+            if _parse_import_timestamp(path) <= to_timestamp_us(moment)
         ]:
             return earlier[-1]
-        raise FeedError(f"This node had no feed at {at:%Y-%m-%d %H:%M}. Ask with the knowledge of today.")
+        raise FeedError(f"This node had no feed at {moment:%Y-%m-%d %H:%M}. Ask with the knowledge of today.")
 
-    def upload(self, name: str) -> Path:
-        """Return the place of an upload."""
-        return self._kept / f"{name}.upload"
+    def upload_path(self, name: str) -> Path:
+        """Return the path of the temporary file for a feed upload."""
+        return self._feeds_folder / f"{name}.upload"
 
-    def expire_uploads(self, at: datetime) -> None:
-        """Delete the uploads of tools that were interrupted. Raises OSError."""
-        for path in self._kept.glob("*.upload"):
+    def expire_uploads(self, current_time: datetime) -> None:
+        """Delete the feed uploads that got no chunk for `UPLOAD_IDLE_TIMEOUT_S`. Raises `OSError`."""
+        for path in self._feeds_folder.glob("*.upload"):
             with suppress(FileNotFoundError):
-                if at.timestamp() - path.stat().st_mtime > UPLOAD_IDLE_S:
+                if current_time.timestamp() - path.stat().st_mtime > UPLOAD_IDLE_TIMEOUT_S:
                     path.unlink()
 
-    def append(self, name: str, content: bytes, offset: int | None = None) -> None:
-        """Add to an upload. Raises FeedError if it grows too large or does not end at `offset`, and StoreError."""
-        path = self.upload(name)
-        make_folder(self._kept)
+    def append_to_upload(self, name: str, content: bytes, offset: int | None = None) -> None:
+        """Append a chunk to a feed upload.
+
+        Raises `FeedError` if the upload grows too large, or if its current size differs from `offset`. Raises
+        `StoreError` if the file cannot be written.
+        """
+        path = self.upload_path(name)
+        make_folder(self._feeds_folder)
         try:
-            uploads = sorted(self._kept.glob("*.upload"), key=lambda each: each.stat().st_mtime)
+            uploads = sorted(
+                self._feeds_folder.glob("*.upload"), key=lambda upload_file: upload_file.stat().st_mtime
+            )
             for stale in uploads[:-MAX_UPLOADS]:
                 stale.unlink()
             with path.open("ab") as file:

@@ -1,4 +1,4 @@
-"""The answers about findings and feeds, as the API shows them. Pure.
+"""The API's response types for vulnerability findings and feeds. Pure.
 
 A finding is one CVE in one installed binary package of one host. Agents are ids such as `001`.
 """
@@ -18,7 +18,10 @@ ShownSeverity = Literal["Untriaged", "Low", "Medium", "High", "Critical"]
 
 
 class ReportPage(Struct, Generic[T], frozen=True):
-    """One page of a list, the length of the whole list, and the time at which the used feed was built."""
+    """One page of a vulnerability report.
+
+    `total` is the number of items on all pages, and `feed_built` is the build time of the feed that was used.
+    """
 
     items: list[T]
     total: int
@@ -26,7 +29,10 @@ class ReportPage(Struct, Generic[T], frozen=True):
 
 
 class RatedCve(Struct, frozen=True, kw_only=True):
-    """`severity` is the distribution's rating, or else that of `cvss` (0 to 10). `epss` is a probability (0 to 1)."""
+    """A CVE with its ratings.
+
+    `severity` is the distribution's rating, or else derived from `cvss` (0 to 10). `epss` is a probability (0 to 1).
+    """
 
     cve: str
     title: str
@@ -39,7 +45,10 @@ class RatedCve(Struct, frozen=True, kw_only=True):
 
 
 class HostFinding(RatedCve, frozen=True, kw_only=True):
-    """One finding. With `since_first_scan`, the host was affected at `since` and maybe earlier."""
+    """One CVE in one installed package of one host.
+
+    If `since_first_scan` is set, the host was affected at `since` and maybe earlier.
+    """
 
     agent: str
     release: str
@@ -60,7 +69,10 @@ class HostFinding(RatedCve, frozen=True, kw_only=True):
 
 
 class FleetCve(RatedCve, frozen=True, kw_only=True):
-    """One CVE in the fleet. `packages` has up to ten of the `package_count` source packages."""
+    """One CVE with the number of hosts that it affects.
+
+    `packages` names up to ten affected source packages, and `package_count` counts all of them.
+    """
 
     hosts: int
     hosts_with_fix: int
@@ -69,7 +81,10 @@ class FleetCve(RatedCve, frozen=True, kw_only=True):
 
 
 class FindingCounts(Struct, frozen=True, kw_only=True):
-    """Numbers of findings. `exploited` counts the findings in KEV."""
+    """The numbers of findings, in total and by severity.
+
+    `exploited` counts those in CISA's catalog of known exploited vulnerabilities.
+    """
 
     findings: int = 0
     exploited: int = 0
@@ -82,7 +97,10 @@ class FindingCounts(Struct, frozen=True, kw_only=True):
 
 
 class HostExposure(FindingCounts, frozen=True, kw_only=True):
-    """The findings of one host. `not_judged` has up to 20 sentences about packages or a release without a verdict."""
+    """The finding counts of one host.
+
+    `not_judged` has up to 20 reasons why packages or the release could not be evaluated.
+    """
 
     agent: str
     release: str
@@ -91,7 +109,10 @@ class HostExposure(FindingCounts, frozen=True, kw_only=True):
 
 
 class FleetExposure(FindingCounts, frozen=True, kw_only=True):
-    """The findings of all chosen hosts. The feed has no records of the release of `hosts_not_judged` hosts."""
+    """The finding counts of all selected hosts.
+
+    `hosts_not_judged` counts the hosts whose release the feed does not cover.
+    """
 
     hosts: int = 0
     hosts_affected: int = 0
@@ -102,13 +123,19 @@ class FleetExposure(FindingCounts, frozen=True, kw_only=True):
 
 
 class TrendDay(FindingCounts, frozen=True, kw_only=True):
-    """The findings at the end of a day in UTC, by today's feed and including decided ones."""
+    """The finding counts at the end of a day in UTC, computed with today's feed.
+
+    They include findings that have a decision.
+    """
 
     day: date
 
 
 class FindingTrend(Struct, frozen=True):
-    """The days, oldest first. `hosts_missing` hosts are not counted yet; the next request continues with them."""
+    """The finding counts per day, oldest first.
+
+    `hosts_missing` is the number of hosts that are not included yet. The next request continues with those hosts.
+    """
 
     days: list[TrendDay]
     hosts_missing: int = 0
@@ -117,7 +144,7 @@ class FindingTrend(Struct, frozen=True):
 class PackageUpdate(Struct, frozen=True, kw_only=True):
     """The update of one source package to `version`, and the findings that it closes.
 
-    `packages` has up to 500 of the `package_count` binary packages.
+    `packages` names up to 500 affected binary packages, and `package_count` counts all of them.
     """
 
     release: str
@@ -133,7 +160,10 @@ class PackageUpdate(Struct, frozen=True, kw_only=True):
 
 
 class CitedRecord(Struct, frozen=True, kw_only=True):
-    """A statement of the feed. `decides` marks the statement behind the verdict."""
+    """An advisory statement that is cited in an explanation.
+
+    `decides` marks the statement that determined the verdict.
+    """
 
     record: str
     state: AdvisoryState
@@ -144,7 +174,7 @@ class CitedRecord(Struct, frozen=True, kw_only=True):
 
 
 class ExplainedPackage(Struct, frozen=True, kw_only=True):
-    """The way from an installed package to its verdict."""
+    """An installed package with its verdict about one CVE, and the advisory records behind that verdict."""
 
     package: str
     version: str
@@ -170,7 +200,9 @@ class CveExplanation(RatedCve, frozen=True, kw_only=True):
 
 
 class FeedSourceStatus(Struct, frozen=True):
-    """One source of the feed; see `SourceSummary`."""
+    """The status of one advisory source in the feed: its date, its numbers of read and skipped records, and whether it
+    is outdated.
+    """
 
     name: str
     date: date
@@ -180,7 +212,10 @@ class FeedSourceStatus(Struct, frozen=True):
 
 
 class FeedStatus(Struct, frozen=True):
-    """The present feed; `built` is None without one. `signer` is its public key."""
+    """The status of the node's current vulnerability feed.
+
+    `built` is None if there is no feed. `signer` is its public key.
+    """
 
     built: datetime | None = None
     imported: datetime | None = None

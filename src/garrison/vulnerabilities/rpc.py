@@ -1,4 +1,4 @@
-"""The typed questions about feeds, findings and decisions. Pure."""
+"""The typed requests about vulnerability feeds, findings and decisions. Pure."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from garrison.core.rpc import (
     Request,
     SignedRequest,
     Via,
+    max_length_constraint,
     rpc,
-    text_limit,
 )
 from garrison.vulnerabilities import reports
 from garrison.vulnerabilities.decisions import MAX_DECISIONS, FindingDecision
@@ -25,16 +25,19 @@ from garrison.vulnerabilities.feeds.model import FeedSummary
 from garrison.vulnerabilities.reports import ReportPage
 
 MAX_FEED_BYTES = 256 << 20
-"""The size of a feed. A larger one would not fit into a backup."""
+"""Maximum size of a feed file. A larger one would not fit into a backup."""
 PART_BYTES = 16 << 20
-PIECE_BYTES = 256 << 10
-"""A feed travels between nodes in parts that fit a shared file, and from a tool in pieces that fit a question."""
+UPLOAD_CHUNK_BYTES = 256 << 10
+"""Size of the chunks in which a tool uploads a feed, each fitting one request.
+
+Between nodes a feed travels in larger parts, each fitting a shared file.
+"""
 MAX_ITEMS = 50_000
-"""Items of one answer."""
+"""Maximum number of items in one response."""
 MAX_TREND_DAYS = 90
-"""Days of one trend: a quarter."""
-PUBLISH_WITHIN_S = 120.0
-"""Time for the master to publish a feed whose parts are in the engine."""
+"""Maximum number of days in a trend of findings: a quarter of a year."""
+PUBLISH_TIMEOUT_S = 120.0
+"""Seconds that the master has to publish a feed whose parts are already in the cluster engine."""
 
 HexDigest = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 UploadName = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
@@ -42,7 +45,10 @@ AwareTime = Annotated[datetime, Meta(tz=True)]
 
 
 class PublishedFeed(Struct, frozen=True):
-    """The cluster's feed. `digest` is the signed digest, and `parts` has the SHA-256 of each part."""
+    """The description of the feed that is published in the cluster.
+
+    `digest` is the signed digest, and `parts` has the SHA-256 of each part.
+    """
 
     digest: HexDigest
     signer: HexDigest
@@ -60,25 +66,31 @@ class FeedImport(Struct, frozen=True):
 
 @rpc("feed_piece", Via.SOCKET)
 class SendFeedChunk(Request[Acknowledged], frozen=True):
-    """Append to an upload that has `offset` bytes. A tool of 0.3.0 sends no offset."""
+    """Append a chunk to a vulnerability feed upload.
+
+    `offset` is the number of bytes uploaded so far; clients of release 0.3.0 omit it.
+    """
 
     upload: UploadName
-    content: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+    content: Annotated[bytes, Meta(max_length=UPLOAD_CHUNK_BYTES)]
     offset: Count | None = None
 
 
 @rpc("feed_import", Via.SOCKET)
 class ImportFeed(SignedRequest[FeedImport], frozen=True):
-    """Check an upload and give it to all nodes. `signer` is the key to trust from now on; empty keeps the present one."""
+    """Verify an uploaded feed and distribute it to all nodes.
+
+    `signer` is the key to trust from now on; empty keeps the current key.
+    """
 
     upload: UploadName
     signer: Name = ""
     allows_older: bool = False
 
 
-@rpc("feed_publish", Via.CALL, PUBLISH_WITHIN_S)
+@rpc("feed_publish", Via.CALL, PUBLISH_TIMEOUT_S)
 class PublishFeed(SignedRequest[FeedImport], frozen=True):
-    """Let the master publish a feed whose parts are in the engine."""
+    """Ask the master to publish a feed whose parts are already in the cluster engine."""
 
     feed: PublishedFeed
     signer: Name = ""
@@ -87,16 +99,16 @@ class PublishFeed(SignedRequest[FeedImport], frozen=True):
 
 @rpc("feed_status", Via.SOCKET)
 class ShowFeed(Request[reports.FeedStatus], frozen=True):
-    """Return the feed of this node."""
+    """Return the status of this node's vulnerability feed."""
 
 
 @rpc("decisions", Via.SOCKET)
 class ListDecisions(Request[Sequence[FindingDecision]], frozen=True):
-    """Return all decisions, including expired ones."""
+    """Return all triage decisions about findings, including expired ones."""
 
 
 class DecisionChange(Struct, frozen=True):
-    """The changed decisions, and the SHA-256 of the file after the change."""
+    """The added and removed decisions, and the SHA-256 of the decisions file after the change."""
 
     added: Sequence[FindingDecision]
     removed: Sequence[FindingDecision]
@@ -105,29 +117,37 @@ class DecisionChange(Struct, frozen=True):
 
 @rpc("decide", Via.SOCKET)
 class ChangeDecisions(SignedRequest[DecisionChange], frozen=True):
-    """Add or replace decisions, or remove one by its id. The asked node has the change when it answers."""
+    """Change the triage decisions about vulnerability findings.
+
+    `add` lists decisions to add or replace, and `remove` is the id of a decision to delete. The node responds once its
+    own copy has the change.
+    """
 
     add: Annotated[Sequence[FindingDecision], Meta(max_length=MAX_DECISIONS)] = ()
     remove: Name = ""
 
 
-@rpc("decisions_publish", Via.CALL, PUBLISH_WITHIN_S)
+@rpc("decisions_publish", Via.CALL, PUBLISH_TIMEOUT_S)
 class PublishDecisions(Request[DecisionChange], frozen=True):
-    """Let the master make the change."""
+    """Ask the master to apply a change of the triage decisions and publish it to all nodes."""
 
     change: ChangeDecisions
 
 
 class FindingFilter(Struct, frozen=True, kw_only=True):
-    """A choice of findings. `agents` None means all. `knowledge` chooses today's feed or the feed of `as_of`."""
+    """The filter, sort order and page of a query about findings.
+
+    If `agents` is None, all agents are included. `knowledge` selects the feed: `today` uses the current feed, and
+    `then` uses the feed that the node had at `as_of`.
+    """
 
     agents: Sequence[Count] | None = None
     as_of: AwareTime | None = None
     knowledge: Literal["today", "then"] = "today"
     state: Literal["open", "decided", "all"] = "open"
     cve: Name = ""
-    package: Annotated[str, text_limit(255)] = ""
-    search: Annotated[str, text_limit(255)] = ""
+    package: Annotated[str, max_length_constraint(255)] = ""
+    search: Annotated[str, max_length_constraint(255)] = ""
     severity: Sequence[str] = ()
     exploited: bool = False
     fixable: bool = False
@@ -138,34 +158,34 @@ class FindingFilter(Struct, frozen=True, kw_only=True):
 
 
 class FindingQuery(Request[A], frozen=True):
-    """A question that the findings process answers."""
+    """Base class of the requests that the findings process handles. `wanted` is the filter."""
 
     wanted: FindingFilter = FindingFilter()
 
 
 @rpc("vulnerability_cves", Via.SOCKET)
 class ListCves(FindingQuery[ReportPage[reports.FleetCve]], frozen=True):
-    """Return the CVEs of the fleet."""
+    """Return a page of the CVEs that affect the selected hosts."""
 
 
 @rpc("vulnerability_findings", Via.SOCKET)
 class ListFindings(FindingQuery[ReportPage[reports.HostFinding]], frozen=True):
-    """Return findings, the worst first."""
+    """Return a page of vulnerability findings, sorted by risk with the highest first."""
 
 
 @rpc("vulnerability_hosts", Via.SOCKET)
 class ListExposedHosts(FindingQuery[ReportPage[reports.HostExposure]], frozen=True):
-    """Return the hosts, the worst first."""
+    """Return a page of hosts with their vulnerability counts, the most exposed host first."""
 
 
 @rpc("vulnerability_updates", Via.SOCKET)
 class ListPackageUpdates(FindingQuery[ReportPage[reports.PackageUpdate]], frozen=True):
-    """Return the updates that close the most findings."""
+    """Return a page of package updates, sorted by the number of vulnerability findings that each one fixes."""
 
 
 @rpc("vulnerability_summary", Via.SOCKET)
 class ShowExposure(FindingQuery[reports.FleetExposure], frozen=True):
-    """Return the numbers of findings."""
+    """Return the total numbers of findings, CVEs and affected hosts."""
 
 
 @rpc("vulnerability_trend", Via.SOCKET)
@@ -175,7 +195,7 @@ class ShowFindingTrend(FindingQuery[reports.FindingTrend], frozen=True):
 
 @rpc("vulnerability_explain", Via.SOCKET)
 class ExplainCve(FindingQuery[reports.CveExplanation], frozen=True):
-    """Return the verdict about the filter's one agent and its CVE."""
+    """Explain whether the agent in the filter is affected by the CVE in the filter."""
 
 
 @rpc("vulnerability_revisions", Via.SOCKET)

@@ -21,31 +21,31 @@ from uvicorn.server import ServerState
 from garrison.core.clock import Clock
 from garrison.core.limits.connections import ConnectionLimit
 from garrison.core.listener import PortListener
-from garrison.core.tasks import Stop, TaskSet, pause
+from garrison.core.tasks import Stop, TaskSet, sleep_or_stop
 
 log = logging.getLogger(__name__)
 
-HEAD_WITHIN_S = 10.0
-"""Time for the head of a request."""
+HEADER_TIMEOUT_S = 10.0
+"""Seconds that a client has to send the request line and headers."""
 
-HANDSHAKE_WITHIN_S = 10.0
+HANDSHAKE_TIMEOUT_S = 10.0
 
 LINGER_S = 10.0
-"""Time for a closing connection."""
+"""Seconds that a closing connection has before it is aborted."""
 
-GRACE_S = 5.0
-"""Time for running answers when the node stops."""
+SHUTDOWN_GRACE_S = 5.0
+"""Seconds that responses in progress have to finish when the node stops."""
 
-RETRY_S = 5.0
+BIND_RETRY_S = 5.0
 """Pause before a port that is in use is tried again."""
 
 BACKLOG = 256
-"""Connections that the kernel queues."""
+"""The listen backlog: the number of connections that the kernel queues until the server accepts them."""
 
-MAX_SILENT = 1000
-"""Connections that have sent nothing yet."""
+MAX_SILENT_CONNECTIONS = 1000
+"""Maximum number of connections that have sent nothing yet."""
 
-SILENT_S = 10.0
+SILENCE_TIMEOUT_S = 10.0
 """Time after which a connection without a request is closed."""
 
 
@@ -55,21 +55,24 @@ HANDSHAKE_PAUSE_S = 0.02
 MAX_CONNECTIONS = 2000
 
 MAX_PER_ADDRESS = 128
-"""Connections of one address, so that one host cannot take all of `MAX_CONNECTIONS`."""
+"""Maximum number of connections from one address, so that one host cannot take all of `MAX_CONNECTIONS`."""
 
 MAX_HEAD_BYTES = 64 * 1024
-"""The request line and headers. A query may list many agents."""
+"""Maximum size of the request line and headers. A query may list many agents."""
 
 BAD_REQUEST = b'{"title":"Bad Request","detail":"this is no request of HTTP/1.1, or its head is too long"}'
 
 
-class BoundedProtocol(H11Protocol):
+class TimeLimitedHttpProtocol(H11Protocol):
     """uvicorn's protocol with a time limit for the head of a request and for a closing connection."""
 
     def __init__(
         self, config: Config, state: ServerState, connection_limit: ConnectionLimit, address: str
     ) -> None:
-        """`address` is already counted in the limit; the protocol releases it."""
+        """Create the protocol for one connection.
+
+        `address` is already counted in `connection_limit`; the protocol releases that slot when the connection ends.
+        """
         super().__init__(config=config, server_state=state, app_state={})
         self._limit = connection_limit
         self._head_timer: asyncio.TimerHandle | None = None
@@ -81,8 +84,10 @@ class BoundedProtocol(H11Protocol):
         self._is_connected = True
         self._start_header_timer()
 
-    def handshake_ended(self) -> None:
-        """Release the address when the handshake failed, because `connection_lost` is then never called."""
+    def release_slot_if_handshake_failed(self) -> None:
+        """Release the client's slot in the connection limit if the TLS handshake failed, because `connection_lost` is
+        then never called.
+        """
         if not self._is_connected:
             self._release_connection_slot()
 
@@ -108,19 +113,21 @@ class BoundedProtocol(H11Protocol):
 
     def _start_header_timer(self) -> None:
         if self._head_timer is None:
-            self._head_timer = self.loop.call_later(HEAD_WITHIN_S, self._abort)
+            self._head_timer = self.loop.call_later(HEADER_TIMEOUT_S, self._abort_connection)
 
     def _cancel_header_timer(self) -> None:
         if self._head_timer is not None:
             self._head_timer.cancel()
             self._head_timer = None
 
-    def _abort(self) -> None:
+    def _abort_connection(self) -> None:
         if self.transport is not None:
             self.transport.abort()
 
     def send_400_response(self, msg: str) -> None:
-        """Answer a request that is not HTTP or has too long a head, in the format of all errors."""
+        """Send 400 Bad Request, in the API's JSON error format, for a request that is not HTTP or has oversized
+        headers.
+        """
         headers = [
             ("Content-Type", "application/problem+json; charset=utf-8"),
             ("Content-Length", str(len(BAD_REQUEST))),
@@ -138,17 +145,20 @@ class BoundedProtocol(H11Protocol):
     def timeout_keep_alive_handler(self) -> None:
         super().timeout_keep_alive_handler()
         self._cancel_header_timer()
-        self._head_timer = self.loop.call_later(LINGER_S, self._abort)
+        self._head_timer = self.loop.call_later(LINGER_S, self._abort_connection)
 
 
 class HttpPort:
-    """Serves `application` on one port of several hosts. A port that is in use is logged and tried again."""
+    """Serves an ASGI application on one port of several host addresses.
+
+    If the port is in use, that is logged and binding is retried.
+    """
 
     def __init__(
-        self, what: str, application: ASGIApp, hosts: Sequence[str], port: int, clock: Clock
+        self, service_name: str, application: ASGIApp, hosts: Sequence[str], port: int, clock: Clock
     ) -> None:
-        """`what` is the name in the log: `The API`."""
-        self._what = what
+        """Configure the server without opening the port. `service_name` is its name in the log, such as `The API`."""
+        self._service_name = service_name
         self._hosts = tuple(hosts)
         self._port = port
         self._clock = clock
@@ -169,56 +179,61 @@ class HttpPort:
         self.connection_limit = ConnectionLimit(MAX_CONNECTIONS, MAX_PER_ADDRESS)
         self.listening = asyncio.Event()
         self.ports: list[int] = []
-        """The ports that were opened; they differ from the configured one when that is 0."""
+        """The port numbers that are actually bound.
 
-    async def run(self, context: ssl.SSLContext | None, stop: Stop) -> None:
-        """Serve until `stop`, over TLS when `context` is given."""
+        They differ from the configured port if that is 0, which lets the kernel choose.
+        """
+
+    async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
+        """Serve until `stop`, over TLS when `ssl_context` is given."""
         logging.getLogger("uvicorn.error").setLevel(logging.CRITICAL)
         self._config.load()
-        sockets = await self._listen(stop)
+        sockets = await self._bind_all_hosts_with_retry(stop)
         for sock in sockets:
             listener = PortListener(
                 sock,
-                lambda connection, source: self._start_handshake(connection, source, context),
-                max_silent=MAX_SILENT,
-                silent_s=SILENT_S,
+                lambda connection, source: self._start_handshake(connection, source, ssl_context),
+                max_silent=MAX_SILENT_CONNECTIONS,
+                silent_timeout_s=SILENCE_TIMEOUT_S,
                 pause_s=HANDSHAKE_PAUSE_S,
             )
             self._accepting.start(listener.run(), name="accept")
         try:
             await stop.wait()
         finally:
-            await self._accepting.end()
+            await self._accepting.cancel_all()
             for sock in sockets:
                 sock.close()
             await self._close_connections()
 
     def _start_handshake(
-        self, connection: socket.socket, source: str, context: ssl.SSLContext | None
+        self, connection: socket.socket, client_address: str, tls_context: ssl.SSLContext | None
     ) -> None:
-        if not self.connection_limit.acquire(source):
+        if not self.connection_limit.acquire(client_address):
             connection.close()
             return
-        self._accepting.start(self._handshake(connection, source, context), name="handshake")
+        self._accepting.start(
+            self._run_tls_handshake(connection, client_address, tls_context), name="handshake"
+        )
 
-    async def _handshake(
-        self, connection: socket.socket, source: str, context: ssl.SSLContext | None
+    async def _run_tls_handshake(
+        self, connection: socket.socket, client_address: str, tls_context: ssl.SSLContext | None
     ) -> None:
-        """Run the TLS handshake. The protocol releases the connection's place when it ends."""
-        protocol = BoundedProtocol(self._config, self._state, self.connection_limit, source)
+        """Run the TLS handshake on an accepted connection, and hand the connection to the HTTP protocol."""
+        protocol = TimeLimitedHttpProtocol(self._config, self._state, self.connection_limit, client_address)
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: protocol,
                 connection,
-                ssl=context,
-                ssl_handshake_timeout=HANDSHAKE_WITHIN_S if context is not None else None,
+                ssl=tls_context,
+                ssl_handshake_timeout=HANDSHAKE_TIMEOUT_S if tls_context is not None else None,
             )
         except OSError as error:
-            log.debug("The TLS handshake with %s failed: %s", source, error)
+            log.debug("The TLS handshake with %s failed: %s", client_address, error)
         finally:
-            protocol.handshake_ended()
+            protocol.release_slot_if_handshake_failed()
 
-    async def _listen(self, stop: Stop) -> list[socket.socket]:
+    async def _bind_all_hosts_with_retry(self, stop: Stop) -> list[socket.socket]:
         sockets = list[socket.socket]()
         for host in self._hosts:
             while not stop.is_set():
@@ -228,18 +243,20 @@ class HttpPort:
                     if host == "::" and sockets:
                         log.info(
                             "%s does not listen on ::, this host has no IPv6 or the port is taken: %s",
-                            self._what,
+                            self._service_name,
                             error,
                         )
                         break
-                    log.error("%s cannot listen on %s port %s: %s", self._what, host, self._port, error)
-                    await pause(self._clock, RETRY_S, stop)
+                    log.error(
+                        "%s cannot listen on %s port %s: %s", self._service_name, host, self._port, error
+                    )
+                    await sleep_or_stop(self._clock, BIND_RETRY_S, stop)
                     continue
                 self.ports.append(sockets[-1].getsockname()[1])
                 break
         if sockets:
             self.listening.set()
-            log.info("%s listens on port %s of %s", self._what, self.ports[0], ", ".join(self._hosts))
+            log.info("%s listens on port %s of %s", self._service_name, self.ports[0], ", ".join(self._hosts))
         return sockets
 
     async def _open_sockets(self, host: str) -> list[socket.socket]:
@@ -261,7 +278,7 @@ class HttpPort:
         for protocol in list(self._state.connections):
             protocol.shutdown()
         if self._state.tasks:
-            await asyncio.wait(self._state.tasks, timeout=GRACE_S)
+            await asyncio.wait(self._state.tasks, timeout=SHUTDOWN_GRACE_S)
         for protocol in list(self._state.connections):
             if protocol.transport is not None:
                 protocol.transport.abort()

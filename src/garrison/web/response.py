@@ -13,10 +13,10 @@ from starlette.types import Message, Receive, Scope, Send
 
 log = logging.getLogger(__name__)
 
-SEND_WITHIN_S = 60.0
-"""Time for one part."""
+SEND_TIMEOUT_S = 60.0
+"""Seconds that a client has to accept one chunk of a response."""
 
-SAFE_HEADERS = (
+SECURITY_HEADERS = (
     ("Server", "Garrison"),
     ("X-Frame-Options", "DENY"),
     ("X-Content-Type-Options", "nosniff"),
@@ -29,16 +29,19 @@ Headers = Iterable[tuple[str, str]]
 
 
 def make_response(
-    status: int, body: bytes | AsyncIterator[bytes], at: datetime, headers: Headers
+    status: int, body: bytes | AsyncIterator[bytes], sent_at: datetime, headers: Headers
 ) -> Response:
-    """The response, with `SAFE_HEADERS` first. A later header replaces one of the same name, except cookies."""
+    """Build an HTTP response with the `SECURITY_HEADERS` first.
+
+    A later header replaces one of the same name, except for cookies.
+    """
     response = (
         Response(body, status, media_type=None)
         if isinstance(body, bytes)
         else StreamingResponse(body, status, media_type=None)
     )
-    response.headers["Date"] = formatdate(at.timestamp(), usegmt=True)
-    for name, value in (*SAFE_HEADERS, *headers):
+    response.headers["Date"] = formatdate(sent_at.timestamp(), usegmt=True)
+    for name, value in (*SECURITY_HEADERS, *headers):
         if name == "Set-Cookie":
             response.headers.append(name, value)
         else:
@@ -47,13 +50,13 @@ def make_response(
 
 
 async def send_with_timeout(response: Response, scope: Scope, receive: Receive, send: Send) -> None:
-    """Send the response; drop a peer that does not read it in time."""
+    """Send an HTTP response, and disconnect the client if it does not read the response in time."""
 
-    async def bounded(message: Message) -> None:
-        async with asyncio.timeout(SEND_WITHIN_S):
+    async def send_in_time(message: Message) -> None:
+        async with asyncio.timeout(SEND_TIMEOUT_S):
             await send(message)
 
     try:
-        await response(scope, receive, bounded)
+        await response(scope, receive, send_in_time)
     except TimeoutError:
         log.debug("The peer did not read the answer in time")

@@ -1,1 +1,1 @@
-"""The agents' protocol as values: bytes in, values out, and back. Pure; no module here touches a socket."""
+"""Encoders and decoders for the Wazuh agent protocol. Pure; no module here touches a socket."""

@@ -16,8 +16,11 @@ ANY = "any"
 _Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
-def normalize_source(address: str) -> str:
-    """The normal form of `address`, for comparisons with registered ones. Invalid text is returned unchanged."""
+def normalize_source_address(address: str) -> str:
+    """Return a source IP address in normal form, for comparison with registered addresses.
+
+    Invalid text is returned unchanged.
+    """
     try:
         parsed = ipaddress.ip_address(address.partition("%")[0])
     except ValueError:
@@ -27,14 +30,18 @@ def normalize_source(address: str) -> str:
     return str(parsed)
 
 
-def host_prefix(source: str) -> str:
-    """The part of a normal address that identifies one host: all of IPv4, but only the first 64 bits of IPv6."""
+def host_identifying_ip_prefix(source: str) -> str:
+    """Return the part of a normalized IP address that identifies one host: all of IPv4, but only the first 64 bits of
+    IPv6.
+    """
     return source[:19] if ":" in source else source
 
 
-def parse_registered(ip: str) -> str:
-    """The normal form of a registered address: `any`, an address, or `address/bits`. Raises `PeerError` for other
-    text."""
+def parse_registered_address(ip: str) -> str:
+    """Return an agent's registered address in normal form: `any`, an IP address, or `address/bits`.
+
+    Raises `PeerError` for other text.
+    """
     if ip == ANY:
         return ANY
     if len(ip) > 80:
@@ -43,30 +50,35 @@ def parse_registered(ip: str) -> str:
     try:
         if not slash:
             ipaddress.ip_address(address)
-            return normalize_source(address)
+            return normalize_source_address(address)
         network = ipaddress.ip_network(f"{address}/{mask}", strict=False)
         ipaddress.ip_address(address)
     except ValueError as error:
         raise PeerError("the text is not an address") from error
-    return f"{normalize_source(address)}/{network.prefixlen}"
+    return f"{normalize_source_address(address)}/{network.prefixlen}"
 
 
-def is_single(ip: str) -> bool:
-    """True for the address of one host."""
+def is_single_host(ip: str) -> bool:
+    """Return True if a registered address is the IP address of one host, not `any` or a network."""
     return ip != ANY and "/" not in ip
 
 
 def is_single_ipv4(ip: str) -> bool:
-    """True for the IPv4 address of one host. Only agents with such an address omit the `!id!` of their messages."""
-    return is_single(ip) and ":" not in ip
+    """Return True if a registered address is the IPv4 address of one host.
+
+    Only agents with such an address leave out the `!id!` prefix in their messages.
+    """
+    return is_single_host(ip) and ":" not in ip
 
 
-def allows_source(registered: str, source: str) -> bool:
-    """True when an agent with the address `registered` may connect from `source`, which is in normal form."""
+def is_source_address_allowed(registered: str, source: str) -> bool:
+    """Return True if an agent with the registered address `registered` may connect from the normalized IP address
+    `source`.
+    """
     if registered == ANY:
         return True
     if "/" not in registered:
-        return normalize_source(registered) == source
+        return normalize_source_address(registered) == source
     network = _parse_network(registered)
     if network is None:
         return False

@@ -14,13 +14,16 @@ from typing import Final
 from garrison.core.errors import PeerError
 
 MAX_ENVELOPE_BYTES: Final = 65536
-"""Limit of the protocol."""
+"""Maximum size of a frame's payload (the encrypted envelope) in the Wazuh agent protocol."""
 
 HEADER_BYTES: Final = 4
 
 
 class FrameTooBig(PeerError):
-    """A header announces more than MAX_ENVELOPE_BYTES. `frames` has the complete frames before it."""
+    """A frame header announces a length above MAX_ENVELOPE_BYTES.
+
+    `frames` holds the complete frames that were read before that header.
+    """
 
     def __init__(self, frames: list[bytes]) -> None:
         super().__init__("Too big message size")
@@ -30,21 +33,24 @@ class FrameTooBig(PeerError):
 class FrameReader:
     """Splits a byte stream into envelopes. It holds at most one incomplete frame between two calls."""
 
-    __slots__ = ("_needed", "_rest")
+    __slots__ = ("_buffer", "_needed")
 
     def __init__(self) -> None:
-        self._rest = bytearray()
+        self._buffer = bytearray()
         self._needed = HEADER_BYTES
-        """The size of `_rest` with which its header or its frame is complete."""
+        """The size that `_buffer` must reach before its header or its frame is complete."""
 
     @property
     def buffered_bytes(self) -> int:
-        """Bytes of an incomplete frame, including its header."""
-        return len(self._rest)
+        """The number of buffered bytes of an incomplete frame, including its header."""
+        return len(self._buffer)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """The envelopes that are complete with `data`, in order. Raises `FrameTooBig` for an invalid length."""
-        rest = self._rest
+        """Add received bytes, and return the payloads of all frames that are now complete.
+
+        Raises `FrameTooBig` for an invalid length.
+        """
+        rest = self._buffer
         if rest:
             rest += data
             if len(rest) < self._needed:
@@ -70,6 +76,6 @@ class FrameReader:
 
 
 def encode_frame(envelope: bytes) -> bytes:
-    """The envelope with its length in front."""
+    """Return the envelope with its 4-byte length in front, ready to send over TCP."""
     assert len(envelope) <= MAX_ENVELOPE_BYTES, "our own envelopes are never longer"
     return len(envelope).to_bytes(HEADER_BYTES, "little") + envelope

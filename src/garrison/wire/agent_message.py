@@ -31,11 +31,15 @@ MAX_MESSAGE_BYTES: Final = 65408
 """The longest message that a sender may encrypt."""
 
 MAX_COMPRESSED_BYTES: Final = 65524
-"""Limit of the envelope."""
+"""Maximum size of a compressed and padded message that fits into an envelope."""
 
 SHORT_BLOCK_BYTES: Final = 96
-"""Shorter blocks are not compressed, because this saves nothing and takes most of the time. An acknowledgment has 66
-bytes."""
+"""Messages up to this size, including their header, are sent uncompressed.
+
+Compressing them would save no space and would take most of the encoding time.
+
+An acknowledgment has 66 bytes.
+"""
 
 _HEADER_BYTES: Final = 53
 _MAX_BLOCK_BYTES: Final = 2 * 65536
@@ -48,7 +52,7 @@ _AES_BLOCK: Final = 16
 _BLOWFISH_BLOCK: Final = 8
 _EMPTY_MD5: Final = hashlib.md5(usedforsecurity=False)
 _MAX_ID_DIGITS: Final = 8
-"""Stock agents have no longer id."""
+"""Maximum number of digits in an agent id, as in stock Wazuh agents."""
 
 
 class CipherMethod(Enum):
@@ -59,7 +63,7 @@ class CipherMethod(Enum):
 
 
 class OpenFailure(PeerError):
-    """An envelope that cannot be decrypted. `number` is the log number of stock managers, 0 for none.
+    """An agent message cannot be decrypted. `number` is the error number that stock Wazuh managers log for it, or 0.
 
     `wrong_key` is true for failures that a wrong key can cause.
     """
@@ -88,12 +92,12 @@ class OpenedMessage:
 
 @dataclass(frozen=True, slots=True)
 class ClearPing:
-    """An unencrypted `#ping`, whose answer is an unencrypted `PONG`."""
+    """An unencrypted `#ping`, to which the manager responds with an unencrypted `#pong`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ById:
-    """An envelope with `!id!` in front; `rest` is what follows."""
+    """An encrypted message that names its agent with the prefix `!id!`. `rest` is the data after that prefix."""
 
     id: str
     rest: bytes
@@ -111,7 +115,11 @@ PONG: Final = b"#pong"
 
 
 def classify_envelope(envelope: bytes) -> ClearPing | ById | ByAddress:
-    """The kind of an envelope, from its first bytes. Raises `OpenFailure` 1403 for an id without an end."""
+    """Classify a received message by its first bytes: an unencrypted ping, an encrypted message with an `!id!` prefix,
+    or one without that prefix.
+
+    Raises `OpenFailure` 1403 for a malformed id.
+    """
     if envelope[:1] == b"!":
         end = envelope.find(b"!", 1, _MAX_ID_DIGITS + 2)
         digits = envelope[1 : max(1, end)]
@@ -131,8 +139,8 @@ class ChannelKey:
     IV, so only the first decrypted block is invalid, and it is dropped. The encryptor continues from its last block, so
     the first plaintext block is combined with that block and the IV.
 
-    The length must be a multiple of 16, because a rest would damage the next message. Callers check it, and any failure
-    replaces the objects. Do not share a key between threads.
+    The length must be a multiple of 16, because leftover bytes would damage the next message. Callers check it, and any
+    failure replaces the objects. Do not share a key between threads.
     """
 
     __slots__ = ("_decryptor", "_encryptor", "_last_block", "aes", "blowfish")
@@ -145,7 +153,10 @@ class ChannelKey:
         self._last_block = 0
 
     def encrypt_aes(self, padded: bytes) -> bytes:
-        """The ciphertext of `padded`, which has one or more complete blocks."""
+        """Encrypt `padded` with AES-CBC and the protocol's constant IV.
+
+        The input must consist of one or more complete 16-byte blocks.
+        """
         if self._encryptor is None:
             self._encryptor, self._last_block = (
                 Cipher(AES(self.aes), CBC(_AES_IV)).encryptor(),
@@ -161,7 +172,7 @@ class ChannelKey:
         return sealed
 
     def decrypt_aes(self, ciphertext: bytes) -> bytes:
-        """The plaintext with its padding; `ciphertext` has one or more complete blocks."""
+        """Decrypt one or more complete AES-CBC blocks, and return the plaintext with its padding."""
         if self._decryptor is None:
             self._decryptor = Cipher(AES(self.aes), CBC(_AES_IV)).decryptor()
         try:
@@ -173,20 +184,23 @@ class ChannelKey:
 
 
 def derive_channel_key(entry: KeyEntry) -> ChannelKey:
-    """The cipher keys of a key line (section 3.2)."""
-    half = _md5(_md5(entry.name.encode()) + _md5(entry.id.encode()))
-    digest = _md5(entry.key.encode())
+    """Derive an agent's AES and Blowfish keys from its `client.keys` entry (docs/protocol/agent-channel.md 3.2)."""
+    half = _md5_hex_digest(_md5_hex_digest(entry.name.encode()) + _md5_hex_digest(entry.id.encode()))
+    digest = _md5_hex_digest(entry.key.encode())
     return ChannelKey(aes=digest, blowfish=digest + half[:15])
 
 
-def _md5(data: bytes) -> bytes:
+def _md5_hex_digest(data: bytes) -> bytes:
     digest = _EMPTY_MD5.copy()  # a new object makes OpenSSL search for the algorithm
     digest.update(data)
     return digest.hexdigest().encode()
 
 
-def open_envelope(envelope: bytes, key: ChannelKey) -> OpenedMessage:
-    """The message in an envelope, whose `!id!` is removed. Raises `OpenFailure` (section 9.1)."""
+def decrypt_envelope(envelope: bytes, key: ChannelKey) -> OpenedMessage:
+    """Decrypt, decompress and verify a message whose `!id!` prefix is already removed.
+
+    Raises `OpenFailure` (docs/protocol/agent-channel.md 9.1).
+    """
     if envelope.startswith(b"#AES:"):
         method, plain = CipherMethod.AES, _decrypt_aes(envelope[5:], key)
     elif envelope[:1] == b":":
@@ -195,7 +209,7 @@ def open_envelope(envelope: bytes, key: ChannelKey) -> OpenedMessage:
         raise OpenFailure(1403, "no cipher tag")
     if plain[:1] != b"!":
         raise OpenFailure(1404, "plaintext does not begin with padding", wrong_key=True)
-    return _read_block(_inflate(plain.lstrip(b"!")), method)
+    return _verify_and_parse_block(_inflate(plain.lstrip(b"!")), method)
 
 
 def _decrypt_aes(ciphertext: bytes, key: ChannelKey) -> bytes:
@@ -226,10 +240,10 @@ def _inflate(compressed: bytes) -> bytes:
     return block
 
 
-def _read_block(block: bytes, method: CipherMethod) -> OpenedMessage:
+def _verify_and_parse_block(block: bytes, method: CipherMethod) -> OpenedMessage:
     if len(block) < _HEADER_BYTES:
         raise OpenFailure(0, "block is shorter than its header")
-    if _md5(block[32:]) != block[:32]:
+    if _md5_hex_digest(block[32:]) != block[:32]:
         raise OpenFailure(1406, "checksum mismatch")
     if block[47:48] != b":" or block[52:53] != b":":
         raise OpenFailure(1403, "counters are not separated")
@@ -240,14 +254,19 @@ def _read_block(block: bytes, method: CipherMethod) -> OpenedMessage:
     return OpenedMessage(block[53:], method, counters, int(digits[:5]))
 
 
-def encode_block(message: bytes, counters: Counters, random: int) -> bytes:
-    """The block before compression. `random` is in 0..65535."""
+def add_checksum_and_counter_header(message: bytes, counters: Counters, random: int) -> bytes:
+    """Return the message with a header in front that holds an MD5 checksum, a random number and the counters.
+
+    The result is not compressed yet.
+
+    `random` is in 0..65535.
+    """
     body = b"%05d%010d:%04d:" % (random, counters.global_, counters.local) + message
-    return _md5(body) + body
+    return _md5_hex_digest(body) + body
 
 
 def _encode_uncompressed_zlib(block: bytes) -> bytes:
-    """A zlib stream with `block` uncompressed (RFC 1950, RFC 1951 section 3.2.4)."""
+    """Wrap `block` in a zlib stream without compressing it (RFC 1950, RFC 1951 section 3.2.4)."""
     size = len(block)
     return b"".join(
         (
@@ -260,21 +279,25 @@ def _encode_uncompressed_zlib(block: bytes) -> bytes:
     )
 
 
-def seal_envelope(
+def encrypt_envelope(
     message: bytes,
     key: ChannelKey,
     method: CipherMethod,
     counters: Counters,
-    random: int,
+    random_number: int,
     *,
     prefix: str | None = None,
     level: int = 9,
 ) -> bytes:
-    """The envelope of `message` (1 to MAX_MESSAGE_BYTES bytes). `prefix` is the id that an agent adds at the start."""
+    """Compress and encrypt a message of 1 to `MAX_MESSAGE_BYTES` bytes for the agent channel.
+
+    `prefix` is the agent id, which an agent sends unencrypted as `!id!` before the message. `level` is the zlib
+    compression level.
+    """
     number_bytes = receipts.HEADER_BYTES if message.startswith(receipts.NUMBERED) else 0
     if not 1 <= len(message) <= MAX_MESSAGE_BYTES + number_bytes:
         raise PeerError("message is empty or too long")
-    block = encode_block(message, counters, random)
+    block = add_checksum_and_counter_header(message, counters, random_number)
     compressed = (
         _encode_uncompressed_zlib(block) if len(block) <= SHORT_BLOCK_BYTES else zlib.compress(block, level)
     )

@@ -41,17 +41,19 @@ class Startup:
     wants_receipts: bool = False
     wants_heartbeats: bool = False
     bundle_part: tuple[str, int] | None = None
-    """The checksum of a bundle whose transfer broke off, and the number of its bytes that the agent has."""
+    """Set if the agent wants to resume an interrupted transfer of its `merged.mg` bundle: the bundle's MD5, and the
+    number of bytes already received.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Shutdown:
-    """The agent ends."""
+    """The message with which an agent announces that it is shutting down."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentAnswer:
-    """An agent's answer to the request `counter` (lower-case hex), or its `ack` over UDP."""
+    """An agent's response to the request with the id `counter` (lower-case hex), or its `ack` over UDP."""
 
     counter: str
     body: bytes
@@ -78,40 +80,42 @@ class ManagerRefusal:
 
 @dataclass(frozen=True, slots=True)
 class Execd:
-    """An active response."""
+    """A command for the agent to run an active response."""
 
     payload: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ForceReconnect:
-    """An order to connect again."""
+    """A command for the agent to reconnect."""
 
 
 @dataclass(frozen=True, slots=True)
 class Syscheck:
-    """An order for the file integrity module; `text` is the part behind the prefix."""
+    """A command for the agent's file integrity module; `text` is the part after the prefix `#!-`."""
 
     text: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class DbSync:
-    """An order for the inventory module; `text` is the part behind the prefix."""
+    """A command for the agent's inventory module; `text` is the part after the prefix `#!-`."""
 
     text: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ScaDump:
-    """An order for the configuration assessment; `text` is the part behind the prefix."""
+    """A command for the agent's configuration assessment (SCA) module; `text` is the part after the prefix `#!-`."""
 
     text: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class FileBegin:
-    """Chunks of the file `name` follow; `md5` is the checksum of the whole file in hex."""
+    """Announces to the agent that the chunks of the file `name` follow; `md5` is the checksum of the whole file in
+    hex.
+    """
 
     md5: str
     name: str
@@ -119,7 +123,7 @@ class FileBegin:
 
 @dataclass(frozen=True, slots=True)
 class FileEnd:
-    """The last chunk has been sent."""
+    """Notifies the agent that the last chunk of a file has been sent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +137,7 @@ class AgentRequest:
 
 @dataclass(frozen=True, slots=True)
 class RequestAck:
-    """The manager received the answer to `counter`; only over UDP."""
+    """The manager's acknowledgment of the agent's response to the request `counter`; only over UDP."""
 
     counter: str
 
@@ -155,13 +159,13 @@ FromManager = (
 )
 
 
-def is_control(message: bytes) -> bool:
+def is_control_message(message: bytes) -> bool:
     """True for a control message, False for an event or a file chunk."""
     return message.startswith(PREFIX)
 
 
 def decode_from_agent(message: bytes) -> FromAgent:
-    """The control message of an agent; `UnknownControl` for an unknown one."""
+    """Decode a control message that an agent sent. Return `UnknownControl` for an unknown one."""
     body = message.removeprefix(PREFIX)
     if body.startswith(_STARTUP):
         return _decode_startup(body[len(_STARTUP) :])
@@ -193,7 +197,7 @@ def _decode_startup(text: bytes) -> Startup:
 
 
 def decode_from_manager(message: bytes) -> FromManager:
-    """The control message of a manager; `UnknownControl` for an unknown one."""
+    """Decode a control message that a manager sent. Return `UnknownControl` for an unknown one."""
     body = message.removeprefix(PREFIX)
     if message == ACK:
         return Ack()
@@ -214,11 +218,11 @@ def decode_from_manager(message: bytes) -> FromManager:
     if match := _FILE_BEGIN.fullmatch(body):
         return FileBegin(match[1].decode("latin-1"), match[2].decode("utf-8", "replace"))
     if match := _REQUEST.fullmatch(body):
-        return _decode_request(match)
+        return _decode_manager_request_or_ack(match)
     return UnknownControl(body)
 
 
-def _decode_request(match: re.Match[bytes]) -> AgentRequest | RequestAck:
+def _decode_manager_request_or_ack(match: re.Match[bytes]) -> AgentRequest | RequestAck:
     counter, target, payload = match.groups()
     if target == b"ack" and payload is None:
         return RequestAck(counter.decode("latin-1"))
@@ -241,7 +245,10 @@ def encode_startup(
     wants_heartbeats: bool = False,
     bundle_part: tuple[str, int] | None = None,
 ) -> bytes:
-    """The first message of an agent; `version` is such as `v4.14.7`. See `receipts` for the extension."""
+    """Encode an agent's startup message, with a `version` such as `v4.14.7`.
+
+    The keyword arguments request optional protocol extensions, which the module `receipts` describes.
+    """
     fields: dict[str, str | int] = {"version": version}
     if wants_receipts:
         fields["receipts"] = 1
@@ -252,37 +259,49 @@ def encode_startup(
     return PREFIX + _STARTUP + json.dumps(fields, separators=(",", ":")).encode()
 
 
-def encode_err(message: str) -> bytes:
-    """A refusal during the handshake."""
+def encode_handshake_error(message: str) -> bytes:
+    """Encode the control message with which the manager refuses an agent during the handshake."""
     return PREFIX + b"err " + json.dumps({"message": message}, separators=(",", ":")).encode()
 
 
-def encode_execd(payload: bytes) -> bytes:
-    """An active response."""
+def encode_active_response(payload: bytes) -> bytes:
+    """Encode the control message that makes an agent run an active response."""
     return PREFIX + b"execd " + payload
 
 
 def encode_assessment_request(policy: str, *, is_first: bool) -> bytes:
-    """A request for all results of a policy; after a first scan, the agent's summary follows them."""
+    """Encode the control message that asks an agent for all results of an SCA policy.
+
+    Set `is_first` for a first scan; the agent then sends its summary after the results.
+    """
     return PREFIX + f"sca-dump:{policy}:{is_first:d}".encode()
 
 
 def encode_file_begin(md5: str, name: str) -> bytes:
-    """Chunks of the file `name` follow."""
+    """Encode the control message that announces the transfer of the file `name` to an agent."""
     return PREFIX + f"up file {md5} {name}\n".encode()
 
 
-def resumed_name(name: str, offset: int) -> str:
-    """The name in `FileBegin` when the chunks begin at `offset`; only for an agent that named a `bundle_part`."""
+def format_resumed_file_name(name: str, offset: int) -> str:
+    """Return the file name for `FileBegin` when a transfer resumes at `offset`.
+
+    Use it only for an agent whose startup message announced a partly received bundle (`bundle_part`).
+    """
     return f"{name}+{offset}"
 
 
-def encode_request(counter: str, target: str, payload: bytes | None) -> bytes:
-    """A request to a module of the agent. The target `ack` without a payload acknowledges an answer."""
+def encode_request(request_id: str, target_module: str, payload: bytes | None) -> bytes:
+    """Encode the control message that sends a request to one of the agent's modules.
+
+    If `target_module` is `ack` and there is no payload, the message acknowledges the agent's response.
+    """
     tail = b"" if payload is None else b" " + payload
-    return PREFIX + f"req {counter} {target}".encode() + tail
+    return PREFIX + f"req {request_id} {target_module}".encode() + tail
 
 
-def encode_answer(counter: str, body: bytes) -> bytes:
-    """An agent's answer; `ack` as body over UDP."""
-    return PREFIX + f"req {counter} ".encode() + body
+def encode_agent_response(request_id: str, body: bytes) -> bytes:
+    """Encode the control message with which an agent responds to the manager's request `request_id`.
+
+    Over UDP, the body `ack` acknowledges the request.
+    """
+    return PREFIX + f"req {request_id} ".encode() + body

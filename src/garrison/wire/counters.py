@@ -17,13 +17,13 @@ _PAIR = re.compile(r"(\d{1,10}):(\d{1,10}):")
 
 
 class Counters(NamedTuple):
-    """One pair. A comparison uses the global counter first."""
+    """The pair of global and local counters that numbers a message. Pairs compare by the global counter first."""
 
     global_: int
     local: int
 
     def next(self) -> Counters:
-        """The pair of the message after this one."""
+        """Return the counters of the next message."""
         if self.local >= LOCAL_END:
             return Counters((self.global_ + 1) % WRAP, 1)
         return Counters(self.global_, self.local + 1)
@@ -34,7 +34,7 @@ START = Counters(0, 0)
 
 
 class CounterVerdict(Enum):
-    """The result of checking a received pair."""
+    """The result of checking a received message's counters for a replay."""
 
     ACCEPT = "accept"
     DUPLICATE = "duplicate"
@@ -42,18 +42,23 @@ class CounterVerdict(Enum):
 
 
 def decode_counters(text: str) -> Counters:
-    """The pair in a counter file; START for an invalid text."""
+    """Parse the text of a counter file into its pair of message counters; return `START` for invalid text."""
     match = _PAIR.match(text)
     return Counters(int(match[1]) % WRAP, int(match[2])) if match else START
 
 
 def encode_counters(counters: Counters) -> str:
-    """The text of the pair for a counter file."""
+    """Format a pair of message counters as `G:L:`, for a counter file."""
     return f"{counters.global_}:{counters.local}:"
 
 
-def check_counters(stored: Counters | None, received: Counters) -> CounterVerdict:
-    """Compare `received` with the last pair. An older pair is a DUPLICATE when its global counter is the same."""
+def classify_counters_for_replay(stored: Counters | None, received: Counters) -> CounterVerdict:
+    """Compare a received message's counters with the last `stored` counters to detect a replay.
+
+    Return ACCEPT if they are newer, or if none are stored.
+
+    A pair that is not newer than `stored` is a DUPLICATE if its global counter is the same, otherwise OLDER.
+    """
     if stored is None or received > stored:
         return CounterVerdict.ACCEPT
     return CounterVerdict.DUPLICATE if received.global_ == stored.global_ else CounterVerdict.OLDER

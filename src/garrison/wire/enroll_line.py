@@ -1,4 +1,4 @@
-"""One enrollment: a request line from the agent, a reply text from the manager. Pure.
+"""Encodes and decodes the enrollment protocol: a request line from the agent, and a reply text from the manager. Pure.
 
     [OSSEC PASS: password ]OSSEC A:'name'[ V:'v4.14.7'][ G:'a,b'][ IP:'src'][ K:'sha1']\\n
     OSSEC K:'ID NAME IP KEY'        or        ERROR: TEXT. Unable to add agent
@@ -13,22 +13,27 @@ import hmac
 from dataclasses import dataclass, field
 
 from garrison.core.errors import PeerError
-from garrison.wire.address import parse_registered
+from garrison.wire.address import parse_registered_address
 from garrison.wire.client_keys import KeyEntry
-from garrison.wire.names import EnrollRefusal, check_groups, compare_versions, is_valid_name
+from garrison.wire.names import (
+    EnrollRefusal,
+    compare_versions,
+    is_valid_agent_name,
+    parse_and_validate_group_names,
+)
 
 MAX_REQUEST_BYTES = 69632
-"""Limit of stock agents and managers."""
+"""Maximum size of an enrollment request, as in stock Wazuh agents and managers."""
 
 SOURCE = "src"
 
 _PASSWORD = "OSSEC PASS: "
-_ASK = "OSSEC A:'"
+_REQUEST_PREFIX = "OSSEC A:'"
 _SUCCESS = "OSSEC K:'"
 _ERROR = "ERROR: "
 _TAIL = ". Unable to add agent"
 _MAX_SHOWN_CHARS = 2048
-"""Characters of a wrong name that a refusal repeats."""
+"""Maximum number of characters of an invalid name or address that a refusal repeats."""
 
 INVALID_PASSWORD = "Invalid password"
 HIGHER_VERSION = "Agent version must be lower or equal to manager version"
@@ -48,7 +53,7 @@ class EnrollRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrollmentError:
-    """A refusal of the manager; `text` is the part behind `ERROR: `."""
+    """The manager's refusal of an enrollment; `text` is the part after `ERROR: `."""
 
     text: str
 
@@ -56,27 +61,27 @@ class EnrollmentError:
 def decode_request(
     line: bytes, *, password: str | None, our_version: str, allow_higher_versions: bool
 ) -> EnrollRequest:
-    """The request of a line, with or without its newline. Raises `EnrollRefusal` for the first check that fails.
+    """Parse and validate an agent's enrollment request line. Raises `EnrollRefusal` for the first check that fails.
 
     `password` is the manager's password, None when it requires none.
     """
     text = line.decode("utf-8", "replace").split("\n", 1)[0]
     text = _verify_and_strip_password(text, password)
-    if not text.startswith(_ASK):
+    if not text.startswith(_REQUEST_PREFIX):
         raise EnrollRefusal("Invalid request for new agent")
-    name, closed, rest = text[len(_ASK) :].partition("'")
+    name, closed, rest = text[len(_REQUEST_PREFIX) :].partition("'")
     if not closed:
         raise EnrollRefusal("Invalid request for new agent")
-    if not is_valid_name(name):
+    if not is_valid_agent_name(name):
         raise EnrollRefusal(f"Invalid agent name: {name[:_MAX_SHOWN_CHARS]}")
-    version, rest = _split_field(rest, "V", "Unterminated version field")
+    version, rest = _split_off_quoted_field(rest, "V", "Unterminated version field")
     if version is not None and not allow_higher_versions and compare_versions(version, our_version) > 0:
         raise EnrollRefusal(HIGHER_VERSION)
-    group_list, rest = _split_field(rest, "G", "Unterminated group field")
-    groups = check_groups(group_list) if group_list is not None else ()
-    ip_text, rest = _split_field(rest, "IP", "Unterminated IP field")
-    ip = _validate_ip(ip_text)
-    key_hash, rest = _split_field(rest, "K", "Unterminated key field")
+    group_list, rest = _split_off_quoted_field(rest, "G", "Unterminated group field")
+    groups = parse_and_validate_group_names(group_list) if group_list is not None else ()
+    ip_text, rest = _split_off_quoted_field(rest, "IP", "Unterminated IP field")
+    ip = _parse_requested_ip(ip_text)
+    key_hash, rest = _split_off_quoted_field(rest, "K", "Unterminated key field")
     return EnrollRequest(
         name=name, version=version, groups=groups, ip=ip, key_hash=key_hash, password=password
     )
@@ -85,39 +90,42 @@ def decode_request(
 def _verify_and_strip_password(text: str, password: str | None) -> str:
     if password is None:
         return text
-    wanted = f"{_PASSWORD}{password} "
-    given = text[: len(wanted)]
-    if not hmac.compare_digest(given.encode(), wanted.encode()):
+    expected = f"{_PASSWORD}{password} "
+    received = text[: len(expected)]
+    if not hmac.compare_digest(received.encode(), expected.encode()):
         raise EnrollRefusal(INVALID_PASSWORD)
-    return text[len(wanted) :]
+    return text[len(expected) :]
 
 
-def _split_field(rest: str, letter: str, unterminated: str) -> tuple[str | None, str]:
-    """The value of ` LETTER:'value'` at the start of `rest`, and the text behind it; None when the field is missing."""
-    start = f" {letter}:'"
+def _split_off_quoted_field(rest: str, field_name: str, unterminated_error: str) -> tuple[str | None, str]:
+    """Return the value of the field ` NAME:'value'` at the start of `rest`, and the text after it.
+
+    The value is None if the field is missing.
+    """
+    start = f" {field_name}:'"
     if not rest.startswith(start):
         return None, rest
     value, closed, after = rest[len(start) :].partition("'")
     if not closed:
-        raise EnrollRefusal(unterminated)
+        raise EnrollRefusal(unterminated_error)
     return value, after
 
 
-def _validate_ip(ip: str | None) -> str | None:
+def _parse_requested_ip(ip: str | None) -> str | None:
     if ip is None:
         return None
     if ip.startswith(SOURCE):
         return SOURCE
     try:
-        return parse_registered(ip)
+        return parse_registered_address(ip)
     except PeerError as error:
         raise EnrollRefusal(f"Invalid IP: {ip[:_MAX_SHOWN_CHARS]}") from error
 
 
 def encode_request(request: EnrollRequest) -> bytes:
-    """The line that an agent sends, newline included."""
+    """Encode an enrollment request as the line that an agent sends, with its newline."""
     text = f"{_PASSWORD}{request.password} " if request.password is not None else ""
-    text += f"{_ASK}{request.name}'"
+    text += f"{_REQUEST_PREFIX}{request.name}'"
     for letter, value in (
         ("V", request.version),
         ("G", ",".join(request.groups) or None),
@@ -129,19 +137,24 @@ def encode_request(request: EnrollRequest) -> bytes:
     return text.encode() + b"\n"
 
 
-def encode_success(entry: KeyEntry) -> bytes:
-    """The reply with a key. It has no terminator."""
-    return f"{_SUCCESS}{entry.line()}'".encode()
+def encode_success_reply(entry: KeyEntry) -> bytes:
+    """Encode the reply to a successful enrollment. The reply contains the agent's key and has no line terminator."""
+    return f"{_SUCCESS}{entry.format_line()}'".encode()
 
 
 def encode_refusal(text: str) -> bytes:
-    """The refusal as one part, which is the form of 4.13 and newer."""
+    """Encode the refusal of an enrollment as a single message, as Wazuh 4.13 and newer do."""
     return f"{_ERROR}{text}{_TAIL}".encode()
 
 
-def decode_reply(part: bytes) -> KeyEntry | EnrollmentError | None:
-    """The content of one part of a reply; None for an unknown form. Raises `PeerError` for an invalid key."""
-    text = part.decode("utf-8", "replace")
+def decode_reply(message: bytes) -> KeyEntry | EnrollmentError | None:
+    """Parse one message of the manager's enrollment reply, and return the agent's `KeyEntry` or an `EnrollmentError`.
+
+    Return None if the message is neither.
+
+    Raises `PeerError` for an invalid key.
+    """
+    text = message.decode("utf-8", "replace")
     if text.startswith(_ERROR) and len(text) > len(_ERROR):
         return EnrollmentError(text=text[len(_ERROR) :].rstrip("\n"))
     if not text.startswith(_SUCCESS):
@@ -150,12 +163,12 @@ def decode_reply(part: bytes) -> KeyEntry | EnrollmentError | None:
     if len(fields) != 4:
         raise PeerError("Invalid keys format received.")
     identity, name, ip, key = fields
-    if not (identity.isascii() and identity.isdigit() and len(identity) <= 8 and is_valid_name(name)):
+    if not (identity.isascii() and identity.isdigit() and len(identity) <= 8 and is_valid_agent_name(name)):
         raise PeerError("One of the received key parameters does not have a valid format")
-    if not is_valid_name(key):
+    if not is_valid_agent_name(key):
         raise PeerError("One of the received key parameters does not have a valid format")
     try:
-        parse_registered(ip)
+        parse_registered_address(ip)
     except PeerError as error:
         raise PeerError("One of the received key parameters does not have a valid format") from error
     return KeyEntry(id=identity, name=name, ip=ip, key=key)

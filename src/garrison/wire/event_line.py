@@ -15,14 +15,18 @@ from garrison.core.errors import PeerError
 
 LOG = "1"
 MAX_LOCATION_BYTES = 8192
-"""Limit of stock managers."""
+"""Maximum size of an event's location, as in stock Wazuh managers."""
 
 _ESCAPED = re.compile(rb"\|([|:])")
 _LOCATION_END = re.compile(rb"(?:[^|:]|\|.)*?:", re.DOTALL)
 
 
 class WireEvent(NamedTuple):
-    """One event. `queue` is its kind, one character; `location` is not escaped; `text` is the unchanged log line."""
+    """One event as an agent sends it.
+
+    `queue` is the one-character Wazuh queue id, `location` is the unescaped log source, and `text` is the unchanged log
+    line.
+    """
 
     queue: str
     location: bytes
@@ -30,7 +34,7 @@ class WireEvent(NamedTuple):
 
 
 def escape_location(location: bytes) -> bytes:
-    """`location` with its `|` and `:` escaped, cut so that the result has at most MAX_LOCATION_BYTES."""
+    """Escape `|` and `:` in an event's location, and truncate it so that the result has at most `MAX_LOCATION_BYTES`."""
     escaped = location.replace(b"|", b"||").replace(b":", b"|:")
     while len(escaped) > MAX_LOCATION_BYTES:
         location = location[: len(location) - (len(escaped) - MAX_LOCATION_BYTES + 1) // 2 - 1]
@@ -39,12 +43,14 @@ def escape_location(location: bytes) -> bytes:
 
 
 def unescape_location(escaped: bytes) -> bytes:
-    """The original location; a single `|` stays unchanged."""
+    """Undo the escaping of `|` and `:` in an event's location. A single `|` stays unchanged."""
     return _ESCAPED.sub(rb"\1", escaped)
 
 
 def decode_event(message: bytes) -> tuple[str, bytes, bytes]:
-    """Return the members of a `WireEvent` as a plain tuple, which is faster.
+    """Split an event message into (queue, location, text).
+
+    The result is a plain tuple, which is faster than a `WireEvent`.
 
     Raises `PeerError` when the queue or the end of the location is missing.
     """
@@ -61,21 +67,23 @@ def decode_event(message: bytes) -> tuple[str, bytes, bytes]:
 
 
 def encode_event(event: WireEvent) -> bytes:
-    """The message of an event."""
+    """Encode an event as the message `QUEUE:LOCATION:TEXT` that an agent sends."""
     return event.queue.encode("latin-1") + b":" + escape_location(event.location) + b":" + event.text
 
 
-def internal_location(agent_id: str, name: str, ip: str, location: bytes) -> bytes:
-    """The location of an agent's event, not escaped: `[001] (web01) any->/var/log/auth.log`."""
+def format_agent_location(agent_id: str, name: str, ip: str, location: bytes) -> bytes:
+    """Return the unescaped location of an agent's event as the manager uses it: `[001] (web01)
+    any->/var/log/auth.log`.
+    """
     return f"[{agent_id}] ({name}) {ip}->".encode() + location
 
 
 def extract_agent_id(location: bytes) -> str:
-    """The agent's id in an internal location; empty for other senders."""
+    """Return the agent id in a location such as `[001] (web01) any->...`; an empty string for other senders."""
     identity = location[: location.find(b"] (")][1:]
     return identity.decode() if location[:1] == b"[" and identity.isdigit() else ""
 
 
-def encode_internal(queue: str, location: bytes, text: bytes) -> bytes:
-    """The event as a datagram inside of a manager, with its whole location escaped."""
+def encode_internal_event(queue: str, location: bytes, text: bytes) -> bytes:
+    """Encode an event as the datagram `QUEUE:LOCATION:TEXT` used inside a manager, with its whole location escaped."""
     return queue.encode("latin-1") + b":" + escape_location(location) + b":" + text

@@ -5,7 +5,7 @@
     "weight enrollment\\n"    the same                whether it shall get enrollments
     "weight backup\\n"        the same                whether it takes known agents, also while it is cut off
 
-The weights are answers to HAProxy's `agent-check`. The agents' port cannot answer for a node that keeps its agents but
+The weights are responses to HAProxy's `agent-check`. The agents' port cannot answer for a node that keeps its agents but
 takes no new ones, because such a node closes that port. Source: docs/balancers.md.
 """
 
@@ -22,11 +22,11 @@ BACKUP_WEIGHT = b"weight backup\n"
 REQUESTS = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT, BACKUP_WEIGHT)
 
 
-def is_incomplete(data: bytes) -> bool:
-    """True when `data` is the beginning of a request, and more bytes must follow."""
+def is_incomplete_request(data: bytes) -> bool:
+    """Return True if `data` is only the beginning of a health check request, so that more bytes must follow."""
     return any(request.startswith(data) and request != data for request in REQUESTS)
 
 
-def encode_weight(*, is_wanted: bool) -> bytes:
-    """The answer to a request for a weight."""
-    return b"100%\n" if is_wanted else b"0%\n"
+def encode_haproxy_weight(*, accepts_traffic: bool) -> bytes:
+    """Encode the response to HAProxy's agent check: the weight `100%` if the node accepts traffic, otherwise `0%`."""
+    return b"100%\n" if accepts_traffic else b"0%\n"

@@ -1,4 +1,4 @@
-"""The text of a keepalive, behind `#!-`. Pure.
+"""Encodes and decodes the text of an agent's keepalive message, after the prefix `#!-`. Pure.
 
     UNAME[ / CONFSUM]\\n
     LABELS                       lines  "KEY":VALUE   hidden  !"KEY":VALUE   system  #"KEY":VALUE
@@ -17,13 +17,16 @@ from dataclasses import dataclass
 from typing import Any
 
 MAX_UNAME_BYTES = 511
-"""Limit of stock managers, which cut a longer text."""
+"""Maximum size of a keepalive's `uname` text. Stock Wazuh managers truncate a longer one."""
 
 MAX_LABEL_BYTES = 63487
-"""Limit of stock managers."""
+"""Maximum total size of the labels in a keepalive, as in stock Wazuh managers."""
 
 _ARCHITECTURES = tuple("x86_64 i386 i686 sparc amd64 i86pc ia64 AIX armv6 armv7 aarch64 arm64".split())
-"""The first name that the text contains counts."""
+"""The CPU architecture names to look for in a keepalive's `uname` text.
+
+The first name of this list that occurs in the text is used.
+"""
 
 _AGENT_IP = re.compile(r'#"_agent_ip":(.*)')
 _MERGED = re.compile(r"(\S+) merged\.m")
@@ -36,7 +39,10 @@ _WINDOWS_NUMBERS = re.compile(r"(?P<major>\d+)\.(?P<minor>\d+)(?:\.(?P<build>\d+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Keepalive:
-    """The description of an agent; None for missing values."""
+    """The data that an agent reports in a keepalive: version, operating system, checksums and labels.
+
+    Missing values are None.
+    """
 
     uname: str | None = None
     version: str | None = None
@@ -55,12 +61,12 @@ class Keepalive:
     os_arch: str | None = None
 
 
-_ALIKE = frozenset(Keepalive.__slots__) - {"uname", "os_uname", "agent_ip", "labels"}
+_INTERNED_FIELDS = frozenset(Keepalive.__slots__) - {"uname", "os_uname", "agent_ip", "labels"}
 """Fields that are equal for many agents, so that their texts are stored only once."""
 
 
 def decode_keepalive(text: str) -> Keepalive | None:
-    """The content of a keepalive; None for a text without a newline.
+    """Parse the text of an agent's keepalive; return None if it has no newline.
 
     Text behind the last newline is ignored, because old agents put random characters there.
     """
@@ -78,7 +84,7 @@ def decode_keepalive(text: str) -> Keepalive | None:
             fields |= _parse_uname_line(line)
         elif match := _MERGED.match(line):
             fields["merged_sum"] = match[1]
-    for name in _ALIKE & fields.keys():
+    for name in _INTERNED_FIELDS & fields.keys():
         if fields[name] is not None:
             fields[name] = sys.intern(fields[name])
     return Keepalive(**fields, labels="\n".join(labels) or None)
@@ -134,12 +140,15 @@ def _find_architecture(text: str) -> str | None:
 def encode_keepalive(
     uname: str, *, config_sum: str | None, labels: Sequence[str], merged_sum: str | None, agent_ip: str | None
 ) -> str:
-    """The text behind `#!-`. `uname` ends with ` - Wazuh vX.Y.Z`; `labels` are lines without their newlines."""
+    """Return the text of a keepalive, without the prefix `#!-`.
+
+    `uname` ends with ` - Wazuh vX.Y.Z`; `labels` are lines without their newlines.
+    """
     first = uname.encode()[:MAX_UNAME_BYTES].decode("utf-8", "ignore")
     if config_sum:
         first += f" / {config_sum}"
-    own = f'#"_agent_ip":{agent_ip}\n' if agent_ip else "\n"
-    return f"{first}\n{_join_labels_within_limit(labels)}{merged_sum or 'x'} merged.mg\n{own}"
+    agent_ip_line = f'#"_agent_ip":{agent_ip}\n' if agent_ip else "\n"
+    return f"{first}\n{_join_labels_within_limit(labels)}{merged_sum or 'x'} merged.mg\n{agent_ip_line}"
 
 
 def _join_labels_within_limit(labels: Sequence[str]) -> str:

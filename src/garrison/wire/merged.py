@@ -16,10 +16,10 @@ from garrison.core.errors import PeerError
 from garrison.wire.control import PREFIX
 
 CHUNK_BYTES = 900
-"""Size in stock managers."""
+"""Size of the chunks in which a bundle is sent to an agent, as in stock Wazuh managers."""
 
 MAX_PATH_BYTES = 200
-"""Limit of agents."""
+"""Maximum length of a file path in a bundle that agents accept."""
 
 AGENT_CONF = "agent.conf"
 
@@ -27,9 +27,10 @@ _HEADER = re.compile(rb"!(\d{1,10}) ([^\n]+)")
 
 
 def exclusion_reason(path: str, content: bytes) -> str:
-    """The reason why a bundle cannot contain the file; empty when it can.
+    """Return the reason why a file cannot be put into a `merged.mg` bundle; an empty string if it can.
 
-    Agents stop reading a bundle at a NUL byte. They refuse all of it for one name that leads out of their folder.
+    Agents stop reading a bundle at a NUL byte. They refuse the whole bundle if one path points outside their shared
+    folder.
     """
     if path.rpartition("/")[2].startswith((".", "merged.mg")):
         return "hidden files and bundles are not sent"
@@ -43,7 +44,9 @@ def exclusion_reason(path: str, content: bytes) -> str:
 
 
 def encode_bundle(tag: str, files: Iterable[tuple[str, bytes]]) -> bytes:
-    """The bundle of `files` in their order, without those that have an `exclusion_reason`."""
+    """Pack the (path, content) pairs into a `merged.mg` bundle, in their order, skipping files that have an
+    `exclusion_reason`.
+    """
     parts = [f"#{tag}\n".encode()]
     for path, content in files:
         if not exclusion_reason(path, content):
@@ -52,27 +55,30 @@ def encode_bundle(tag: str, files: Iterable[tuple[str, bytes]]) -> bytes:
 
 
 def decode_bundle(data: bytes) -> list[tuple[str, bytes]]:
-    """(path, content) of every file. Raises `PeerError` for a damaged bundle or a path that leaves its folder."""
+    """Unpack a `merged.mg` bundle into (path, content) pairs.
+
+    Raises `PeerError` for a damaged bundle or a path that leaves its folder.
+    """
     files: list[tuple[str, bytes]] = []
-    place = 0
-    while place < len(data):
-        end = data.find(b"\n", place)
-        line = data[place:] if end < 0 else data[place:end]
-        place = len(data) if end < 0 else end + 1
+    offset = 0
+    while offset < len(data):
+        end = data.find(b"\n", offset)
+        line = data[offset:] if end < 0 else data[offset:end]
+        offset = len(data) if end < 0 else end + 1
         if not line.startswith(b"!"):
             continue
         header = _HEADER.fullmatch(line)
         if header is None:
             raise PeerError("bundle with a damaged header")
         size = int(header[1])
-        if size > len(data) - place:
+        if size > len(data) - offset:
             raise PeerError("bundle is cut off")
-        files.append((_validate_path(header[2]), data[place : place + size]))
-        place += size
+        files.append((_decode_safe_bundle_path(header[2]), data[offset : offset + size]))
+        offset += size
     return files
 
 
-def _validate_path(raw: bytes) -> str:
+def _decode_safe_bundle_path(raw: bytes) -> str:
     try:
         path = raw.decode()
     except UnicodeDecodeError as error:
@@ -89,31 +95,34 @@ def _validate_path(raw: bytes) -> str:
 
 
 def group_hash(groups: str) -> str:
-    """The hash of a comma-separated list of groups: eight characters."""
+    """Return the eight-character hash of a comma-separated list of agent groups."""
     return hashlib.sha256(groups.encode()).hexdigest()[:8]
 
 
-def merge_groups(folders: Sequence[tuple[str, Mapping[str, bytes]]]) -> dict[str, bytes]:
-    """The files of several groups. All agent.conf are joined; of other files the last group's counts."""
+def merge_group_files(folders: Sequence[tuple[str, Mapping[str, bytes]]]) -> dict[str, bytes]:
+    """Merge the shared files of several agent groups.
+
+    All `agent.conf` files are concatenated; for other files, the last group wins.
+    """
     merged: dict[str, bytes] = {}
     for group, files in folders:
         for path, content in files.items():
             if path == AGENT_CONF:
-                piece = f"<!-- Source file: {group}/{AGENT_CONF} -->\n".encode() + content
-                merged[path] = merged.get(path, b"") + piece
+                section = f"<!-- Source file: {group}/{AGENT_CONF} -->\n".encode() + content
+                merged[path] = merged.get(path, b"") + section
             else:
                 merged[path] = content
     return merged
 
 
-def bundle_chunks(data: bytes) -> list[bytes]:
-    """`data` in pieces of at most 900 bytes. None of them begins like a control message."""
+def split_bundle_into_chunks(data: bytes) -> list[bytes]:
+    """Split a bundle into chunks of at most 900 bytes, so that no chunk begins like a control message."""
     chunks: list[bytes] = []
-    place = 0
-    while place < len(data):
-        end = min(place + CHUNK_BYTES, len(data))
+    offset = 0
+    while offset < len(data):
+        end = min(offset + CHUNK_BYTES, len(data))
         while end < len(data) and data[end : end + len(PREFIX)] == PREFIX:
             end -= 1
-        chunks.append(data[place:end])
-        place = end
+        chunks.append(data[offset:end])
+        offset = end
     return chunks

@@ -15,37 +15,39 @@ _GROUP_LIST = re.compile(r"[A-Za-z0-9.:;_\-=+!@(),]*")
 _GROUP = re.compile(r"[A-Za-z0-9_.-]+")
 
 MAX_GROUP_BYTES = 255
-"""Limits of stock managers."""
+"""Maximum length of a group name, as in stock Wazuh managers."""
 
 MAX_LIST_BYTES = 65535
 MAX_GROUPS = 128
-"""The limits of a stock manager, so that both accept the same lists of groups."""
+"""Maximum number of groups of one agent, as in stock Wazuh managers, so that both accept the same lists of groups."""
 
 _PROHIBITED = "characters '\\/:*?\"<>|,' are prohibited"
 
 
 class EnrollRefusal(PeerError):
-    """An enrollment is refused; `text` follows `ERROR: ` in the answer to the agent."""
+    """An enrollment is refused; `text` follows `ERROR: ` in the reply to the agent."""
 
     def __init__(self, text: str) -> None:
         super().__init__("enrollment refused")
         self.text = text
 
 
-def is_valid_name(name: str) -> bool:
-    """True for 2 to 128 of `[A-Za-z0-9._-]` that do not begin with a dot."""
+def is_valid_agent_name(name: str) -> bool:
+    """Return True for a valid agent name: 2 to 128 characters of `[A-Za-z0-9._-]`, not beginning with a dot."""
     return bool(_NAME.fullmatch(name))
 
 
-def clean_host_name(host: str) -> str:
-    """The default name of an agent: the host name without invalid characters."""
+def host_name_to_agent_name(host: str) -> str:
+    """Return the host name without the characters that are invalid in an agent name. This is an agent's default name."""
     return _NOT_IN_NAME.sub("", host)
 
 
-def check_group_syntax(groups: str) -> tuple[str, ...]:
-    """The names of a comma-separated list without repetitions. Raises `EnrollRefusal` with the text of stock managers.
+def parse_group_list(groups: str) -> tuple[str, ...]:
+    """Check the syntax of a comma-separated list of groups, and return its distinct names.
 
-    This checks only the syntax of the list; `check_groups` also checks each name.
+    Raises `EnrollRefusal` with the message of stock Wazuh managers.
+
+    This checks only the syntax of the list; `parse_and_validate_group_names` also checks each name.
     """
     if not groups:
         raise _invalid_group_error("Empty Group")
@@ -69,9 +71,12 @@ def check_group_syntax(groups: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def check_groups(groups: str) -> tuple[str, ...]:
-    """Like `check_group_syntax`, but each name must also be valid for a folder: `[a-zA-Z0-9_.-]`, not `.` or `..`."""
-    names = check_group_syntax(groups)
+def parse_and_validate_group_names(groups: str) -> tuple[str, ...]:
+    """Validate a comma-separated list of groups, and return its distinct names.
+
+    Each must be a valid folder name: `[a-zA-Z0-9_.-]`, not `.` or `..`. Raises `EnrollRefusal`.
+    """
+    names = parse_group_list(groups)
     for name in names:
         if not _GROUP.fullmatch(name) or name in (".", ".."):
             raise _invalid_group_error(name)
@@ -83,10 +88,10 @@ def _invalid_group_error(text: str) -> EnrollRefusal:
 
 
 def compare_versions(first: str, second: str, *, with_patch: bool = False) -> int:
-    """-1, 0 or 1 as `first` is older than, equal to or newer than `second`.
+    """Compare two Wazuh versions, and return -1, 0 or 1 if `first` is older than, equal to or newer than `second`.
 
-    Major and minor count, and the patch only `with_patch`. Only the first 9 characters count, without the part before a
-    `v`. Text without a number counts as version 0.
+    The major and minor numbers are compared, and the patch number too if `with_patch` is set. Only the first 9
+    characters are read, and any text up to a `v` is ignored. Text without a number counts as version 0.
     """
     mine, other = _parse_version_numbers(first, with_patch), _parse_version_numbers(second, with_patch)
     return (mine > other) - (mine < other)

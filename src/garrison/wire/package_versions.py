@@ -13,19 +13,21 @@ from collections.abc import Callable
 from garrison.core.errors import GarrisonError
 
 MAX_VERSION_CHARACTERS = 255
-"""One version. The sort key stores the length of a number in one byte."""
+"""Maximum length of a package version, because the sort key stores the length of a number in one byte."""
 
 
 class UnorderedVersion(GarrisonError):
-    """The package manager does not accept this text as a version, so it has no place in the order."""
+    """A package version is invalid for its package manager, so it cannot be compared with other versions."""
 
     def __init__(self, text: str, tool: str) -> None:
         super().__init__(f"{text[:80]!r} is not a version that {tool} can order")
 
 
-def _split_version(form: re.Pattern[bytes], text: str, tool: str) -> tuple[bytes, ...]:
-    if len(text) > MAX_VERSION_CHARACTERS or not (match := form.fullmatch(text.encode("ascii", "replace"))):
-        raise UnorderedVersion(text, tool)
+def _split_version(pattern: re.Pattern[bytes], text: str, package_manager: str) -> tuple[bytes, ...]:
+    if len(text) > MAX_VERSION_CHARACTERS or not (
+        match := pattern.fullmatch(text.encode("ascii", "replace"))
+    ):
+        raise UnorderedVersion(text, package_manager)
     return match.groups(b"")
 
 
@@ -41,17 +43,24 @@ _DPKG_SIGNS = bytes.maketrans(b"~+-.:", b"\x01\xf0\xf1\xf2\xf3")
 _END = b"\x02"
 
 
-def _dpkg_part_key(part: bytes) -> bytes:
+def _dpkg_version_part_sort_key(part: bytes) -> bytes:
     pairs = _DPKG_PAIR.findall(part.translate(_DPKG_SIGNS) or b"0")
     return b"".join([text + _END + _number_sort_key(digits) for text, digits in pairs]) + _END
 
 
-def dpkg_key(text: str) -> bytes:
-    """Return the key of `[epoch:]upstream[-revision]`. Raises UnorderedVersion."""
+def dpkg_sort_key(text: str) -> bytes:
+    """Return the sort key of a Debian version `[epoch:]upstream[-revision]`.
+
+    Raises `UnorderedVersion` for an invalid version.
+    """
     epoch, upstream, revision = _split_version(_DPKG, text, "dpkg")
     if b"-" in upstream and not revision:
         raise UnorderedVersion(text, "dpkg")
-    return _number_sort_key(epoch) + _dpkg_part_key(upstream) + _dpkg_part_key(revision)
+    return (
+        _number_sort_key(epoch)
+        + _dpkg_version_part_sort_key(upstream)
+        + _dpkg_version_part_sort_key(revision)
+    )
 
 
 _RPM = re.compile(rb"(?:(\d+):)?([\w.+~^]+)(?:-([\w.+~^]+))?")
@@ -59,8 +68,12 @@ _RPM_SEGMENT = re.compile(rb"\d+|[A-Za-z]+|[~^]")
 _RPM_SIGNS = {b"~": b"\x01", b"^": b"\x03"}
 
 
-def _rpm_part_key(part: bytes) -> bytes:
-    """The order is: tilde, end, caret, letters, number. Other signs only separate segments."""
+def _rpm_version_part_sort_key(part: bytes) -> bytes:
+    """Return the sort key of an rpm version or release.
+
+    Segments sort in this ascending order: `~`, the end of the text, `^`, letters, digits. Other characters only
+    separate segments.
+    """
     segments = [
         b"\x05" + _number_sort_key(segment)
         if segment.isdigit()
@@ -70,10 +83,17 @@ def _rpm_part_key(part: bytes) -> bytes:
     return b"".join(segments) + _END
 
 
-def rpm_key(text: str) -> bytes:
-    """Return the key of `[epoch:]version[-release]`. No release sorts first. Raises UnorderedVersion."""
+def rpm_sort_key(text: str) -> bytes:
+    """Return the sort key of an rpm version `[epoch:]version[-release]`.
+
+    A missing release sorts first. Raises `UnorderedVersion` for an invalid version.
+    """
     epoch, version, release = _split_version(_RPM, text, "rpm")
-    return _number_sort_key(epoch) + _rpm_part_key(version) + (_rpm_part_key(release) if release else b"")
+    return (
+        _number_sort_key(epoch)
+        + _rpm_version_part_sort_key(version)
+        + (_rpm_version_part_sort_key(release) if release else b"")
+    )
 
 
 _APK = re.compile(
@@ -84,8 +104,11 @@ _APK_ORDER = b"alpha beta pre rc END REVISION HASH COUNT cvs svn git hg p LETTER
 _APK_RANK = {word: rank.to_bytes() for rank, word in enumerate(_APK_ORDER.split())}
 
 
-def apk_key(text: str) -> bytes:
-    """Return the key of `1.2.3[a][_suffix4]...[~hash][-r5]`, as apk 3 orders it. Raises UnorderedVersion."""
+def apk_sort_key(text: str) -> bytes:
+    """Return the sort key of an Alpine version `1.2.3[a][_suffix4]...[~hash][-r5]`, as apk 3 orders it.
+
+    Raises `UnorderedVersion` for an invalid version.
+    """
     first, further, letter, suffixes, commit, revision = _split_version(_APK, text, "apk")
     rank, key = _APK_RANK, _number_sort_key(first)
     for digits in further.split(b".")[1:]:  # a number with a leading zero compares as text
@@ -103,12 +126,14 @@ def apk_key(text: str) -> bytes:
     return key + rank[b"END"]
 
 
-_KEYS: dict[str, Callable[[str], bytes]] = {"deb": dpkg_key, "apk": apk_key}
+_KEYS: dict[str, Callable[[str], bytes]] = {"deb": dpkg_sort_key, "apk": apk_sort_key}
 
 
-def version_key(package_format: str, text: str) -> bytes:
-    """Return the key of a version in the `format` that the inventory names. Raises UnorderedVersion.
+def version_sort_key(package_format: str, text: str) -> bytes:
+    """Return the sort key of a package version, by the rules of its package format.
 
-    Formats other than `deb` and `apk` get the order of rpm, which compares dotted numbers as numbers.
+    Raises `UnorderedVersion` for an invalid version.
+
+    Formats other than `deb` and `apk` use rpm's rules, which compare dot-separated numbers numerically.
     """
-    return _KEYS.get(package_format, rpm_key)(text)
+    return _KEYS.get(package_format, rpm_sort_key)(text)

@@ -14,16 +14,16 @@ from proxyprotocol import ProxyProtocolChecksumError, ProxyProtocolIncompleteErr
 from proxyprotocol.detect import ProxyProtocolDetect
 
 from garrison.core.errors import PeerError
-from garrison.wire.address import normalize_source
+from garrison.wire.address import normalize_source_address
 
 PROXY_BEGINS = (b"P", b"\r")
-"""The first byte of a header, in version 1 and 2."""
+"""The possible first bytes of a PROXY protocol header: `P` in version 1, and CR in version 2."""
 
 MIN_V1_BYTES = len("PROXY UNKNOWN\r\n")
 MAX_V1_BYTES = 107
-"""The PROXY protocol fixes this length."""
+"""Maximum length of a version 1 header, as the PROXY protocol defines it."""
 MAX_V2_BYTES = 16 + 1024
-"""A header of version 2 with its extensions."""
+"""Maximum length of a version 2 header with its extensions."""
 
 _V1 = b"PROXY "
 _V2 = b"\r\n\r\n\x00\r\nQUIT\n"
@@ -38,7 +38,7 @@ _UNREADABLE = (
 
 
 class HeaderReader:
-    """Collects data until the header is complete."""
+    """Buffers the first bytes of a connection until the PROXY protocol header is complete."""
 
     __slots__ = ("_data",)
 
@@ -47,20 +47,24 @@ class HeaderReader:
 
     @property
     def missing_bytes(self) -> int:
-        """The minimum number of missing bytes. Read no more than this, so that the data of the agent stays in the
-        socket."""
+        """The minimum number of bytes that the header still lacks.
+
+        Read no more than this, so that the agent's data stays in the socket.
+        """
         size = len(self._data)
         if not self._data.startswith(b"\r"):
             return max(1, MIN_V1_BYTES - size)
         return 16 - size if size < 16 else 16 + int.from_bytes(self._data[14:16], "big") - size
 
     def feed(self, data: bytes, source: str) -> tuple[str, bytes] | None:
-        """(address of the peer behind the balancer, bytes after the header); None while the header is incomplete.
+        """Add received bytes. Return the client's real address and the bytes after the PROXY header, or None while the
+        header is incomplete.
 
-        `source` is the address of the balancer. It is returned for a header without an address, as in health checks.
+        `source` is the load balancer's own address. It is returned as the client's address if the header names no
+        client, as in health checks.
         """
         self._data += data
-        end = header_end(self._data)
+        end = find_header_end(self._data)
         if end is None:
             return None
         header, rest = self._data[:end], self._data[end:]
@@ -69,17 +73,20 @@ class HeaderReader:
         except _UNREADABLE as error:
             raise PeerError("damaged PROXY protocol header") from error
         if isinstance(client_address, tuple):
-            return normalize_source(str(client_address[0])), rest
+            return normalize_source_address(str(client_address[0])), rest
         return source, rest
 
 
-def has_header(data: bytes) -> bool:
-    """True when the data begins with the whole signature of a header."""
+def starts_with_proxy_signature(data: bytes) -> bool:
+    """Return True if the data begins with the complete signature of a PROXY protocol header."""
     return data.startswith((_V1, _V2))
 
 
-def header_end(data: bytes) -> int | None:
-    """The offset of the header's end; None while it is incomplete. Raises `PeerError` for an invalid header."""
+def find_header_end(data: bytes) -> int | None:
+    """Return the offset at which the PROXY protocol header ends; None while it is incomplete.
+
+    Raises `PeerError` for an invalid header.
+    """
     if data.startswith(_V1[: len(data)]):
         end = data.find(b"\r\n", 0, MAX_V1_BYTES)
         if end >= 0:
@@ -97,11 +104,11 @@ def header_end(data: bytes) -> int | None:
     raise PeerError("no PROXY protocol header")
 
 
-def is_trusted(source: str, trusted: Sequence[str]) -> bool:
-    """True when `source` is a trusted balancer."""
+def is_trusted_proxy(source: str, trusted_networks: Sequence[str]) -> bool:
+    """Return True if the address `source` is in one of the networks of trusted load balancers."""
     try:
         address = ipaddress.ip_address(source)
     except ValueError:
         return False
-    networks = [ipaddress.ip_network(text, strict=False) for text in trusted]
+    networks = [ipaddress.ip_network(text, strict=False) for text in trusted_networks]
     return any(address.version == network.version and address in network for network in networks)

@@ -8,7 +8,7 @@
 An event keeps its number in each connection and after a restart of the agent.
 
 An agent that adds `"heartbeats":1` to its hello gets `#!-agent ack receipts heartbeats`, or `#!-agent ack heartbeats`
-over UDP. The node then sends `#pong` unasked while it does not read the agent, and says when it ends in order.
+over UDP. The node then sends `#pong` unasked while it does not read the agent, and announces an orderly shutdown.
 Source: docs/decisions/037-at-least-once.md, 045-failover-of-agents.md.
 """
 
@@ -22,7 +22,10 @@ from garrison.wire.control import ACK, FORCE_RECONNECT
 
 
 class Agreement(Enum):
-    """The answers to a hello, by the extensions that the manager uses."""
+    """The possible acknowledgments of an agent's startup message.
+
+    Each one names the protocol extensions (receipts, heartbeats) that the manager agrees to use.
+    """
 
     NONE = ACK
     RECEIPTS = ACK + b"receipts"
@@ -39,31 +42,38 @@ class Agreement(Enum):
 
 
 NODE_STOPS = FORCE_RECONNECT + b" stopping"
-"""The order to reconnect from a node that ends in order. The agent returns when the node runs again."""
+"""The reconnect command that a node sends at an orderly shutdown. The agent returns when the node runs again."""
 
 NUMBERED = b"#+"
 RECEIPT = b"#!-written "
 
 HEADER_BYTES = 18
-"""The mark and 16 hex digits. With more, the longest event would not fit into a frame."""
+"""Length of the prefix of a numbered event: `#+` and 16 hex digits.
+
+With a longer prefix, the longest event would not fit into a frame.
+"""
 
 _HEADER = re.compile(rb"#\+([0-9a-f]{16})")
 
 
-def encode_number(number: int) -> bytes:
-    """The wire form of a number from 0 to 2**64 - 1."""
+def encode_sequence_number(number: int) -> bytes:
+    """Encode an event's sequence number, from 0 to 2**64 - 1, as 16 hex digits."""
     return b"%016x" % number
 
 
-def split_number(message: bytes) -> tuple[bytes, bytes]:
-    """The number and the event of a message. A message without a valid number is returned whole, with an empty one."""
+def split_sequence_number(message: bytes) -> tuple[bytes, bytes]:
+    """Split a message into its sequence number and its event.
+
+    A message without a valid number is returned whole, with an empty number.
+    """
     match = _HEADER.match(message)
     return (match[1], message[HEADER_BYTES:]) if match else (b"", message)
 
 
-def event_id(agent_id: str, number: bytes, event: bytes) -> bytes:
-    """The id that every node gives this event, such as `001-00c0ffee0000002a9f31c0aa`.
+def compute_event_id(agent_id: str, number: bytes, event: bytes) -> bytes:
+    """Return the id that every node computes for this numbered event, such as `001-00c0ffee0000002a9f31c0aa`.
 
-    It ends with a checksum, because a virtual machine that returns to a snapshot uses its numbers again.
+    The id ends with the event's checksum, because an agent on a virtual machine reuses sequence numbers after a
+    snapshot is restored.
     """
     return b"%b-%b%08x" % (agent_id.encode(), number, zlib.crc32(event))

@@ -1,4 +1,4 @@
-"""Active responses for agents: the table `ar.conf`, and the order to run one. Pure.
+"""Encodes active responses for agents: the table `ar.conf`, and the command to run a response. Pure.
 
     etc/shared/ar.conf    firewall-drop600 - firewall-drop - 600
 
@@ -21,7 +21,10 @@ from dataclasses import dataclass
 from garrison.wire.names import compare_versions
 
 MAX_ORDER_BYTES = 50_000
-"""Agents accept messages of 64 KiB, and an order becomes longer between nodes."""
+"""Maximum size of an active response command.
+
+Agents accept messages of 64 KiB, and a command grows when it is forwarded between nodes.
+"""
 
 _RESTARTS = (
     ("restart-ossec0", "restart-ossec.sh"),
@@ -31,7 +34,10 @@ _RESTARTS = (
     ("restart-wazuh0", "restart-wazuh"),
     ("restart-wazuh0", "restart-wazuh.exe"),
 )
-"""Entries for every agent. An agent uses the first entry of a name whose program it has."""
+"""The (command name, program) entries for restarting an agent, which every `ar.conf` contains.
+
+If a name has several entries, the agent uses the first program that it has installed.
+"""
 
 _FIRST_JSON = "v4.2.0"
 _FIRST_PLAIN = "v4.2.5"
@@ -41,7 +47,10 @@ _UNSAFE = re.compile(rb"[^A-Za-z0-9_.:/@()>,=+-]")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseSubject:
-    """The values of an alert for the old form; empty for missing ones."""
+    """The values of an alert that go into an active response command for agents before Wazuh 4.2.
+
+    Missing values are empty.
+    """
 
     user: bytes = b""
     address: bytes = b""
@@ -51,24 +60,30 @@ class ResponseSubject:
     file: bytes = b""
 
 
-def encode_table(rows: Iterable[tuple[str, str, int]] = ()) -> str:
-    """The content of `ar.conf` for these responses: (name, executable, timeout in seconds), each line once."""
+def format_ar_conf(rows: Iterable[tuple[str, str, int]] = ()) -> str:
+    """Return the content of `ar.conf` for these active responses, each given as (name, executable, timeout in seconds).
+
+    Duplicate lines are left out.
+    """
     fixed = [(name, program, 0) for name, program in _RESTARTS]
     return "".join(
         dict.fromkeys(f"{name} - {program} - {timeout}\n" for name, program, timeout in [*fixed, *rows])
     )
 
 
-def encode_order(node: str, command: str, extra_args: Sequence[str], alert: bytes) -> bytes:
-    """The order as agents of 4.2 and later read it; `alert` is a JSON object without a line end."""
+def encode_json_command(node: str, command: str, extra_args: Sequence[str], alert: bytes) -> bytes:
+    """Encode an active response command as JSON, for agents of Wazuh 4.2 and later.
+
+    `alert` is the alert's JSON text without a trailing newline.
+    """
     begin = {"version": 1, "origin": {"name": node, "module": "wazuh-analysisd"}, "command": command}
     head = json.dumps(begin, separators=(",", ":"))[:-1].encode()
     words = json.dumps(list(extra_args), separators=(",", ":"), ensure_ascii=False).encode()
     return b'%s,"parameters":{"extra_args":%s,"alert":%s}}' % (head, words, alert)
 
 
-def encode_old_order(command: str, extra_args: Sequence[str], subject: ResponseSubject) -> bytes:
-    """The order as agents before 4.2 read it."""
+def encode_legacy_command(command: str, extra_args: Sequence[str], subject: ResponseSubject) -> bytes:
+    """Encode an active response command as words separated by spaces, for agents before Wazuh 4.2."""
     words = [
         command.encode(),
         _sanitize_log_value(subject.user),
@@ -83,7 +98,10 @@ def encode_old_order(command: str, extra_args: Sequence[str], subject: ResponseS
 
 
 def _sanitize_log_value(text: bytes) -> bytes:
-    """A word from a log line. A leading `-` is replaced, so that no program reads it as an option."""
+    """Make a value from a log line safe as one command argument.
+
+    A leading `-` is replaced, so that no program reads it as an option.
+    """
     return _sanitize_argument(b"_" + text[1:] if text.startswith(b"-") else text)
 
 
@@ -91,13 +109,17 @@ def _sanitize_argument(text: bytes) -> bytes:
     return _UNSAFE.sub(b"_", text) or b"-"
 
 
-def select_payload_for_version(version: str | None, payload: bytes, old: bytes) -> bytes | None:
-    """The form of the order for an agent of this version; None when the version is unknown."""
+def select_payload_for_version(version: str | None, payload: bytes, legacy_payload: bytes) -> bytes | None:
+    """Return the active response command in the format that the agent's Wazuh `version` understands.
+
+    Agents before 4.2 get `legacy_payload`, and newer agents get the JSON `payload`. Return None if the version is
+    unknown.
+    """
     if not version:
         return None
     version = "v" + version.rpartition("v")[2]
     if compare_versions(version, _FIRST_JSON, with_patch=True) < 0:
-        return old
+        return legacy_payload
     if compare_versions(version, _FIRST_PLAIN, with_patch=True) < 0:
         for sign, hidden in _SHELL_SIGNS.items():
             payload = payload.replace(sign, hidden)
@@ -108,8 +130,8 @@ REFUSAL_LOCATION = b"wazuh-execd"
 _REFUSAL = re.compile(rb"ossec: Active response not carried out: '([^']{0,200})': (.{1,200})\.")
 
 
-def encode_refusal(command: str, reason: str) -> bytes:
-    """The event with which Garrison's agent reports an order that it refused, or whose program failed."""
+def encode_failure_event(command: str, reason: str) -> bytes:
+    """Encode the event with which Garrison's agent reports a refused or failed active response."""
     name = re.sub(r"[^!-&(-~]", "?", command[:200])
     return b"1:%b:ossec: Active response not carried out: '%b': %b." % (
         REFUSAL_LOCATION,
@@ -118,7 +140,9 @@ def encode_refusal(command: str, reason: str) -> bytes:
     )
 
 
-def decode_refusal(text: bytes) -> tuple[str, str] | None:
-    """The command and the reason in the text of such an event; None for another text."""
+def decode_failure_event(text: bytes) -> tuple[str, str] | None:
+    """Return the command and the reason from an agent's event about a refused or failed active response; None for any
+    other text.
+    """
     match = _REFUSAL.fullmatch(text)
     return (match[1].decode("latin-1"), match[2].decode("latin-1")) if match else None

@@ -19,10 +19,10 @@ import pytest
 
 from garrison.agent import commands as c
 from garrison.agent.assembly import format_internal_options
-from garrison.agent.bundle import unpack
+from garrison.agent.bundle import unpack_bundle
 from garrison.agent.connection.session import AgentSession, SessionPhase
-from garrison.agent.connection.session_settings import AgentFacts, SessionSettings
-from garrison.agent.requests import AgentState, AgentView, answer_request
+from garrison.agent.connection.session_settings import KeepaliveMetadata, SessionSettings
+from garrison.agent.requests import AgentState, AgentView, build_response_to_manager_request
 from garrison.config.model import AgentConfig, ServerConfig
 from garrison.wire import control
 from garrison.wire.client_keys import decode_key_line
@@ -71,7 +71,7 @@ class Replay:
         first = keepalives[0] if keepalives else "#!-unknown - Wazuh\n"
         uname = first.removeprefix("#!-").split("\n")[0].split(" / ")[0]
         labels = tuple(line for line in first.split("\n") if line[:1] in ("!", '"'))
-        return AgentSession(self.settings, AgentFacts(uname=uname, labels=labels), entry)
+        return AgentSession(self.settings, KeepaliveMetadata(uname=uname, labels=labels), entry)
 
     def _outcomes(self) -> Iterator[tuple[int, bool]]:
         refused = {event["conn"] for event in self.events if event.get("event") == "refused"}
@@ -100,24 +100,24 @@ class Replay:
                 self._end(now)  # some recordings do not note the signal
             elif event["dir"] == "manager->agent" and (self.is_udp or event["conn"] == self.connection):
                 if "plaintext" in event:
-                    self._do(self.session.received(event["plaintext"].encode(), now), now)
+                    self._do(self.session.process_manager_message(event["plaintext"].encode(), now), now)
                 elif event.get("event") in ("close", "reset"):
-                    self._do(self.session.lost(now), now)
+                    self._do(self.session.reconnect_after_connection_loss(now), now)
 
     def _at(self, event: dict[str, Any]) -> float:
         return float(event["t_ms"]) / 1000
 
     def _pass_time(self, now: float) -> None:
         while (deadline := self.session.next_deadline()) is not None and deadline <= now:
-            self._do(self.session.expire(deadline), deadline)
+            self._do(self.session.run_due_timers(deadline), deadline)
 
     def _note(self, note: str, now: float) -> None:
         if note.startswith("agent: SIGTERM"):
             self._end(now)
         elif "started again (counters" in note:
-            facts = self.session.facts
+            facts = self.session.keepalive_metadata
             self.session = self._new_session()
-            self.session.facts = facts
+            self.session.keepalive_metadata = facts
             self._do(self.session.start(now), now)
 
     def _end(self, now: float) -> None:
@@ -134,27 +134,27 @@ class Replay:
                 case c.Connect(server=server):
                     self._connect(server, now)
                 case c.AskAgentModule(counter=counter, target=target, payload=payload):
-                    body = answer_request(target, payload, VIEW).body
-                    self._do(self.session.answered(counter, body, now), now)
+                    body = build_response_to_manager_request(target, payload, VIEW).body
+                    self._do(self.session.send_module_response_to_manager(counter, body, now), now)
                 case c.UnpackBundle(content=content):
                     self._unpack(content)
 
     def _connect(self, server: ServerConfig, now: float) -> None:
         self.connects.append((now, server.address))
         if self.is_udp:
-            self._do(self.session.connected(HOME, now), now)
+            self._do(self.session.begin_handshake(HOME, now), now)
         elif self.outcomes:
             self.connection, refused = self.outcomes.popleft()
             if refused:
-                self._do(self.session.connect_failed("Connection refused", now), now)
+                self._do(self.session.schedule_retry_after_connect_error("Connection refused", now), now)
             else:
-                self._do(self.session.connected(HOME, now), now)
+                self._do(self.session.begin_handshake(HOME, now), now)
 
     def _unpack(self, content: bytes) -> None:
         """Report new checksums with the next keepalive, because the recorded agent does so."""
-        conf = unpack(content).agent_conf
-        self.session.facts = replace(
-            self.session.facts,
+        conf = unpack_bundle(content).agent_conf
+        self.session.keepalive_metadata = replace(
+            self.session.keepalive_metadata,
             config_sum=hashlib.md5(conf).hexdigest() if conf is not None else None,
             merged_sum=hashlib.md5(content).hexdigest(),
         )
@@ -191,7 +191,7 @@ SESSIONS = {
 
 
 @pytest.mark.parametrize("name", SESSIONS)
-def test_our_agent_sends_the_recorded_messages_in_the_same_order(name: str) -> None:
+def test_the_agent_sends_the_same_message_sequence_as_a_recorded_wazuh_agent(name: str) -> None:
     servers, notify_time_s = SESSIONS[name]
     replay = Replay(name, *servers, notify_time_s=notify_time_s)
     replay.run()
@@ -202,7 +202,7 @@ def test_our_agent_sends_the_recorded_messages_in_the_same_order(name: str) -> N
 
 
 @pytest.mark.parametrize("name", ["reconnect-after-kill", "error-wrong-key", "error-version-too-high"])
-def test_connects_come_at_the_recorded_times(name: str) -> None:
+def test_connection_attempts_have_the_timing_of_a_recorded_wazuh_agent(name: str) -> None:
     servers, notify_time_s = SESSIONS[name]
     replay = Replay(name, *servers, notify_time_s=notify_time_s)
     replay.run()
@@ -214,7 +214,7 @@ def test_connects_come_at_the_recorded_times(name: str) -> None:
         assert at == pytest.approx(event["t_ms"] / 1000, abs=0.1)
 
 
-def test_the_log_of_a_failover_reads_as_recorded() -> None:
+def test_failover_log_lines_equal_those_of_a_recorded_wazuh_agent() -> None:
     servers, _ = SESSIONS["reconnect-after-kill"]
     replay = Replay("reconnect-after-kill", *servers)
     replay.run()
@@ -231,7 +231,9 @@ REFUSED = re.compile(r"#!-req ([0-9a-f]+) err No such file or directory")
 
 
 @pytest.mark.parametrize(("name", "until_note"), [("orders-tcp", None), ("orders-udp", "SIGSTOP")])
-def test_requests_are_answered_in_the_recorded_order(name: str, until_note: str | None) -> None:
+def test_manager_requests_are_answered_in_the_same_order_as_by_a_recorded_wazuh_agent(
+    name: str, until_note: str | None
+) -> None:
     replay = Replay(name, ONE)
     replay.run(until_note=until_note)
     ours = [one.split(" ")[1] for one in replay.said if one.startswith("#!-req") and not one.endswith(" ack")]
@@ -254,7 +256,7 @@ def test_requests_are_answered_in_the_recorded_order(name: str, until_note: str 
         assert replay.said[-1] == control.SHUTDOWN.decode()
 
 
-def test_only_known_requests_are_acknowledged_over_udp() -> None:
+def test_the_agent_does_not_acknowledge_udp_requests_that_it_refuses() -> None:
     replay = Replay("orders-udp", ONE)
     replay.run(until_note="SIGSTOP")
     acks = {one.split(" ")[1] for one in replay.said if one.startswith("#!-req") and one.endswith(" ack")}

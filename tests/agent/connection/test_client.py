@@ -42,7 +42,7 @@ class Source:
     def __init__(self) -> None:
         self.end = 0
 
-    def sent(self, end: int) -> None:
+    def commit_position(self, end: int) -> None:
         assert end == self.end + 1, "told out of order"
         self.end = end
 
@@ -74,16 +74,16 @@ def read_out(peer: socket.socket) -> bytes:
 
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="only Linux tells what was acknowledged")
-def test_every_event_is_either_delivered_or_returned_never_both() -> None:
+def test_closing_a_connection_returns_exactly_the_undelivered_events() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         one = listener()
         connection, peer = await open_to(one, heard)
         number = 0
-        while connection.is_idle:
+        while connection.is_ready_to_send:
             number += 1
             connection.send(b"%08d" % number + b"x" * 20_000, QueuedEvent(b"%08d" % number, source, number))
-        connection.settle()
+        connection.mark_acknowledged_events()
         back = connection.close()
         assert back, "the small buffer of the peer cannot hold everything"
         data = await asyncio.to_thread(read_out, peer)
@@ -97,7 +97,7 @@ def test_every_event_is_either_delivered_or_returned_never_both() -> None:
     asyncio.run(play())
 
 
-def test_sources_are_notified_when_the_peer_reads() -> None:
+def test_events_are_confirmed_to_their_log_source_once_the_peer_reads_them() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         one = listener()
@@ -107,11 +107,11 @@ def test_sources_are_notified_when_the_peer_reads() -> None:
         reading = asyncio.get_running_loop().run_in_executor(None, read_out, peer)
 
         def all_sent() -> bool:
-            connection.settle()
+            connection.mark_acknowledged_events()
             return source.end == 100
 
         await until(all_sent)
-        assert connection.is_settled
+        assert connection.is_fully_acknowledged
         assert "writable" in heard.reports
         assert connection.close() == []
         data = await reading
@@ -122,7 +122,7 @@ def test_sources_are_notified_when_the_peer_reads() -> None:
     asyncio.run(play())
 
 
-def test_envelopes_arrive_from_any_chunks_until_an_invalid_length() -> None:
+def test_frames_are_reassembled_from_tcp_chunks_and_an_oversized_length_is_reported() -> None:
     async def play() -> None:
         heard = Heard()
         one = listener()
@@ -142,7 +142,7 @@ def test_envelopes_arrive_from_any_chunks_until_an_invalid_length() -> None:
     asyncio.run(play())
 
 
-def test_the_end_of_a_connection_is_reported_once() -> None:
+def test_a_lost_connection_is_reported_once_even_if_it_is_then_closed_twice() -> None:
     async def play() -> None:
         heard = Heard()
         one = listener()
@@ -173,7 +173,7 @@ def test_an_internal_error_closes_the_connection_but_not_the_agent() -> None:
     asyncio.run(play())
 
 
-def test_udp_delivers_datagrams_and_returns_the_refused_ones() -> None:
+def test_a_udp_connection_exchanges_datagrams_and_returns_undelivered_events_on_close() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         peer = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -182,7 +182,7 @@ def test_udp_delivers_datagrams_and_returns_the_refused_ones() -> None:
         connection = Connection(await connect(server), heard.ears)
         assert connection.local_ip == "127.0.0.1"
         connection.send(b"hello", QueuedEvent(b"", source, 1))
-        connection.settle()
+        connection.mark_acknowledged_events()
         assert source.end == 1
         data, address = peer.recvfrom(100)
         assert data == b"hello"

@@ -10,7 +10,7 @@ import pytest
 from garrison.agent.connection import client, watchdog
 from garrison.config.model import InternalOptions, ServerConfig
 from garrison.core.clock import SystemClock
-from garrison.ingest.intake import HEARTBEAT_EVERY_S
+from garrison.ingest.intake import HEARTBEAT_INTERVAL_S
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import PING, PONG
@@ -24,7 +24,7 @@ from tests.support.wait import until
 HELLO = control.encode_startup("v4.14.7", wants_receipts=True, wants_heartbeats=True)
 
 
-def test_a_node_that_does_not_read_sends_heartbeats_and_says_when_it_stops(tmp_path: Path) -> None:
+def test_a_node_with_paused_intake_still_sends_heartbeats_and_announces_its_shutdown(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -33,7 +33,7 @@ def test_a_node_that_does_not_read_sends_heartbeats_and_says_when_it_stops(tmp_p
             node.free.clear()
             agent.send(b"1:log:line")
             await until(lambda: node.server.driver.intake.paused)
-            await node.clock.advance(HEARTBEAT_EVERY_S)
+            await node.clock.advance(HEARTBEAT_INTERVAL_S)
             assert await agent.receive() == PONG
             node.free.set()
         assert await agent.receive() == NODE_STOPS
@@ -42,13 +42,13 @@ def test_a_node_that_does_not_read_sends_heartbeats_and_says_when_it_stops(tmp_p
     scene(play())
 
 
-def test_a_ping_does_not_wait_in_the_admission_queue(tmp_path: Path) -> None:
+def test_a_ping_is_answered_while_other_agents_wait_in_the_connection_admission_queue(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, InternalOptions(garrison_admit_per_s=1))) as node:
             crowd = [await StockAgent(WEB).connect(node.port) for _ in range(20)]
             for agent in crowd:
                 agent.send(HELLO)
-            await until(node.server.waiting)
+            await until(node.server.admission_queue_length)
             late = await StockAgent(DB).connect(node.port)
             late.send_raw(encode_frame(PING))
             assert await late.receive() == PONG
@@ -59,11 +59,11 @@ def test_a_ping_does_not_wait_in_the_admission_queue(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("protocol", ["tcp", "udp"])
-def test_a_line_for_a_node_that_stopped_reading_reaches_the_next_node(
+def test_a_log_line_sent_to_a_stalled_node_is_resent_to_the_next_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, protocol: str
 ) -> None:
     monkeypatch.setattr(watchdog, "SEARCH_AFTER_S", 0.3)
-    monkeypatch.setattr(client, "NEXT_SERVER_AFTER_S", 0.05)
+    monkeypatch.setattr(client, "PROBE_STAGGER_S", 0.05)
     home, log = tmp_path / "agent", tmp_path / "app.log"
     log.touch()
 
@@ -93,10 +93,10 @@ def test_a_line_for_a_node_that_stopped_reading_reaches_the_next_node(
     scene(play())
 
 
-def test_the_search_skips_a_server_that_accepts_and_stays_silent(
+def test_find_server_skips_a_server_that_accepts_connections_but_never_responds(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "NEXT_SERVER_AFTER_S", 0.05)
+    monkeypatch.setattr(client, "PROBE_STAGGER_S", 0.05)
 
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
@@ -105,7 +105,7 @@ def test_the_search_skips_a_server_that_accepts_and_stays_silent(
                     ServerConfig(address="127.0.0.1", port=port)
                     for port in (frozen.getsockname()[1], node.port)
                 ]
-                server, opened = await client.find_server(servers, None, SystemClock())
+                server, opened = await client.find_reachable_server(servers, None, SystemClock())
                 opened.close()
             assert server.port == node.port and not node.statuses
 

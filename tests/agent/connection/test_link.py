@@ -30,34 +30,34 @@ EARS = ConnectionListener(
 def link(tmp_path: Path) -> tuple[AgentLink, list[AgentLogLine]]:
     told: list[AgentLogLine] = []
     one = AgentLink(tmp_path / "sender_counter", SeededEntropy(), told.append)
-    one.use(ENTRY, "aes")
+    one.set_key(ENTRY, "aes")
     told.clear()
     return one, told
 
 
 def sealed(entry: KeyEntry, method: CipherMethod = CipherMethod.AES) -> bytes:
-    return agent_message.seal_envelope(
+    return agent_message.encrypt_envelope(
         b"hello", agent_message.derive_channel_key(entry), method, Counters(0, 1), 7
     )
 
 
 @pytest.mark.parametrize("method", list(CipherMethod))
-def test_messages_of_both_ciphers_are_decrypted(tmp_path: Path, method: CipherMethod) -> None:
+def test_aes_and_blowfish_messages_are_both_decrypted(tmp_path: Path, method: CipherMethod) -> None:
     one, told = link(tmp_path)
-    assert one.open(sealed(ENTRY, method)) == b"hello"
+    assert one.decrypt_envelope(sealed(ENTRY, method)) == b"hello"
     assert told == []
 
 
 def test_undecryptable_messages_are_logged(tmp_path: Path) -> None:
     one, told = link(tmp_path)
-    assert one.open(sealed(OTHER)) is None
-    assert one.open(b"junk") is None
-    assert one.open(b"") is None
+    assert one.decrypt_envelope(sealed(OTHER)) is None
+    assert one.decrypt_envelope(b"junk") is None
+    assert one.decrypt_envelope(b"") is None
     assert [line.text[:6] for line in told] == ["(1404)", "(1403)", "(1403)"]
     assert told[0].text == (
         "(1404): Authentication error. Wrong key or corrupt payload. Message received from agent '001' at 'any'."
     )
-    assert one.open(sealed(ENTRY)) == b"hello", "a broken envelope does not spoil the next"
+    assert one.decrypt_envelope(sealed(ENTRY)) == b"hello", "a broken envelope does not spoil the next"
 
 
 def test_a_message_that_is_too_long_is_logged_and_dropped(tmp_path: Path) -> None:
@@ -66,11 +66,11 @@ def test_a_message_that_is_too_long_is_logged_and_dropped(tmp_path: Path) -> Non
         listening = listener()
         opened = socket.create_connection(listening.getsockname())
         opened.setblocking(False)
-        assert one.attach(opened, EARS) == "127.0.0.1"
+        assert one.attach_socket(opened, EARS) == "127.0.0.1"
         ends: list[int] = []
 
         class Source:
-            def sent(self, end: int) -> None:
+            def commit_position(self, end: int) -> None:
                 ends.append(end)
 
         one.send(b"x" * 65409, QueuedEvent(b"", Source(), 9))
@@ -80,8 +80,8 @@ def test_a_message_that_is_too_long_is_logged_and_dropped(tmp_path: Path) -> Non
         ]
         assert ends == [9]
         assert one.sent == 0
-        assert one.detach() == []
-        assert one.detach() == []
+        assert one.close_connection() == []
+        assert one.close_connection() == []
         one.send(b"nobody is there")
         one.close()
         listening.close()
@@ -100,5 +100,5 @@ def test_a_compression_bomb_is_refused(tmp_path: Path) -> None:
 
     encryptor = Cipher(AES(agent_message.derive_channel_key(ENTRY).aes), CBC(b"FEDCBA0987654321")).encryptor()
     envelope = b"#AES:" + encryptor.update(plain + bytes([pad]) * pad)
-    assert one.open(envelope) is None
+    assert one.decrypt_envelope(envelope) is None
     assert told[0].text.startswith("(2202): Error uncompressing string.")

@@ -10,7 +10,7 @@ import pytest
 from garrison.agent.connection import spool_store
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
-from garrison.agent.sources.tail import make_position
+from garrison.agent.sources.tail import make_read_position
 from garrison.core.entropy import SystemEntropy
 
 
@@ -23,10 +23,10 @@ class Spooled:
         self.spool = AgentSpool(folder / "spool.db", SystemEntropy(), self.logged.append)
         self.left = self.spool.open()
         self.spool.progress = lambda: SourceProgress(
-            [make_position("/log\udcff", 1, 2, self.offset, b"")], "c"
+            [make_read_position("/log\udcff", 1, 2, self.offset, b"")], "c"
         )
 
-    def sent(self, end: int) -> None:
+    def commit_position(self, end: int) -> None:
         self.offset = end
 
     def add(self, message: bytes) -> QueuedEvent:
@@ -36,7 +36,7 @@ class Spooled:
         return Spooled(shutil.copytree(self.folder, self.folder.with_name(self.folder.name + "+")))
 
 
-def test_events_and_positions_survive_together(tmp_path: Path) -> None:
+def test_committed_unsent_events_and_file_positions_are_restored_after_a_kill(tmp_path: Path) -> None:
     run = Spooled(tmp_path / "a")
     confirmed, second = run.add(b"1"), run.add(b"2")
     run.spool.commit(0)
@@ -49,31 +49,37 @@ def test_events_and_positions_survive_together(tmp_path: Path) -> None:
         (b"2", second.number),
         (b"3", third.number),
     ]
-    assert later.spool.stored == ([make_position("/log\udcff", 1, 2, 3, b"")], "c")
+    assert later.spool.stored == ([make_read_position("/log\udcff", 1, 2, 3, b"")], "c")
     assert later.add(b"other").number != never_sent.number
-    later.spool.close(is_progress_saved=True)
+    later.spool.close(are_positions_saved=True)
     assert later.after_kill().spool.stored is None
 
 
-def test_a_full_file_keeps_its_old_position(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_spool_does_not_advance_the_saved_read_position_until_space_is_freed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(spool_store, "MAX_SPOOL_BYTES", 50_000)
     run = Spooled(tmp_path / "a")
     run.spool.commit(0, is_forced=True)
     events = [run.add(bytes(60_000)) for _ in range(2)]
     run.spool.commit(0)
-    assert not run.spool.has_room and not run.spool.is_stored and "disk is full" in run.logged[0].text
+    assert (
+        not run.spool.has_room
+        and not run.spool.are_all_events_stored
+        and "disk is full" in run.logged[0].text
+    )
     assert run.after_kill().spool.stored.positions[0].offset == 0
     events[0].mark_sent()
     run.spool.commit(spool_store.RETRY_S)
-    assert run.spool.is_stored and run.spool.stored.positions[0].offset == 2
+    assert run.spool.are_all_events_stored and run.spool.stored.positions[0].offset == 2
 
 
-def test_a_damaged_file_is_kept_and_replaced(tmp_path: Path) -> None:
+def test_a_corrupt_spool_file_is_moved_aside_and_a_new_spool_is_created(tmp_path: Path) -> None:
     (tmp_path / "spool.db").write_bytes(b"no database" * 1000)
     run = Spooled(tmp_path)
     run.add(b"1")
     run.spool.commit(0)
-    assert run.spool.is_stored and "spool.damaged" in run.logged[0].text
+    assert run.spool.are_all_events_stored and "spool.damaged" in run.logged[0].text
     assert (tmp_path / "spool.damaged").read_bytes().startswith(b"no database")
 
 
@@ -88,7 +94,7 @@ def test_a_truncated_spool_file_is_replaced(tmp_path: Path, missing_bytes: int) 
     assert "spool.damaged" in Spooled(tmp_path).logged[0].text
 
 
-def test_a_start_needs_no_free_space(tmp_path: Path) -> None:
+def test_opening_an_existing_spool_uses_no_additional_disk_space(tmp_path: Path) -> None:
     Spooled(tmp_path).spool.close()
     size = (tmp_path / "spool.db").stat().st_size
     run = Spooled(tmp_path)

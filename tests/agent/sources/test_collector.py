@@ -13,14 +13,14 @@ import pytest
 
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
-from garrison.agent.sources.collector import NO_SOURCE, NO_SOURCE_AFTER_S, Collector
+from garrison.agent.sources.collector import NO_SOURCE_AFTER_S, NO_SOURCE_WARNING, LogCollector
 from garrison.agent.sources.command_source import CommandSource
 from garrison.agent.sources.followed_file import LINGER_S, MAX_GENERATIONS
 from garrison.agent.sources.shared import CommandStage, SourceDependencies, parse_pipeline
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.config.model import LabelConfig, LocalfileConfig
-from garrison.config.sections.log_pattern import MAX_SLOW
-from garrison.core.tasks import Stop, start
+from garrison.config.sections.log_pattern import MAX_SLOW_SEARCHES
+from garrison.core.tasks import Stop, start_task
 from tests.support.clock import FakeClock
 from tests.support.wait import until
 
@@ -48,7 +48,7 @@ class Rig:
             offer=self._offer,
             room=lambda: self.size - len(self.waiting) if self.is_connected else 0,
         )
-        self.collector = Collector(self.deps, saved or [], patterns=patterns)
+        self.collector = LogCollector(self.deps, saved or [], saved_patterns=patterns)
         self.collector.configure(configs)
         self.now = 0.0
 
@@ -81,7 +81,7 @@ class Rig:
         return "\n".join(line.text for line in self.told)
 
     def end(self) -> list[Position]:
-        positions = self.collector.positions()
+        positions = self.collector.current_positions()
         self.collector.close()
         return positions
 
@@ -95,7 +95,7 @@ def append(path: Path, *lines: str) -> None:
         file.writelines(f"{line}\n" for line in lines)
 
 
-def test_only_lines_written_after_the_start_are_sent(tmp_path: Path) -> None:
+def test_log_lines_written_before_the_collector_starts_are_not_sent_by_default(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "old")
     rig = Rig(plain(log))
@@ -107,7 +107,7 @@ def test_only_lines_written_after_the_start_are_sent(tmp_path: Path) -> None:
     assert f"(1950): Analyzing file: '{log}'." in rig.texts()
 
 
-def test_an_existing_file_is_read_from_its_start_without_only_future_events(tmp_path: Path) -> None:
+def test_an_existing_file_is_read_from_its_start_if_only_future_events_is_off(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "old")
     rig = Rig(plain(log, only_future_events=False))
@@ -115,7 +115,7 @@ def test_an_existing_file_is_read_from_its_start_without_only_future_events(tmp_
     assert rig.lines == ["old"]
 
 
-def test_a_file_that_comes_later_is_read_from_its_start(tmp_path: Path) -> None:
+def test_a_log_file_created_after_startup_is_read_from_the_beginning(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     rig = Rig(plain(log))
     rig.rounds()
@@ -125,7 +125,7 @@ def test_a_file_that_comes_later_is_read_from_its_start(tmp_path: Path) -> None:
     assert rig.lines == ["first"]
 
 
-def test_an_incomplete_line_waits(tmp_path: Path) -> None:
+def test_an_incomplete_line_is_not_sent_until_its_newline_is_written(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -138,7 +138,7 @@ def test_an_incomplete_line_waits(tmp_path: Path) -> None:
     assert rig.lines == ["incomplete now complete"]
 
 
-def test_rotation_by_renaming_loses_nothing(tmp_path: Path) -> None:
+def test_no_lines_are_lost_when_a_log_file_is_rotated_by_renaming(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "before")
     rig = Rig(plain(log))
@@ -155,10 +155,10 @@ def test_rotation_by_renaming_loses_nothing(tmp_path: Path) -> None:
     writer.close()
     assert sorted(rig.lines) == ["four", "one", "three", "two, written late to the old file"]
     rig.rounds(LINGER_S + 1)
-    assert len(rig.collector.positions()) == 1
+    assert len(rig.collector.current_positions()) == 1
 
 
-def test_the_last_line_of_a_rotated_file_needs_no_newline(tmp_path: Path) -> None:
+def test_the_last_line_of_a_rotated_file_is_sent_even_without_a_newline(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -183,7 +183,9 @@ def test_a_truncated_file_is_read_again_from_its_start(tmp_path: Path) -> None:
     assert rig.lines == ["a long line before the truncation", "after"]
 
 
-def test_a_truncation_is_detected_when_the_new_content_is_longer(tmp_path: Path) -> None:
+def test_a_truncated_log_file_is_reread_even_if_its_new_content_is_longer_than_the_old(
+    tmp_path: Path,
+) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -197,7 +199,7 @@ def test_a_truncation_is_detected_when_the_new_content_is_longer(tmp_path: Path)
     assert rig.lines == ["old", "new one", "new two"]
 
 
-def test_reading_pauses_without_a_manager_but_every_rotation_is_tracked(tmp_path: Path) -> None:
+def test_files_rotated_while_the_agent_is_disconnected_are_read_after_it_reconnects(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -216,7 +218,9 @@ def test_reading_pauses_without_a_manager_but_every_rotation_is_tracked(tmp_path
     assert rig.lines == [f"line {number}" for number in range(MAX_GENERATIONS - 2)]
 
 
-def test_too_many_rotations_are_logged_as_a_loss(tmp_path: Path) -> None:
+def test_data_loss_is_logged_if_a_file_rotates_too_often_while_the_agent_is_disconnected(
+    tmp_path: Path,
+) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -229,7 +233,7 @@ def test_too_many_rotations_are_logged_as_a_loss(tmp_path: Path) -> None:
     assert "The oldest lines are lost" in rig.texts()
 
 
-def test_a_full_buffer_leaves_the_lines_in_the_file(tmp_path: Path) -> None:
+def test_reading_pauses_while_the_buffer_is_full_and_loses_no_lines(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log), size=10)
@@ -241,7 +245,7 @@ def test_a_full_buffer_leaves_the_lines_in_the_file(tmp_path: Path) -> None:
     assert rig.lines == [f"line {number}" for number in range(100)]
 
 
-def test_two_files_share_the_buffer_space(tmp_path: Path) -> None:
+def test_a_busy_log_file_does_not_starve_a_quiet_log_file(tmp_path: Path) -> None:
     busy, calm = tmp_path / "busy.log", tmp_path / "calm.log"
     busy.touch()
     calm.touch()
@@ -269,7 +273,7 @@ def test_a_restart_resumes_after_the_last_sent_line(tmp_path: Path) -> None:
     assert first.lines + second.lines == [f"line {number}" for number in range(10)] + ["while stopped"]
 
 
-def test_a_restart_finds_files_rotated_during_the_stop(tmp_path: Path) -> None:
+def test_unsent_lines_of_a_file_rotated_during_agent_downtime_are_sent_after_restart(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     first = Rig(plain(log, only_future_events=False))
@@ -283,7 +287,9 @@ def test_a_restart_finds_files_rotated_during_the_stop(tmp_path: Path) -> None:
     assert second.lines == ["unsent", "newest"]
 
 
-def test_a_restart_logs_the_loss_of_a_removed_file(tmp_path: Path) -> None:
+def test_data_loss_is_logged_if_a_file_with_unsent_lines_is_removed_during_agent_downtime(
+    tmp_path: Path,
+) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     first = Rig(plain(log, only_future_events=False))
@@ -315,7 +321,9 @@ def test_buffered_events_survive_a_rotation_and_a_restart(tmp_path: Path) -> Non
     assert second.lines == ["one", "two", "three"]
 
 
-def test_a_backlog_above_max_size_is_skipped_and_logged(tmp_path: Path) -> None:
+def test_unread_log_data_beyond_max_size_is_skipped_after_a_restart_and_the_skip_is_logged(
+    tmp_path: Path,
+) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     config = plain(log, only_future_events=False, max_size=100)
@@ -330,7 +338,7 @@ def test_a_backlog_above_max_size_is_skipped_and_logged(tmp_path: Path) -> None:
     assert "grew by more than max-size" in second.texts()
 
 
-def test_patterns_find_new_files_and_leave_out_excluded_ones(tmp_path: Path) -> None:
+def test_a_glob_picks_up_new_log_files_except_those_matching_the_exclude_pattern(tmp_path: Path) -> None:
     append(tmp_path / "a.log", "old")
     rig = Rig(plain(tmp_path / "*.log", exclude=str(tmp_path / "not*.log")))
     append(tmp_path / "a.log", "a1")
@@ -378,7 +386,7 @@ def test_old_and_binary_files_are_skipped(tmp_path: Path) -> None:
     assert rig.lines == ["ä now", "again"]
 
 
-def test_a_rotated_file_that_matches_too_is_read_once(tmp_path: Path) -> None:
+def test_a_rotated_file_that_still_matches_the_glob_is_not_read_twice(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(tmp_path / "app.log*"))
@@ -394,7 +402,7 @@ def test_a_rotated_file_that_matches_too_is_read_once(tmp_path: Path) -> None:
     assert sorted(rig.lines) == ["four", "one", "three", "two"]
 
 
-def test_a_file_name_with_a_date_follows_the_current_day(tmp_path: Path) -> None:
+def test_a_log_path_with_a_date_pattern_switches_to_the_new_file_when_the_day_changes(tmp_path: Path) -> None:
     pattern = tmp_path / "app-%Y-%m-%d.log"
     rig = Rig(plain(pattern))
     today = rig.clock.now().astimezone()
@@ -407,14 +415,14 @@ def test_a_file_name_with_a_date_follows_the_current_day(tmp_path: Path) -> None
     assert rig.lines == ["today", "tomorrow"]
 
 
-def test_non_regular_files_are_logged_and_not_read(tmp_path: Path) -> None:
+def test_a_log_path_that_is_not_a_regular_file_is_reported_and_not_read(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     rig = Rig(plain(tmp_path / "pipe"), plain(tmp_path))
     rig.rounds()
     assert rig.texts().count("not a regular file") == 2
 
 
-def test_unsupported_sources_are_refused_by_name(tmp_path: Path) -> None:
+def test_unsupported_log_sources_are_skipped_and_logged_with_name_and_reason(tmp_path: Path) -> None:
     rig = Rig(
         LocalfileConfig(log_format="nosuch", location="/x"),
         LocalfileConfig(log_format="command", command="a; b"),
@@ -441,7 +449,7 @@ def test_filters_labels_and_out_format_are_applied_to_lines(tmp_path: Path) -> N
     assert sorted(rig.lines) == ["demo-host: sshd login", '{"a":1,"env":"demo"}']
 
 
-def test_reconfiguring_keeps_the_read_position(tmp_path: Path) -> None:
+def test_reconfiguring_the_collector_keeps_the_read_position_in_a_log_file(tmp_path: Path) -> None:
     log, other = tmp_path / "app.log", tmp_path / "other.log"
     append(log, "old")
     append(other, "old")
@@ -503,7 +511,7 @@ def test_each_line_arrives_once_after_any_writes_rotations_and_restarts(tmp_path
     assert arrived + rig.lines == written, f"seed {seed}"
 
 
-def test_commands_run_without_a_shell() -> None:
+def test_command_log_sources_run_without_a_shell_and_their_output_is_sent_as_events() -> None:
     async def play() -> None:
         rig = Rig(
             LocalfileConfig(log_format="command", command="printf 'alpha one\\n\\nbeta two\\n'"),
@@ -512,7 +520,7 @@ def test_commands_run_without_a_shell() -> None:
             LocalfileConfig(log_format="command", command="/no/such/program"),
         )
         stop = Stop()
-        running = start(rig.collector.run(stop), name="collect")
+        running = start_task(rig.collector.run(stop), name="collect")
         await until(lambda: len(rig.waiting) == 5 and "could not be run" in rig.texts())
         stop.set()
         await running
@@ -532,12 +540,12 @@ def test_commands_run_without_a_shell() -> None:
     asyncio.run(play())
 
 
-def test_commands_wait_for_the_manager_and_then_repeat(tmp_path: Path) -> None:
+def test_a_command_source_starts_only_when_connected_and_then_runs_periodically(tmp_path: Path) -> None:
     async def play() -> None:
         rig = Rig(LocalfileConfig(log_format="command", command="echo hi", frequency_s=10))
         rig.is_connected = False
         stop = Stop()
-        running = start(rig.collector.run(stop), name="collect")
+        running = start_task(rig.collector.run(stop), name="collect")
         await rig.clock.advance(30)
         assert rig.waiting == []
         rig.is_connected = True
@@ -556,18 +564,18 @@ def test_commands_wait_for_the_manager_and_then_repeat(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "command", ["a; b", "a && b", "a > /tmp/x", "a $(b) (c)", "a &", "", "| a", "a |", "'"]
 )
-def test_shell_syntax_is_refused(command: str) -> None:
+def test_a_command_with_unsupported_shell_syntax_is_rejected(command: str) -> None:
     with pytest.raises(ValueError):
         parse_pipeline(command)
 
 
-def test_a_pipeline_is_split_into_its_stages() -> None:
+def test_a_command_pipeline_is_split_at_unquoted_pipe_characters() -> None:
     assert [stage.words for stage in parse_pipeline("netstat -tulpn | sed 's/a|b/;/' | sort -k 4")] == [
         ("netstat", "-tulpn"), ("sed", "s/a|b/;/"), ("sort", "-k", "4"),
     ]  # fmt: skip
 
 
-def test_error_output_is_joined_or_dropped_without_a_shell() -> None:
+def test_stderr_redirections_in_a_command_pipeline_are_parsed_without_a_shell() -> None:
     assert parse_pipeline("df -P 2>&1 | grep x 2>/dev/null|sort 2>&1") == [
         CommandStage(("df", "-P"), joins_errors=True),
         CommandStage(("grep", "x")),
@@ -587,7 +595,7 @@ def test_the_error_output_of_a_command_becomes_events(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_pattern_with_nested_repetition_does_not_stall_reading(tmp_path: Path) -> None:
+def test_an_ignore_regex_with_nested_quantifiers_does_not_stall_log_reading(tmp_path: Path) -> None:
     """An engine that backtracks would never finish the first of these lines."""
     log = tmp_path / "app.log"
     log.touch()
@@ -597,13 +605,13 @@ def test_a_pattern_with_nested_repetition_does_not_stall_reading(tmp_path: Path)
     assert [line[:4] for line in rig.lines] == ["aaaa", "xxxx", "kept"]
 
 
-def test_a_slow_backtracking_pattern_is_disabled(tmp_path: Path) -> None:
+def test_an_ignore_regex_is_disabled_after_repeated_slow_searches(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log, restrict=("^(?!.*debug)",), ignore=("(?=a)(a+)+$",)))
-    append(log, *["a" * 5000 + "!"] * MAX_SLOW, "debug line", "aaa", "kept")
+    append(log, *["a" * 5000 + "!"] * MAX_SLOW_SEARCHES, "debug line", "aaa", "kept")
     rig.rounds()
-    assert [line[:4] for line in rig.lines] == ["aaaa"] * MAX_SLOW + ["aaa", "kept"]
+    assert [line[:4] for line in rig.lines] == ["aaaa"] * MAX_SLOW_SEARCHES + ["aaa", "kept"]
     assert "'(?=a)(a+)+$' takes too long and is not used any more" in rig.texts()
 
 
@@ -614,10 +622,10 @@ def test_statistics_count_events_and_bytes_in_total_and_per_interval(tmp_path: P
     assert rig.collector.statistics() is None
     append(log, "four")
     rig.rounds()
-    rig.collector.count()
+    rig.collector.end_statistics_interval()
     append(log, "one")
     rig.rounds()
-    rig.collector.count()
+    rig.collector.end_statistics_interval()
     statistics = rig.collector.statistics()
     assert statistics is not None
     total, interval = statistics
@@ -628,32 +636,32 @@ def test_statistics_count_events_and_bytes_in_total_and_per_interval(tmp_path: P
 def test_an_agent_without_log_sources_warns_once_after_a_delay(tmp_path: Path) -> None:
     path = tmp_path / "late.log"
     rig = Rig(LocalfileConfig(log_format="syslog", location=str(path)))
-    assert rig.collector.sources() == 0
+    assert rig.collector.count_sources() == 0
     rig.rounds(NO_SOURCE_AFTER_S - 1)
-    assert NO_SOURCE not in rig.texts(), "its groups may name some yet"
+    assert NO_SOURCE_WARNING not in rig.texts(), "its groups may name some yet"
     for _ in range(3):
         rig.rounds(NO_SOURCE_AFTER_S)
-    assert rig.texts().count(NO_SOURCE) == 1
+    assert rig.texts().count(NO_SOURCE_WARNING) == 1
     path.touch()
     rig.rounds()
-    assert rig.collector.sources() == 1
+    assert rig.collector.count_sources() == 1
     rig.end()
 
 
-def test_an_agent_with_a_log_source_does_not_warn(tmp_path: Path) -> None:
+def test_the_missing_log_source_warning_is_not_logged_if_a_log_source_exists(tmp_path: Path) -> None:
     path = tmp_path / "x.log"
     path.touch()
     rig = Rig(LocalfileConfig(log_format="syslog", location=str(path)))
     for _ in range(3):
         rig.rounds(NO_SOURCE_AFTER_S)
-    assert NO_SOURCE not in rig.texts()
+    assert NO_SOURCE_WARNING not in rig.texts()
     rig.end()
 
 
 def restarted(rig: Rig, config: LocalfileConfig, meanwhile: Callable[[], object]) -> Rig:
     """Return a second collector that has read everything; `meanwhile` runs while none does."""
     rig.rounds()
-    patterns, saved = rig.collector.patterns(), decode_positions(encode_positions(rig.end()))
+    patterns, saved = rig.collector.file_patterns(), decode_positions(encode_positions(rig.end()))
     meanwhile()
     again = Rig(config, saved=saved, patterns=patterns)
     for _ in range(3):
@@ -662,17 +670,19 @@ def restarted(rig: Rig, config: LocalfileConfig, meanwhile: Callable[[], object]
 
 
 @pytest.mark.parametrize("name", ["*.log", "new.log"])
-def test_a_file_that_appears_during_a_stop_is_read_from_its_start(tmp_path: Path, name: str) -> None:
+def test_a_file_created_during_agent_downtime_is_read_from_the_beginning(tmp_path: Path, name: str) -> None:
     config = plain(tmp_path / name)
     assert restarted(Rig(config), config, lambda: append(tmp_path / "new.log", "one")).lines == ["one"]
 
 
-def test_a_pattern_that_is_added_during_a_stop_starts_at_the_end(tmp_path: Path) -> None:
+def test_a_glob_added_during_agent_downtime_does_not_send_existing_lines(tmp_path: Path) -> None:
     append(tmp_path / "a.txt", "old")
     assert restarted(Rig(plain(tmp_path / "*.log")), plain(tmp_path / "*.txt"), lambda: None).lines == []
 
 
-def test_positions_without_saved_patterns_show_that_a_pattern_was_followed(tmp_path: Path) -> None:
+def test_a_new_file_matching_a_previously_monitored_glob_is_read_in_full_after_restart(
+    tmp_path: Path,
+) -> None:
     append(tmp_path / "a.log", "old")
     saved = Rig(plain(tmp_path / "*.log")).end()
     append(tmp_path / "b.log", "one")
@@ -682,7 +692,9 @@ def test_positions_without_saved_patterns_show_that_a_pattern_was_followed(tmp_p
 
 
 @pytest.mark.parametrize("is_link_kept", [True, False])
-def test_the_target_of_a_link_is_found_after_two_rotations(tmp_path: Path, is_link_kept: bool) -> None:
+def test_a_symlinked_log_rotated_twice_during_agent_downtime_loses_no_lines(
+    tmp_path: Path, is_link_kept: bool
+) -> None:
     (tmp_path / "pod").mkdir()
     target, link, config = tmp_path / "pod/0.log", tmp_path / "pod.log", plain(tmp_path / "*.log")
     append(target, "old")
@@ -698,7 +710,7 @@ def test_the_target_of_a_link_is_found_after_two_rotations(tmp_path: Path, is_li
     assert restarted(Rig(config), config, rotate).lines == ["one", "two", "three"][: 2 + is_link_kept]
 
 
-def test_a_file_that_gets_another_matching_name_during_a_stop_is_not_repeated(tmp_path: Path) -> None:
+def test_a_file_renamed_within_its_glob_during_agent_downtime_is_not_sent_twice(tmp_path: Path) -> None:
     log, config = tmp_path / "app.log", plain(tmp_path / "*.log")
     append(log, "old")
 
@@ -710,7 +722,7 @@ def test_a_file_that_gets_another_matching_name_during_a_stop_is_not_repeated(tm
     assert sorted(restarted(Rig(config), config, rotate).lines) == ["one", "two"]
 
 
-def test_files_of_the_days_of_a_stop_are_read(tmp_path: Path) -> None:
+def test_date_named_log_files_written_during_agent_downtime_are_read_after_restart(tmp_path: Path) -> None:
     config, now = plain(tmp_path / "app-%Y%m%d.log"), FakeClock().now().astimezone()
     days = [now - timedelta(days=ago) for ago in (3, 2, 1, 0)]
     paths = [Path(day.strftime(config.location)) for day in days]
@@ -724,7 +736,9 @@ def test_files_of_the_days_of_a_stop_are_read(tmp_path: Path) -> None:
     assert sorted(rig.lines) == ["one", "three", "two"]
 
 
-def test_an_old_file_that_grows_during_a_stop_gives_only_its_new_lines(tmp_path: Path) -> None:
+def test_only_new_lines_are_sent_if_a_file_ignored_as_too_old_grows_during_agent_downtime(
+    tmp_path: Path,
+) -> None:
     log, config = tmp_path / "a.log", plain(tmp_path / "*.log", age_s=3600)
     append(log, "old")
     os.utime(log, (1, 1))
@@ -736,7 +750,7 @@ def test_an_old_file_that_grows_during_a_stop_gives_only_its_new_lines(tmp_path:
     assert restarted(Rig(config), config, grow).lines == ["one"]
 
 
-def test_lines_with_a_nul_byte_are_reported_once(tmp_path: Path) -> None:
+def test_lines_with_a_nul_byte_are_dropped_with_a_single_log_message(tmp_path: Path) -> None:
     rig = Rig(plain(tmp_path / "a.log"))
     append(tmp_path / "a.log", "a\0b", "c", "\0")
     rig.rounds()
@@ -751,7 +765,7 @@ def test_lines_with_a_nul_byte_are_reported_once(tmp_path: Path) -> None:
         ("syslog", ["a" * 70_000], "are cut at"),
     ],
 )
-def test_dropped_and_cut_lines_are_a_reported_loss(
+def test_dropped_and_truncated_lines_are_reported_as_data_loss(
     tmp_path: Path, log_format: str, lines: list[str], loss: str
 ) -> None:
     rig = Rig(LocalfileConfig(log_format=log_format, location=str(tmp_path / "a.log")))
@@ -760,7 +774,7 @@ def test_dropped_and_cut_lines_are_a_reported_loss(
     assert [loss in line.text for line in rig.told if line.is_loss] == [True]
 
 
-def test_a_truncation_of_unsent_lines_is_a_reported_loss(tmp_path: Path) -> None:
+def test_truncating_a_file_with_unsent_lines_is_reported_as_data_loss(tmp_path: Path) -> None:
     rig = Rig(plain(log := tmp_path / "a.log"))
     for is_connected in (True, False):
         rig.is_connected = is_connected
@@ -771,11 +785,11 @@ def test_a_truncation_of_unsent_lines_is_a_reported_loss(tmp_path: Path) -> None
         assert any(line.is_loss for line in rig.told) != is_connected
 
 
-def test_the_output_of_a_command_waits_for_room_and_its_cut_is_reported() -> None:
+def test_large_command_output_waits_for_buffer_space_and_its_truncation_is_logged() -> None:
     async def scene() -> None:
         rig = Rig(size=10)
         config = LocalfileConfig(log_format="command", command=f"yes {'a' * 30_000}")
-        running = start(CommandSource(config, rig.deps).run(0), name="command")
+        running = start_task(CommandSource(config, rig.deps).run(0), name="command")
         await until(lambda: running.done() or rig.send() or rig.clock.advance(1))
         await running
         assert len(rig.sent) > 10 and ["is cut at" in line.text for line in rig.told] == [True]
@@ -783,7 +797,7 @@ def test_the_output_of_a_command_waits_for_room_and_its_cut_is_reported() -> Non
     asyncio.run(scene())
 
 
-def test_lines_that_copytruncate_moved_during_a_stop_arrive(tmp_path: Path) -> None:
+def test_copytruncate_rotation_during_agent_downtime_loses_no_lines(tmp_path: Path) -> None:
     log, config = tmp_path / "app.log", plain(tmp_path / "*.log")
     append(log, "old")
 

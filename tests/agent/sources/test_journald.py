@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from garrison.agent.sources.journald import JournaldFilter, decode_entry, format_syslog_line
-from garrison.agent.sources.journald_source import MISSING, JournaldSource
+from garrison.agent.sources.journald_source import NO_JOURNALCTL_ERROR, JournaldSource
 from garrison.config.model import JournaldFilterConfig, LocalfileConfig
 from garrison.config.sections.log_pattern import BadPattern
 from tests.agent.sources.test_collector import Rig
@@ -47,7 +47,7 @@ def text_of(line: str) -> str:
     return format_syslog_line(entry, "here", UTC).decode()
 
 
-def test_an_entry_becomes_a_line_of_syslog() -> None:
+def test_a_journal_entry_is_formatted_as_a_syslog_line() -> None:
     message = "Failed password for root from 203.0.113.9 port 5 ssh2"
     assert text_of(SSH) == f"Dec 18 17:00:00 web01 sshd-session[912]: {message}"
     assert text_of(KERNEL) == "Dec 18 17:00:01 web01 kernel: iptables: dropped"
@@ -61,17 +61,17 @@ def test_an_entry_becomes_a_line_of_syslog() -> None:
 @pytest.mark.parametrize(
     "line", ["", "-- No entries --", "[]", "7", changed(__CURSOR="--file=/etc/shadow x"), changed(__REALTIME_TIMESTAMP="x")]
 )  # fmt: skip
-def test_other_lines_are_no_entries(line: str) -> None:
+def test_an_invalid_journalctl_output_line_decodes_to_none(line: str) -> None:
     assert decode_entry(line.encode()) is None
 
 
-def test_a_filter_matches_a_field_and_can_ignore_a_missing_one() -> None:
+def test_a_journal_filter_accepts_a_matching_field_or_a_missing_field_with_ignore_if_missing() -> None:
     ssh, kernel = (decode_entry(line.encode()) for line in (SSH, KERNEL))
     assert ssh is not None and kernel is not None
     unit = JournaldFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
-    assert JournaldFilter(unit).passes(ssh) and not JournaldFilter(unit).passes(kernel)
-    assert JournaldFilter(replace(unit, ignore_if_missing=True)).passes(kernel)
-    assert not JournaldFilter(replace(unit, pattern="^cron")).passes(ssh)
+    assert JournaldFilter(unit).accepts_entry(ssh) and not JournaldFilter(unit).accepts_entry(kernel)
+    assert JournaldFilter(replace(unit, ignore_if_missing=True)).accepts_entry(kernel)
+    assert not JournaldFilter(replace(unit, pattern="^cron")).accepts_entry(ssh)
     with pytest.raises(BadPattern):
         JournaldFilter(replace(unit, pattern="("))
 
@@ -115,7 +115,7 @@ def test_the_journal_is_followed_and_resumed_at_the_saved_position(
         rig = Rig(replace(JOURNAL, only_future_events=False))
         (first,) = await lines(rig, 1)
         assert first.endswith("sshd-session[912]: Failed password for root from 203.0.113.9 port 5 ssh2")
-        assert rig.sent[0].startswith(b"1:journald:") and rig.collector.sources() == 1
+        assert rig.sent[0].startswith(b"1:journald:") and rig.collector.count_sources() == 1
         assert rig.collector.journal.cursor == CURSOR
         rig.is_connected = False
         journal.add(KERNEL)
@@ -124,7 +124,7 @@ def test_the_journal_is_followed_and_resumed_at_the_saved_position(
         rig.end()
         again = JournaldSource(rig.deps, rig.collector.journal.cursor)
         again.configure([JOURNAL])
-        again.read(0.0, 0)
+        again.read_events(0.0, 0)
         await until(lambda: len(journal.asked) == 2)
         again.close()
         assert "--merge" in journal.asked[1] and journal.asked[1].endswith(
@@ -134,7 +134,9 @@ def test_the_journal_is_followed_and_resumed_at_the_saved_position(
     asyncio.run(work())
 
 
-def test_old_journal_entries_are_not_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_journal_entries_written_before_the_agent_starts_are_not_sent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def work() -> None:
         journal = AuditLog(tmp_path, monkeypatch)
         rig = Rig(JOURNAL)
@@ -146,7 +148,7 @@ def test_old_journal_entries_are_not_sent(tmp_path: Path, monkeypatch: pytest.Mo
     asyncio.run(work())
 
 
-def test_an_entry_that_fits_several_blocks_is_sent_once(
+def test_a_journal_entry_matching_several_localfile_blocks_is_sent_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work() -> None:
@@ -167,4 +169,4 @@ def test_a_missing_journalctl_is_logged(monkeypatch: pytest.MonkeyPatch, tmp_pat
     rig = Rig(JOURNAL)
     rig.rounds()
     rig.rounds(30)
-    assert [line.text for line in rig.told] == [MISSING] and rig.collector.sources() == 0
+    assert [line.text for line in rig.told] == [NO_JOURNALCTL_ERROR] and rig.collector.count_sources() == 0

@@ -15,7 +15,7 @@ from garrison.core.errors import StoreError
 from tests.support.wait import until
 
 
-def test_datagrams_become_events(tmp_path: Path) -> None:
+def test_datagrams_sent_to_the_local_queue_socket_are_queued_as_events(tmp_path: Path) -> None:
     async def play() -> None:
         offered: list[QueuedEvent] = []
         path = tmp_path / "queue"
@@ -37,7 +37,9 @@ def test_datagrams_become_events(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_missing_socket_folder_leaks_no_file_descriptor(tmp_path: Path) -> None:
+def test_opening_the_queue_socket_in_a_missing_folder_raises_and_leaks_no_file_descriptor(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         before = len(os.listdir("/proc/self/fd"))
         with pytest.raises(StoreError):

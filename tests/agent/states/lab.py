@@ -10,14 +10,14 @@ from pathlib import Path
 from garrison.agent.states.service import ScanModules
 from garrison.config import agent_conf
 from garrison.config.model import AgentConfig
-from garrison.config.parse import parse_agent
+from garrison.config.parse import parse_agent_config
 from tests.support.clock import FakeClock
 from tests.support.wait import until
 
 
 def configured(own: str, pushed: str = "", internal: str = "") -> AgentConfig:
     text = f"<ossec_config><client><server><address>m</address></server></client>{own}</ossec_config>"
-    config = parse_agent(text, internal={"local": internal}).config
+    config = parse_agent_config(text, internal_options_by_path={"local": internal}).config
     return agent_conf.apply_agent_conf(
         config, f"<agent_config>{pushed}</agent_config>", agent_conf.AgentIdentity(name="a", os=""), ""
     )[0]
@@ -65,5 +65,5 @@ async def scanning(home: Path, own: str, pushed: str = "", internal: str = "") -
     try:
         yield lab
     finally:
-        await lab.modules.end()
+        await lab.modules.stop_all()
         assert not lab.told("failed and starts again"), lab.logged

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.assessment.assessor import PolicyAssessor, UndecidedRule, has_line, parse_rule
+from garrison.agent.assessment.assessor import PolicyAssessor, UndecidedRule, has_matching_line, parse_rule
 from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
 from garrison.agent.assessment.scanner import SHIPPED_POLICIES
 from tests.agent.states.lab import body, scanning, write
@@ -31,7 +31,7 @@ def sca(*paths: object) -> str:
 def result_of(text: str, number: int = 1, timeout_s: float = 60) -> str:
     file = decode_policy(text.encode())
     assessor = PolicyAssessor(file, may_run_commands=True, timeout_s=timeout_s)
-    found = asyncio.run(assessor.assess(next(each for each in file.checks if each.id == number)))
+    found = asyncio.run(assessor.evaluate_check(next(each for each in file.checks if each.id == number)))
     return found.result or found.reason
 
 
@@ -58,14 +58,14 @@ def result_of(text: str, number: int = 1, timeout_s: float = 60) -> str:
         ("none", ["x:y"], "Invalid rule"),
     ],
 )
-def test_policy_rules_give_the_expected_results(
+def test_sca_rules_are_evaluated_correctly_against_real_files_and_commands(
     tmp_path: Path, condition: str, rules: list[str], expected: str
 ) -> None:
     variables = {"$d": str(tmp_path), "$dd": str(write(tmp_path / "s/a.conf", "# root yes\r\ntries 4\r\n"))}
     assert expected in result_of(policy(*rules, condition=condition, variables=variables))
 
 
-def test_a_command_that_hangs_is_ended() -> None:
+def test_a_hanging_sca_check_command_times_out() -> None:
     assert "took too long" in result_of(policy("c:sleep 600 -> x"), timeout_s=0.01)
 
 
@@ -79,7 +79,9 @@ def test_an_invalid_policy_is_refused_with_the_error_location(text: str, place: 
 
 
 @played
-async def test_a_dump_is_that_of_a_stock_agent_and_later_scans_send_changes(tmp_path: Path) -> None:
+async def test_full_sca_results_equal_those_of_a_wazuh_agent_and_rescans_send_only_changed_checks(
+    tmp_path: Path,
+) -> None:
     stock = [body(each.replace(b"/srv", bytes(tmp_path))) for each in recorded("sca-unasked")[1:6]]
     checks = [each["check"] | {"compliance": [each["check"].get("compliance", {})]} for each in stock[:3]]
     write(
@@ -95,11 +97,11 @@ async def test_a_dump_is_that_of_a_stock_agent_and_later_scans_send_changes(tmp_
     async with scanning(tmp_path, sca()) as lab:
         summary, policies = await lab.take("", 2)
         assert (summary["first_scan"], policies["policies"]) == (1, ["demo_policy"])
-        lab.modules.order(b"sca-dump:nobody:1")
-        lab.modules.order(b"sca-dump:demo_policy:1")
+        lab.modules.route_request(b"sca-dump:nobody:1")
+        lab.modules.route_request(b"sca-dump:demo_policy:1")
         assert [each | varying for each in await lab.take("", 5)] == [each | varying for each in stock]
         write(tmp_path / "demo.cfg", "one=yes\n")
-        lab.modules.shared_files_changed()
+        lab.modules.trigger_sca_rescan()
         check, summary, _ = await lab.take("", 3)
         assert (check["check"]["id"], summary["score"], "first_scan" in summary) == (90002, 100, False)
 
@@ -116,7 +118,7 @@ async def test_a_dump_is_that_of_a_stock_agent_and_later_scans_send_changes(tmp_
     ],
 )
 @played
-async def test_commands_of_a_manager_need_the_local_option(
+async def test_commands_in_a_manager_pushed_policy_run_only_if_remote_commands_is_enabled(
     tmp_path: Path, path: str, is_pushed: bool, option: int, runs: bool
 ) -> None:
     write(tmp_path / path, policy(f"c:touch {tmp_path}/ran -> x"))
@@ -126,10 +128,12 @@ async def test_commands_of_a_manager_need_the_local_option(
     assert (tmp_path / "ran").exists() == runs
 
 
-def test_each_shipped_check_has_a_source_a_remedy_and_valid_rules() -> None:
+def test_each_bundled_sca_check_has_references_remediation_and_valid_rules() -> None:
     for check in decode_policy(BASELINE.read_bytes()).checks:
         assert check.references and check.remediation and check.rationale
-        assert not any(has_line([b"?"], parse_rule(each, {}).pattern, is_pcre2=True) for each in check.rules)
+        assert not any(
+            has_matching_line([b"?"], parse_rule(each, {}).pattern, is_pcre2=True) for each in check.rules
+        )
 
 
 @pytest.mark.parametrize(
@@ -142,7 +146,7 @@ def test_each_shipped_check_has_a_source_a_remedy_and_valid_rules() -> None:
         (900302, "apt/sources.list", "deb http://a b c", "deb [trusted=yes] http://a b c"),
     ],
 )
-def test_shipped_checks_pass_good_and_fail_bad_configurations(
+def test_bundled_sca_checks_pass_on_secure_and_fail_on_insecure_config_files(
     tmp_path: Path, number: int, name: str, good: str, bad: str
 ) -> None:
     for text, expected in ((good, "passed"), (bad, "failed")):
@@ -150,15 +154,15 @@ def test_shipped_checks_pass_good_and_fail_bad_configurations(
         assert result_of(BASELINE.read_text().replace(":/etc/", f":{tmp_path}/"), number) == expected
 
 
-def test_the_work_of_a_policy_is_bounded() -> None:
+def test_an_sca_policy_with_too_many_rules_or_variables_or_an_overlong_rule_is_rejected() -> None:
     variables = {f"${number}": "x" for number in range(201)}
     for text in (policy(*["f:/a"] * 10_001), policy("f:/a", variables=variables), policy("f:/" + "a" * 9000)):
         with pytest.raises(InvalidPolicyFile, match=r"more than|length <="):
             decode_policy(text.encode())
 
 
-def test_a_long_line_is_searched_whole_or_leaves_its_rule_undecided() -> None:
-    assert has_line([b"a" * 3000 + b"weak"], "r:weak")
-    assert has_line([b"a" * 70_000, b"weak"], "r:weak")
+def test_an_sca_rule_is_undecided_if_a_line_is_too_long_to_search_and_no_other_line_matches() -> None:
+    assert has_matching_line([b"a" * 3000 + b"weak"], "r:weak")
+    assert has_matching_line([b"a" * 70_000, b"weak"], "r:weak")
     with pytest.raises(UndecidedRule, match="was not searched"):
-        has_line([b"a" * 70_000 + b"weak"], "r:weak")
+        has_matching_line([b"a" * 70_000 + b"weak"], "r:weak")

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from garrison.agent.integrity import audit_follower, scanner, watched_paths
-from garrison.agent.integrity.audit_follower import ChangeAuthors
-from garrison.agent.integrity.changes import file_row, normal_diff
+from garrison.agent.integrity.audit_follower import WhodataCache
+from garrison.agent.integrity.changes import build_file_row, format_normal_diff
 from garrison.config.sections.scans import DirectoryConfig, SyscheckConfig
 from garrison.wire import control
 from tests.agent.states.lab import ScanLab, body, configured, scanning, write
@@ -32,13 +32,13 @@ async def changes(lab: ScanLab, folder: Path, count: int = 1) -> list[str]:
     return sorted(f"{each['type']} {Path(each['path']).relative_to(folder)}" for each in events)
 
 
-def test_rows_are_those_of_a_stock_agent() -> None:
+def test_fim_row_attributes_equal_those_of_a_wazuh_agent() -> None:
     states = [body(each)["data"]["attributes"] for each in recorded("fim-sync") if each.endswith(b'"state"}')]
-    assert states and [file_row(each, 0).attributes for each in states] == states
+    assert states and [build_file_row(each, 0).attributes for each in states] == states
 
 
 @played
-async def test_the_agent_synchronizes_and_obeys_both_scan_commands(tmp_path: Path) -> None:
+async def test_the_agent_syncs_fim_state_and_handles_scan_commands_from_the_manager(tmp_path: Path) -> None:
     home, file = Home(tmp_path / "home"), write(tmp_path / "w/a", "one")
     async with manager(ENTRY) as node:
 
@@ -62,7 +62,9 @@ async def test_the_agent_synchronizes_and_obeys_both_scan_commands(tmp_path: Pat
 
 
 @played
-async def test_realtime_follows_new_moved_and_replaced_folders(tmp_path: Path) -> None:
+async def test_realtime_fim_reports_file_changes_in_created_moved_and_replaced_folders(
+    tmp_path: Path,
+) -> None:
     top = write(tmp_path / "w/d0", "").parent
     async with scanning(tmp_path, syscheck(top, 'realtime="yes"')) as lab:
         await lab.take("scan_end")
@@ -83,8 +85,10 @@ async def test_realtime_follows_new_moved_and_replaced_folders(tmp_path: Path) -
 
 
 @played
-async def test_too_many_notifications_start_a_scan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scanner, "MAX_MARKED", 2)
+async def test_too_many_inotify_events_trigger_a_full_scan(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scanner, "MAX_DIRTY_PATHS", 2)
     async with scanning(tmp_path, syscheck(tmp_path, 'realtime="yes"')) as lab:
         await lab.take("scan_end")
         for name in "abcdef":
@@ -94,7 +98,9 @@ async def test_too_many_notifications_start_a_scan(tmp_path: Path, monkeypatch: 
 
 
 @played
-async def test_options_choose_the_files_and_links_are_not_followed(tmp_path: Path) -> None:
+async def test_a_scan_honors_ignore_restrict_and_recursion_level_and_follows_no_symlinks(
+    tmp_path: Path,
+) -> None:
     own = syscheck(
         tmp_path, 'recursion_level="1"', f'<ignore type="sregex">.log$</ignore><ignore>{tmp_path}/i</ignore>'
     )
@@ -114,7 +120,9 @@ async def test_options_choose_the_files_and_links_are_not_followed(tmp_path: Pat
 
 
 @played
-async def test_a_change_before_the_first_connection_is_reported_with_its_diff(tmp_path: Path) -> None:
+async def test_a_file_change_made_before_the_agent_first_connects_is_reported_with_its_diff(
+    tmp_path: Path,
+) -> None:
     files = [write(tmp_path / name, "a\nb\n") for name in ("open", "secret")]
     more = f"<nodiff>{files[1]}</nodiff><file_limit><entries>2</entries></file_limit>"
     async with scanning(tmp_path, syscheck(tmp_path, 'realtime="yes" report_changes="yes"', more)) as lab:
@@ -134,13 +142,15 @@ async def test_a_change_before_the_first_connection_is_reported_with_its_diff(tm
 @pytest.mark.parametrize(
     ("old", "new"), [("abc", "abxc"), ("abc", "c"), ("", "ab"), ("abcdef", "axcdyzf"), ("ab", "")]
 )
-def test_a_diff_equals_the_output_of_the_diff_program(tmp_path: Path, old: str, new: str) -> None:
+def test_the_fim_content_diff_equals_the_output_of_the_unix_diff_command(
+    tmp_path: Path, old: str, new: str
+) -> None:
     files = [
         write(tmp_path / name, "".join(f"{each}\n" for each in text))
         for name, text in (("a", old), ("b", new))
     ]
     assert (
-        normal_diff(*map(Path.read_bytes, files))
+        format_normal_diff(*map(Path.read_bytes, files))
         == subprocess.run(["diff", *files], capture_output=True, text=True).stdout
     )
 
@@ -158,17 +168,17 @@ def audit_records(seconds: int, name: str, inode: int) -> str:
     ("old", "new", "is_author"),
     [("", "", True), ("=yes", "=no", False), ("wazuh_fim", "x", False), ("inode=5", "inode=6", False), ("(900", "(100", False), ("pid=12", "pid=", False)],
 )  # fmt: skip
-def test_only_a_recent_successful_call_on_the_same_file_names_an_author(
+def test_whodata_attributes_a_change_only_to_a_recent_successful_syscall_on_the_file(
     old: str, new: str, is_author: bool
 ) -> None:
-    authors = ChangeAuthors(str, str)
+    authors = WhodataCache(str, str)
     for line in audit_records(900, "../a b", 5).replace(old, new).encode().split(b"\n"):
         authors.feed(line)
-    assert [bool(authors.take("/etc/a b", "5", 901)) for _ in range(2)] == [is_author, False]
+    assert [bool(authors.pop_whodata_for_file("/etc/a b", "5", 901)) for _ in range(2)] == [is_author, False]
 
 
 @played
-async def test_whodata_adds_its_rule_and_names_the_author(
+async def test_whodata_installs_an_audit_rule_and_reports_who_changed_the_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write(tmp_path / "bin/auditctl", f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\n').chmod(0o755)
@@ -203,11 +213,11 @@ type=PROCTITLE msg=audit(1798170706.584:21): proctitle=746F75636800622063
 """
 
 
-def test_the_records_of_a_real_auditd_name_the_author() -> None:
-    authors = ChangeAuthors({1000: "eve"}.get, str)
+def test_user_and_process_of_a_file_change_are_parsed_from_real_auditd_records() -> None:
+    authors = WhodataCache({1000: "eve"}.get, str)
     for line in TOUCH.split(b"\n"):
         authors.feed(line)
-    author = authors.take("/srv/w/b c", "11975", 1798170707)
+    author = authors.pop_whodata_for_file("/srv/w/b c", "11975", 1798170707)
     assert (author["audit_name"], author["process_name"], author["cwd"]) == (
         "eve",
         "/usr/bin/touch",
@@ -218,7 +228,7 @@ def test_the_records_of_a_real_auditd_name_the_author() -> None:
 def test_wildcard_expansion_terminates_in_a_symlink_loop(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watched_paths, "MAX_EXPANDED", 100)
+    monkeypatch.setattr(watched_paths, "MAX_EXPANDED_PATHS", 100)
     for name in ("[a]", ".b"):
         (tmp_path / name).symlink_to(tmp_path)
     broad, narrow = (DirectoryConfig(path=f"{tmp_path}{'/*' * depth}") for depth in (10, 2))
@@ -234,7 +244,7 @@ async def first_scan(home: Path, own: str) -> list[str]:
 
 
 @played
-async def test_changes_during_a_stop_are_reported_once(tmp_path: Path) -> None:
+async def test_file_changes_during_agent_downtime_are_reported_once_after_restart(tmp_path: Path) -> None:
     own = syscheck(tmp_path / "w*")
     for name in ("w/a", "w/b", "w/same", "w2/c"):
         write(tmp_path / name, "one")
@@ -246,7 +256,7 @@ async def test_changes_during_a_stop_are_reported_once(tmp_path: Path) -> None:
 
 
 @played
-async def test_changed_options_report_only_changes_of_the_host(tmp_path: Path) -> None:
+async def test_changing_syscheck_options_causes_no_false_file_change_events(tmp_path: Path) -> None:
     for name in ("kept/a", "kept/b", "dropped/a", "added/a"):
         write(tmp_path / name, "one")
     await first_scan(
@@ -258,7 +268,7 @@ async def test_changed_options_report_only_changes_of_the_host(tmp_path: Path) -
 
 
 @played
-async def test_a_change_that_found_no_manager_is_reported_by_the_next_start(tmp_path: Path) -> None:
+async def test_a_file_change_not_sent_before_shutdown_is_reported_after_restart(tmp_path: Path) -> None:
     own, file = syscheck(tmp_path / "w", 'realtime="yes"'), write(tmp_path / "w/a", "one")
     async with scanning(tmp_path, own) as lab:
         await lab.take("integrity_check_global")
@@ -269,18 +279,18 @@ async def test_a_change_that_found_no_manager_is_reported_by_the_next_start(tmp_
 
 
 @played
-async def test_a_file_gets_its_diff_after_a_restart(tmp_path: Path) -> None:
+async def test_a_file_change_after_an_agent_restart_is_reported_with_its_diff(tmp_path: Path) -> None:
     own, file = syscheck(tmp_path / "w", 'report_changes="yes"'), write(tmp_path / "w/a", "one")
     await first_scan(tmp_path, own)
     async with scanning(tmp_path, own) as lab:
         await lab.take("scan_end")
         file.write_text("two")
-        lab.modules.order(b"syscheck restart")
+        lab.modules.route_request(b"syscheck restart")
         assert "> two" in (await lab.take("event"))[0]["data"]["content_changes"]
 
 
 @played
-async def test_a_damaged_baseline_is_reported_and_replaced(tmp_path: Path) -> None:
+async def test_a_corrupt_fim_baseline_database_is_logged_and_rebuilt(tmp_path: Path) -> None:
     own, file = syscheck(tmp_path / "w"), write(tmp_path / "w/a", "one")
     write(tmp_path / "queue/fim/baseline.db", "not a database")
     async with scanning(tmp_path, own) as lab:
@@ -291,7 +301,7 @@ async def test_a_damaged_baseline_is_reported_and_replaced(tmp_path: Path) -> No
 
 
 @played
-async def test_the_manager_learns_that_the_file_limit_is_reached(tmp_path: Path) -> None:
+async def test_the_agent_notifies_the_manager_when_the_fim_file_limit_is_reached(tmp_path: Path) -> None:
     home, files = Home(tmp_path / "home"), [write(tmp_path / "w" / name, "") for name in "ab"]
     async with manager(ENTRY) as node:
         home.configure(

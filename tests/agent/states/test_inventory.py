@@ -14,7 +14,7 @@ import pytest
 
 from garrison.agent.inventory import accounts, network, software, system
 from garrison.agent.inventory.packages import parse_apk_packages, parse_dpkg_packages
-from garrison.agent.inventory.tables import keyed_rows
+from garrison.agent.inventory.tables import index_rows_by_key
 from garrison.config.sections.scans import INVENTORY_PARTS
 from tests.agent.states.lab import scanning, write
 from tests.support.played import played
@@ -30,7 +30,7 @@ def packages_of(root: Path) -> str:
 
 
 @played
-async def test_an_upgrade_is_reported_before_the_next_scan_and_an_error_deletes_nothing(
+async def test_package_upgrades_are_reported_and_an_unreadable_package_list_reports_no_deletions(
     tmp_path: Path,
 ) -> None:
     status = write(tmp_path / "var/lib/dpkg/status", deb("a", "1") + deb("b", "1"))
@@ -56,7 +56,7 @@ async def test_an_upgrade_is_reported_before_the_next_scan_and_an_error_deletes_
 
 
 @pytest.mark.skipif(not shutil.which("dpkg-query"), reason="dpkg is not installed")
-def test_packages_are_those_of_dpkg_query(tmp_path: Path) -> None:
+def test_parsed_dpkg_packages_equal_the_output_of_dpkg_query(tmp_path: Path) -> None:
     status = write(tmp_path / "status", Path("/var/lib/dpkg/status").read_text()).read_text()
     query = [
         "dpkg-query",
@@ -71,7 +71,7 @@ def test_packages_are_those_of_dpkg_query(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not shutil.which("rpmbuild"), reason="rpmbuild is not installed")
 @played
-async def test_rpm_packages_name_their_source(tmp_path: Path) -> None:
+async def test_rpm_package_rows_include_the_source_package(tmp_path: Path) -> None:
     spec = "Name: a-b\nEpoch: 2\nVersion: 1.0\nRelease: 3.el9\nSummary: s\nLicense: MIT\nBuildArch: noarch\n%description\n%files\n"
     for name, more in (("libs", ""), ("old", "Epoch: 0\nVersion: 0.5\n")):
         spec += f"%package {name}\nSummary: s\n{more}%description {name}\n%files {name}\n"
@@ -85,14 +85,14 @@ async def test_rpm_packages_name_their_source(tmp_path: Path) -> None:
     run("rpm", "-i", "--justdb", "--nodeps", *tmp_path.glob("RPMS/*/*.rpm"))
     async with scanning(tmp_path, packages_of(tmp_path)) as lab:
         await lab.take("integrity_check")
-        lab.modules.order(b'syscollector_packages dbsync no_data {"begin":"","end":"~","id":1}')
+        lab.modules.route_request(b'syscollector_packages dbsync no_data {"begin":"","end":"~","id":1}')
         rows = [each["data"]["attributes"] for each in await lab.take("state", 3)]
     assert sorted((row["name"], row["version"], row["source"]) for row in rows) == [
         ("a-b", "2:1.0-3.el9", " "), ("a-b-libs", "2:1.0-3.el9", "a-b"), ("a-b-old", "0.5-3.el9", "a-b (1.0-3.el9)"),
     ]  # fmt: skip
 
 
-def test_apk_packages_name_their_origin() -> None:
+def test_apk_package_rows_report_the_origin_package_as_source() -> None:
     text = "P:libssl3\nV:3.3.2-r0\nA:x86_64\nI:798720\no:openssl\nF:lib\nR:libssl.so.3\n\nP:musl\nV:1.2.5-r0\no:musl\n\n"
     assert [(row["name"], row["source"], row["size"]) for row in parse_apk_packages(text)] == [
         ("libssl3", "openssl", 798720),
@@ -113,7 +113,9 @@ def test_python_and_npm_packages_are_listed(tmp_path: Path) -> None:
     ]
 
 
-def test_a_process_with_an_unusual_name_is_listed_with_its_port(tmp_path: Path) -> None:
+def test_a_process_with_special_characters_in_its_name_is_listed_with_its_listening_port(
+    tmp_path: Path,
+) -> None:
     program = tmp_path / os.fsdecode(b"a) Z \n\xff")
     program.symlink_to(shutil.which("sh"))
     with (
@@ -121,12 +123,12 @@ def test_a_process_with_an_unusual_name_is_listed_with_its_port(tmp_path: Path) 
         subprocess.Popen([program, "-c", "echo; read x"], stdin=-1, stdout=-1) as child,
     ):
         child.stdout.readline()
-        row = keyed_rows("processes", system.read_processes())[str(child.pid)].attributes
+        row = index_rows_by_key("processes", system.read_processes())[str(child.pid)].attributes
         assert (row["name"], row["ppid"], row["argvs"]) == ("a) Z \n\\xff", os.getpid(), "-c echo; read x")
         assert abs(row["start_time"] - psutil.Process(child.pid).create_time()) < 3
         (port,) = (
             each
-            for each in network.read_ports(has_connections=False)
+            for each in network.read_ports(include_connections=False)
             if each["inode"] == os.fstat(server.fileno()).st_ino
         )
         assert (port["local_ip"], port["local_port"], port["state"], port["pid"]) == (
@@ -136,7 +138,7 @@ def test_a_process_with_an_unusual_name_is_listed_with_its_port(tmp_path: Path) 
         )
 
 
-def test_users_carry_no_hash(tmp_path: Path) -> None:
+def test_user_rows_do_not_contain_the_password_hash(tmp_path: Path) -> None:
     write(tmp_path / "etc/passwd", "eve:x:4294967294:7:Eve:/home/eve:/bin/sh\n+::::::\nbroken\n")
     write(tmp_path / "etc/group", "own:x:7:\nsudo:x:27:eve\n")
     write(tmp_path / "etc/shadow", "eve:!$y$j9T$SALT$SECRET:20000:0:99999:7:::\n")
@@ -148,7 +150,7 @@ def test_users_carry_no_hash(tmp_path: Path) -> None:
     assert shown == [-2, "own:sudo", "sudo", "locked", "y"] and "SECRET" not in str(row)
 
 
-def test_broken_files_of_a_user_hide_no_extension(tmp_path: Path) -> None:
+def test_browser_extensions_are_listed_despite_corrupt_files_in_the_user_profile(tmp_path: Path) -> None:
     write(tmp_path / "etc/passwd", "eve:x:7:7::/home/eve:/bin/sh\n")
     folder = tmp_path / "home/eve/.config/chromium/Default/Extensions"
     write(
@@ -205,13 +207,13 @@ UnitFileState=enabled
 """
 
 
-def test_services_leave_out_units_that_are_only_mentioned() -> None:
+def test_the_service_list_omits_systemd_units_that_are_referenced_but_not_installed() -> None:
     (row,) = system.parse_systemd_services(UNITS)
     shown = [row[name] for name in ("service_id", "service_enabled", "process_pid", "process_executable")]
     assert shown == ["auditd", "enabled", 124, "/sbin/auditd"]
 
 
-def test_packages_beyond_the_limit_of_a_user_are_reported(
+def test_the_package_list_is_truncated_with_a_warning_at_the_per_user_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(software, "MAX_USER_PACKAGES", 1)

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from garrison.agent.inventory.tables import ScannedInventoryTable, keyed_rows
-from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply
+from garrison.agent.inventory.tables import ScannedInventoryTable, index_rows_by_key
+from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_sync_reply
 from tests.agent.states.lab import body
 from tests.support.reference import vectors
 
@@ -28,10 +28,10 @@ def table_of(*keys: str) -> ScannedTable:
 
 
 def everything(check_id: int):
-    return decode_reply(b'fim_file dbsync no_data {"begin":"","end":"~","id":%d}' % check_id)
+    return decode_sync_reply(b'fim_file dbsync no_data {"begin":"","end":"~","id":%d}' % check_id)
 
 
-def test_rows_checks_and_halves_are_the_bytes_of_a_stock_agent() -> None:
+def test_fim_sync_messages_are_byte_identical_to_those_of_a_wazuh_agent() -> None:
     messages, table = recorded("fim-node-move"), table_of()
     first = next(each for each in messages if b"integrity_check_global" in each)
     for data in [body(each)["data"] for each in reversed(messages) if each.endswith(b'"state"}')]:
@@ -40,31 +40,36 @@ def test_rows_checks_and_halves_are_the_bytes_of_a_stock_agent() -> None:
             table.put(
                 data["index"], ScannedRow(attributes["checksum"], compact_json(attributes), data["timestamp"])
             )
-    assert table.check(body(first)["data"]["id"]) == first
-    table.check(2**40)
-    replies = [decode_reply(each[3:]) for each in messages if each.startswith(b"#!-fim_file")]
+    assert table.start_integrity_check(body(first)["data"]["id"]) == first
+    table.start_integrity_check(2**40)
+    replies = [decode_sync_reply(each[3:]) for each in messages if each.startswith(b"#!-fim_file")]
     search = next(each.keys.id for each in replies if not each.wants_rows)
-    sent = [message for each in replies if each.keys.id == search for message in table.serve(each)]
+    sent = [
+        message
+        for each in replies
+        if each.keys.id == search
+        for message in table.encode_requested_rows_or_checksums(each)
+    ]
     assert {body(each)["type"] for each in sent} == {"state", "integrity_check_left", "integrity_check_right"}
     assert [each for each in sent if each not in messages] == []
 
 
-def test_inventory_rows_have_the_keys_and_checksums_of_a_stock_agent() -> None:
+def test_inventory_row_keys_and_checksums_equal_those_of_a_wazuh_agent() -> None:
     states = [body(each) for each in recorded("inventory-samples") if each.startswith(b"5:")]
     equal = set()
     for state in states:
         name, columns = state["component"].removeprefix("syscollector_"), state["data"]["attributes"]
         own = {column: columns[column] for column in columns.keys() - {"checksum", "item_id", "scan_time"}}
-        if keyed_rows(name, [own])[state["data"]["index"]].checksum == columns["checksum"]:
+        if index_rows_by_key(name, [own])[state["data"]["index"]].checksum == columns["checksum"]:
             equal.add(name)
     assert equal >= {"packages", "ports", "groups"}  # the other samples lack their empty texts
 
 
-def test_only_later_scans_send_events() -> None:
+def test_the_first_inventory_scan_sends_no_events_and_later_scans_send_changes() -> None:
     table = ScannedInventoryTable("groups")
 
     def scan(**groups: int) -> list[tuple[str, str]]:
-        rows = keyed_rows(
+        rows = index_rows_by_key(
             "groups", [{"group_name": name, "group_id": number} for name, number in groups.items()]
         )
         return [
@@ -75,24 +80,26 @@ def test_only_later_scans_send_events() -> None:
     assert scan(a=1, b=9, d=4) == [("MODIFIED", "b"), ("INSERTED", "d"), ("DELETED", "c")]
 
 
-def test_a_row_that_is_removed_during_a_reply_is_not_sent() -> None:
+def test_a_row_removed_during_a_running_sync_is_not_sent() -> None:
     table = table_of("/a", "/b", "/c")
-    table.check(5)
-    messages = table.serve(everything(5))
+    table.start_integrity_check(5)
+    messages = table.encode_requested_rows_or_checksums(everything(5))
     next(messages)
     table.remove("/b")
     assert [body(each)["data"]["index"] for each in messages] == ["/c"]
 
 
-def test_replies_to_checks_that_were_not_sent_are_ignored() -> None:
+def test_a_manager_reply_to_an_integrity_check_that_was_never_sent_is_ignored() -> None:
     table = table_of("/a")
-    assert not list(table.serve(everything(5)))
-    table.check(5)
-    assert [len(list(table.serve(everything(number)))) for number in (6, 1, 5)] == [0, 1, 1]
+    assert not list(table.encode_requested_rows_or_checksums(everything(5)))
+    table.start_integrity_check(5)
+    assert [
+        len(list(table.encode_requested_rows_or_checksums(everything(number)))) for number in (6, 1, 5)
+    ] == [0, 1, 1]
 
 
 @pytest.mark.parametrize(
     "text", [b"{", b"{}", b'{"begin":1,"end":"","id":1}', b'{"begin":"\xff","end":"","id":1}']
 )
-def test_a_malformed_reply_decodes_to_none(text: bytes) -> None:
-    assert decode_reply(b"fim_file dbsync no_data " + text) is None
+def test_decoding_a_malformed_sync_reply_returns_none(text: bytes) -> None:
+    assert decode_sync_reply(b"fim_file dbsync no_data " + text) is None

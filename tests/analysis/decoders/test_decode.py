@@ -98,7 +98,7 @@ WORKED = (
         ("q: x", (None, None), {}),
     ],
 )
-def test_the_specification_example_gives_its_decoder_and_fields(
+def test_example_logs_of_the_specification_get_the_documented_decoder_and_fields(
     log: str, decoder: tuple[str | None, str | None], wanted: dict[str, str]
 ) -> None:
 
@@ -160,11 +160,13 @@ LOOKED = (
         ),
     ],
 )
-def test_offsets_decide_where_a_regex_starts(decoders: str, log: str, wanted: dict[str, str]) -> None:
+def test_the_offset_attribute_sets_the_log_position_where_a_decoder_regex_starts(
+    decoders: str, log: str, wanted: dict[str, str]
+) -> None:
     assert fields(decoders, log) == wanted
 
 
-def test_an_empty_leading_star_captures_nothing_in_a_log_without_header() -> None:
+def test_a_prematch_matching_zero_bytes_of_a_headerless_log_extracts_no_fields() -> None:
     decoders = root("r", r"<prematch>^(\S*)</prematch>") + AFTER
     assert fields(decoders, " x") == {}
 
@@ -194,20 +196,20 @@ LINE = "<prematch>^f</prematch>"
         ("f", "a", "f", {}),
     ],
 )
-def test_order_assigns_captures_to_field_names(
+def test_the_order_element_maps_regex_captures_to_field_names(
     regex: str, order: str, log: str, wanted: dict[str, str]
 ) -> None:
     assert fields(root("r", f"{LINE}<regex>{regex}</regex><order>{order}</order>"), log) == wanted
 
 
-def test_every_static_field_name_is_accepted_in_order() -> None:
+def test_the_order_element_accepts_every_static_field_name() -> None:
     words = "srcuser dstuser srcip dstip srcport dstport protocol action id url data extra_data status system_name".split()
     for word in words:
         decoders = root("r", rf"{LINE}<regex>f=(\S+)</regex><order>{word}</order>")
         assert fields(decoders, "f=1") == {word: "1"}
 
 
-def test_the_program_name_selects_the_root_decoders_without_fallback() -> None:
+def test_a_log_with_a_program_name_is_tried_only_against_program_name_decoders() -> None:
     decoders = root("n", "<prematch>x</prematch>") + root("p", "<program_name>^q$</program_name>")
     assert names(decoders, HEAD + "q: x") == ("p", None)
     assert names(decoders, HEAD + "z: x") == (None, None)
@@ -216,7 +218,7 @@ def test_the_program_name_selects_the_root_decoders_without_fallback() -> None:
     assert names(empty, "Dec 10 01:02:02 h : x") == ("p", None)
 
 
-def test_the_first_matching_root_wins_and_skips_its_regex_if_it_has_children() -> None:
+def test_the_first_matching_root_decoder_wins_and_its_regex_is_unused_if_it_has_children() -> None:
     decoders = (
         root("a", r"<prematch>^f</prematch><regex>f=(\w+)</regex><order>v</order>")
         + root("b", r"<prematch>^f=</prematch><regex>f=(\w+)</regex><order>w</order>")
@@ -225,7 +227,7 @@ def test_the_first_matching_root_wins_and_skips_its_regex_if_it_has_children() -
     assert (names(decoders, "f=1"), fields(decoders, "f=1")) == (("a", None), {})
 
 
-def test_roots_of_one_name_share_their_children() -> None:
+def test_root_decoders_with_the_same_name_share_their_child_decoders() -> None:
     decoders = (
         root("r", "<program_name>^p$</program_name>")
         + root("r", "<prematch>^x </prematch>")
@@ -235,14 +237,14 @@ def test_roots_of_one_name_share_their_children() -> None:
     assert fields(decoders, "x v=2") == {"~v": "2"}
 
 
-def test_program_name_of_a_child_is_ignored() -> None:
+def test_the_program_name_condition_of_a_child_decoder_is_ignored() -> None:
     decoders = root("r", "<prematch>^x</prematch>") + kid(
         "c", r"<program_name>nobody</program_name><regex>v=(\w+)</regex><order>v</order>"
     )
     assert fields(decoders, "x v=1") == {"~v": "1"}
 
 
-def test_groups_must_be_contiguous() -> None:
+def test_sibling_decoders_with_the_same_name_are_chained_only_if_adjacent() -> None:
     decoders = (
         root("r", "<prematch>^r</prematch>")
         + kid("g1", r"<prematch>one</prematch><regex>a=(\w+)</regex><order>a</order>")
@@ -253,7 +255,7 @@ def test_groups_must_be_contiguous() -> None:
     assert fields(decoders, "r two a=1 z=2 b=3") == {"~b": "3"}
 
 
-def test_a_child_without_prematch_does_not_become_the_decoder() -> None:
+def test_a_child_decoder_without_prematch_keeps_the_name_and_type_of_its_parent() -> None:
     decoders = root("r", "<prematch>^r</prematch><type>ids</type>") + kid(
         "c", r"<use_own_name>true</use_own_name><type>web-log</type><regex>v=(\w+)</regex><order>v</order>"
     )
@@ -261,7 +263,7 @@ def test_a_child_without_prematch_does_not_become_the_decoder() -> None:
     assert (names(decoders, "r v=1"), event.category) == (("r", None), "ids")
 
 
-def test_a_child_with_prematch_inherits_nothing() -> None:
+def test_a_child_decoder_with_prematch_does_not_inherit_the_type_of_its_parent() -> None:
     decoders = root("r", "<prematch>^r</prematch><type>ids</type>") + kid("c", "<prematch>c</prematch>")
     assert decode(decoders, "r c").category == "syslog"
     assert decode(decoders, "r x").category == "ids"
@@ -335,7 +337,7 @@ JSON = "<plugin_decoder{}>JSON_Decoder</plugin_decoder>"
         ),
     ],
 )
-def test_the_json_plugin_uses_the_offset_and_options_of_the_event_decoder(
+def test_the_json_plugin_applies_the_offset_and_json_options_of_the_matched_decoder(
     decoders: str, log: str, wanted: dict[str, str]
 ) -> None:
     assert fields(decoders, log) == wanted
@@ -358,7 +360,9 @@ def test_the_json_plugin_uses_the_offset_and_options_of_the_event_decoder(
         ("^[[:alpha:]]+\\h\\R", "ab\t\r\n", True),
     ],
 )
-def test_pcre2_patterns_use_the_default_library_options(prematch: str, log: str, fits: bool) -> None:
+def test_a_pcre2_prematch_matches_logs_as_pcre2_does_with_its_default_flags(
+    prematch: str, log: str, fits: bool
+) -> None:
     decoders = root("r", f'<prematch type="pcre2">{prematch}</prematch>')
     assert names(decoders, log) == (("r", None) if fits else (None, None))
 
@@ -380,7 +384,7 @@ def test_pcre2_captures_become_fields(regex: str, order: str, log: str, wanted: 
 NOTHING_CAPTURED = '<regex type="pcre2">(z)?</regex><order>a,b</order>'
 
 
-def test_captures_of_the_previous_pcre2_match_can_carry_over() -> None:
+def test_a_regex_without_captures_reuses_the_captures_of_the_previous_pcre2_match() -> None:
     left = root("r", f'<prematch type="pcre2">^(p)(q)</prematch>{NOTHING_CAPTURED}')
     assert fields(left, "pqz") == {"~a": "p", "~b": "q"}
     gone = root("r", rf"<prematch>^(p)q</prematch>{NOTHING_CAPTURED}")
@@ -389,7 +393,7 @@ def test_captures_of_the_previous_pcre2_match_can_carry_over() -> None:
     assert fields(program, HEAD + "pq: x") == {"~a": "p", "~b": "q"}
 
 
-def test_at_most_256_dynamic_fields_then_decoding_ends() -> None:
+def test_decoding_stops_after_256_dynamic_fields_and_sets_dropped_fields() -> None:
     wide = ",".join(f"f{number}" for number in range(128))
     groups = " ".join([r"(\w)"] * 128)
     decoders = (
@@ -451,7 +455,7 @@ def test_accumulated_fields_carry_over_to_later_events_with_the_same_id() -> Non
         (b"(x) root@1.1.1.1->/etc", b"000", b"(x) root@1.1.1.1->/etc", b"manager"),
     ],
 )
-def test_the_location_gives_agent_id_shown_location_and_hostname(
+def test_agent_id_location_and_hostname_are_parsed_from_the_raw_event_location(
     location: bytes, agent: bytes, shown: bytes, host: bytes
 ) -> None:
     analyzer = analyzers("")[0]
@@ -461,7 +465,7 @@ def test_the_location_gives_agent_id_shown_location_and_hostname(
     assert (event.agent_id, event.location, event.hostname) == (agent, shown, host)
 
 
-def test_the_agent_name_replaces_the_header_host_and_a_bad_location_is_refused() -> None:
+def test_an_agent_event_gets_the_agent_name_as_hostname_and_a_malformed_location_is_dropped() -> None:
     analyzer = analyzers("")[0]
     arrival = Arrival(
         queue="1", location=b"[001] (web01) any->x", message=b"Dec 29 10:00:01 real sshd[1]: x\0", at=1.0

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.decoders.device_formats import event_format_values, parse_named_values
-from garrison.analysis.decoders.header_forms import read_header
+from garrison.analysis.decoders.device_formats import parse_cef_or_leef, parse_key_value_pairs
+from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
 from tests.support.cost import cost_s
 
 
 @pytest.mark.parametrize(
     "text", [rb'user="a\" src=1" src=2', rb'[user:"a\" src=1"; src:"2"]', rb'n=1|user=a" src\=1|src=2|']
 )
-def test_text_inside_a_value_is_no_field(text: bytes) -> None:
-    assert list(parse_named_values(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
+def test_a_key_value_pair_escaped_inside_a_value_is_not_parsed_as_a_field(text: bytes) -> None:
+    assert list(parse_key_value_pairs(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
 
 
 @pytest.mark.parametrize(
@@ -27,21 +27,25 @@ def test_text_inside_a_value_is_no_field(text: bytes) -> None:
     ],
 )
 def test_cef_and_leef_escapes_and_delimiters_are_parsed(text: bytes) -> None:
-    pairs = event_format_values(text)
+    pairs = parse_cef_or_leef(text)
     assert pairs is not None
     assert [pairs[0], *pairs[-2:]] == [(b"device.vendor", b"A|B"), (b"msg", b"a src=1"), (b"src", b"2")]
 
 
-def test_an_incomplete_header_is_refused() -> None:
-    assert event_format_values(b"CEF:0|A|B") is None
+def test_an_incomplete_cef_header_is_rejected() -> None:
+    assert parse_cef_or_leef(b"CEF:0|A|B") is None
 
 
 @pytest.mark.parametrize("unit", [b"a", b" a", b'a="', b"\\", b"|a", b"1"])
-def test_long_texts_are_parsed_quickly(unit: bytes) -> None:
+def test_key_value_cef_and_header_parsers_finish_within_half_a_second_on_huge_logs(unit: bytes) -> None:
     text = unit * 30_000
 
     def read() -> object:
-        return list(parse_named_values(text)), event_format_values(b"CEF:0|||||||" + text), read_header(text)
+        return (
+            list(parse_key_value_pairs(text)),
+            parse_cef_or_leef(b"CEF:0|||||||" + text),
+            parse_syslog_or_device_header(text),
+        )
 
     assert cost_s(read, 0.5) < 0.5
 
@@ -50,7 +54,9 @@ def test_long_texts_are_parsed_quickly(unit: bytes) -> None:
     ("header", "host"),
     [(b"<164>", None), (b"Oct 03 2018 17:34:08: ", None), (b"52: Oct  3 17:34:08.123 UTC: gate ", b"gate")],
 )
-def test_device_headers_are_split_into_host_and_log(header: bytes, host: bytes | None) -> None:
-    found = read_header(header + b"%ASA-4-106023: Deny")
+def test_syslog_lines_of_network_devices_are_split_into_hostname_and_message(
+    header: bytes, host: bytes | None
+) -> None:
+    found = parse_syslog_or_device_header(header + b"%ASA-4-106023: Deny")
     assert found is not None
     assert (found.hostname, found.program_name, found.log) == (host, None, b"%ASA-4-106023: Deny")

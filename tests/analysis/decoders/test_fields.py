@@ -6,55 +6,59 @@ from garrison.analysis.decoders import fields
 from garrison.analysis.decoders.fields import (
     MAX_DYNAMIC_FIELDS,
     FieldNameCache,
-    add_dynamic,
-    add_field,
-    add_named,
-    raw_text,
+    add_dynamic_field,
+    add_field_with_cached_name,
+    add_text_field,
+    to_original_bytes,
 )
 from tests.alerts.samples import event
 
 
-def test_lookup_by_name_ignores_case_and_returns_the_first_field() -> None:
+def test_field_lookup_is_case_insensitive_and_returns_the_first_of_duplicate_fields() -> None:
     subject = event(dynamic=[])
-    add_named(subject, "User", "ana")
-    add_dynamic(subject, b"uSER", b"ben")
-    add_field(subject, (b"Role", b"role"), b"x")
+    add_text_field(subject, "User", "ana")
+    add_dynamic_field(subject, b"uSER", b"ben")
+    add_field_with_cached_name(subject, (b"Role", b"role"), b"x")
     assert subject.dynamic == [(b"User", b"ana"), (b"uSER", b"ben"), (b"Role", b"x")]
     assert subject.by_name == {b"user": b"ana", b"role": b"x"}
 
 
-def test_dynamic_fields_are_bounded() -> None:
+def test_dynamic_fields_beyond_the_per_event_limit_are_dropped() -> None:
     subject = event(dynamic=[])
     for number in range(MAX_DYNAMIC_FIELDS + 2):
-        add_named(subject, f"n{number}", "v")
-        add_dynamic(subject, b"d%d" % number, b"v")
+        add_text_field(subject, f"n{number}", "v")
+        add_dynamic_field(subject, b"d%d" % number, b"v")
     assert len(subject.dynamic) == MAX_DYNAMIC_FIELDS == len(subject.by_name)
 
 
-def test_non_utf8_bytes_round_trip() -> None:
-    assert raw_text(b"\xff\xc3\xa4".decode("utf-8", "surrogateescape")) == b"\xff\xc3\xa4"
+def test_to_original_bytes_restores_non_utf8_bytes_from_a_surrogate_escaped_string() -> None:
+    assert to_original_bytes(b"\xff\xc3\xa4".decode("utf-8", "surrogateescape")) == b"\xff\xc3\xa4"
 
 
-def test_field_names_are_cached_by_path() -> None:
+def test_encoded_field_names_are_cached_separately_for_each_prefix() -> None:
     book = FieldNameCache()
     for _ in range(2):
-        assert book.names_of("Win.", "EventID") == (b"Win.EventID", b"win.eventid")
-        assert book.names_of("", "Win.EventID") == (b"Win.EventID", b"win.eventid")
-    assert [list(book.at(way)) for way in ("Win.", "", "other.")] == [["EventID"], ["Win.EventID"], []]
+        assert book.get_encoded_name("Win.", "EventID") == (b"Win.EventID", b"win.eventid")
+        assert book.get_encoded_name("", "Win.EventID") == (b"Win.EventID", b"win.eventid")
+    assert [list(book.names_with_prefix(way)) for way in ("Win.", "", "other.")] == [
+        ["EventID"],
+        ["Win.EventID"],
+        [],
+    ]
 
 
-def test_long_names_and_long_paths_are_not_cached() -> None:
+def test_overlong_field_names_and_prefixes_are_encoded_but_not_cached() -> None:
     book = FieldNameCache()
     for way, name in (("", "n" * 200), ("w" * 200 + ".", "n"), ("w" * 100, "n" * 100)):
-        assert book.names_of(way, name)[0] == (way + name).encode()
-        assert book.at(way) == {}
+        assert book.get_encoded_name(way, name)[0] == (way + name).encode()
+        assert book.names_with_prefix(way) == {}
 
 
-def test_a_full_name_cache_is_cleared() -> None:
+def test_the_field_name_cache_is_cleared_when_it_reaches_its_size_limit() -> None:
     book = FieldNameCache()
-    known = book.at("a.")
-    first = book.names_of("a.", "x")
-    for number in range(fields.MAX_NAMES):
-        book.names_of("a.", f"n{number}")
-    assert len(known) < fields.MAX_NAMES
-    assert book.names_of("a.", "x") == first
+    known = book.names_with_prefix("a.")
+    first = book.get_encoded_name("a.", "x")
+    for number in range(fields.MAX_CACHED_NAMES):
+        book.get_encoded_name("a.", f"n{number}")
+    assert len(known) < fields.MAX_CACHED_NAMES
+    assert book.get_encoded_name("a.", "x") == first

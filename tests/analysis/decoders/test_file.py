@@ -127,7 +127,7 @@ def test_invalid_decoders_give_an_error(decoders: str, error: str) -> None:
 
 
 @pytest.mark.parametrize(("decoders", "warning"), WARNED)
-def test_tolerated_mistakes_give_only_a_warning(decoders: str, warning: str) -> None:
+def test_minor_mistakes_in_a_decoder_file_give_a_warning_and_no_error(decoders: str, warning: str) -> None:
     errors, warnings = told(BOTH + decoders)
     assert errors == [] and any(warning in each for each in warnings)
 
@@ -161,12 +161,12 @@ def test_a_leading_exclamation_mark_negates_a_program_name() -> None:
     assert names(decoders, "Dec 10 01:02:02 h r: x")[0] is None
 
 
-def test_repeated_regex_elements_capture_as_one_regex() -> None:
+def test_multiple_regex_elements_of_a_decoder_are_concatenated_into_one_regex() -> None:
     decoders = root("d", r"<prematch>^</prematch><regex>(\w+)</regex><regex>=(\w+)</regex><order>a,b</order>")
     assert fields(decoders, "x=y") == {"~a": "x", "~b": "y"}
 
 
-def test_the_last_order_plugin_and_type_elements_win() -> None:
+def test_the_last_element_wins_if_order_plugin_decoder_or_type_is_repeated() -> None:
     decoders = root(
         "d",
         r"<prematch>^</prematch><regex>(\w+)</regex><order>a</order><order>b</order><type>ids</type><type>squid</type>",
@@ -205,7 +205,7 @@ def test_variables_are_local_to_their_file_and_unknown_ones_are_reported() -> No
     assert errors == ["unknown variable $W"]
 
 
-def test_variable_expansion_is_bounded() -> None:
+def test_a_pattern_that_is_too_long_after_variable_expansion_gives_an_error() -> None:
     errors, _ = told(
         f'<var name="V">{"x" * 20_000}</var>' + root("d", f"<prematch>{'$V' * 9_000}</prematch>")
     )

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from garrison.alerts.record import header_object
-from garrison.analysis.decoders.header_forms import read_header
+from garrison.alerts.record import build_predecoder_object
+from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from tests.analysis.decoders.test_decode import analyzers, kid, root
@@ -69,24 +69,24 @@ OTHERS = [
 
 
 @pytest.mark.parametrize(("message", "timestamp", "host", "program", "log"), ROWS)
-def test_each_header_form_gives_timestamp_host_program_and_log(
+def test_each_syslog_header_format_is_split_into_timestamp_host_program_and_message(
     message: str, timestamp: str | None, host: str | None, program: str | None, log: str
 ) -> None:
-    header = read_header(message.encode())
+    header = parse_syslog_or_device_header(message.encode())
     assert header is not None
     wanted = tuple(None if text is None else text.encode() for text in (timestamp, host, program, log))
     assert (header.timestamp, header.hostname, header.program_name, header.log) == wanted
 
 
 @pytest.mark.parametrize("message", OTHERS)
-def test_a_message_without_a_known_header_gives_none(message: str) -> None:
-    assert read_header(message.encode()) is None
+def test_read_header_returns_none_for_a_message_without_a_known_syslog_header(message: str) -> None:
+    assert parse_syslog_or_device_header(message.encode()) is None
 
 
-def test_parsing_hostile_headers_terminates() -> None:
+def test_read_header_does_not_hang_on_huge_repetitive_syslog_headers() -> None:
     for piece in (b"1 - - - - - [", b"[", b'["', b"[]", b'[\\"]', b"a", b":", b"1 "):
         for head in (b"<1>1 - - - - - ", b"Dec 29 10:00:01 ", b"<1>1 ", b""):
-            read_header(head + piece * 30_000)
+            parse_syslog_or_device_header(head + piece * 30_000)
 
 
 DECODERS = root("prog", "<program_name>^prog$</program_name>") + kid(
@@ -100,7 +100,7 @@ def judged(analyzer: Analyzer, message: str, location: bytes = b"x") -> Event:
     return verdict.event
 
 
-def test_an_undecoded_log_is_decoded_again_with_other_header_forms() -> None:
+def test_decoding_is_retried_with_alternative_syslog_header_formats_if_no_decoder_matches() -> None:
     for analyzer in analyzers(DECODERS):
         for head in (row[0].removesuffix("x") for row in ROWS if row[3] == "prog" and row[4] == "x"):
             event = judged(analyzer, head + "x bob")
@@ -113,7 +113,7 @@ def test_an_undecoded_log_is_decoded_again_with_other_header_forms() -> None:
         assert event.static == {"dstuser": b"bob"}
 
 
-def test_a_decoded_log_keeps_its_decoder_and_rules_get_host_and_program() -> None:
+def test_hostname_and_program_name_are_set_even_if_a_prematch_matches_the_raw_syslog_header() -> None:
     taken = root("z", r"<prematch>^\d+-\d+-\d+T\S+Z host </prematch>") + DECODERS
     for analyzer in analyzers(taken):
         event = judged(analyzer, "2007-06-14T15:48:55Z host prog: x bob")
@@ -137,7 +137,7 @@ HEADS = [
 
 
 @pytest.mark.parametrize("head", HEADS)
-def test_own_rules_on_program_and_host_fire_without_a_decoder(head: str) -> None:
+def test_custom_rules_match_program_name_and_hostname_without_a_decoder(head: str) -> None:
     wanted = "<program_name>^myapp$</program_name> <match>^hello, a text$</match>"
     lab = Lab(rule(300, wanted) + child(301, "<hostname>^host$</hostname>", parent="300"))
     verdict = lab.analyzer.analyze(
@@ -145,8 +145,8 @@ def test_own_rules_on_program_and_host_fire_without_a_decoder(head: str) -> None
     )
     assert verdict is not None and verdict.rule is not None
     assert verdict.rule.id == (301 if "host " in head else 300)
-    assert header_object(verdict.event).get("hostname") == ("host" if "host " in head else None)
-    assert header_object(verdict.event)["program_name"] == "myapp"
+    assert build_predecoder_object(verdict.event).get("hostname") == ("host" if "host " in head else None)
+    assert build_predecoder_object(verdict.event)["program_name"] == "myapp"
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_the_sender_address_is_the_hostname_if_the_header_has_none(head: str) ->
         )
         assert verdict is not None and verdict.event.static == {"dstuser": b"bob"}
         assert verdict.event.hostname == b"192.0.2.7"
-        assert header_object(verdict.event)["hostname"] == "192.0.2.7"
+        assert build_predecoder_object(verdict.event)["hostname"] == "192.0.2.7"
 
 
 # The host and the text behind the header of current programs' lines; their programs stand in the cases.
@@ -187,7 +187,7 @@ TODAY: dict[str, tuple[str | None, str]] = {
 
 
 @pytest.mark.skipif(not CASES.exists(), reason=ABSENT)
-def test_headers_of_current_programs_give_host_program_and_log() -> None:
+def test_sample_logs_of_modern_programs_are_split_into_host_program_and_message() -> None:
     analyzer = Analyzer(full_program(), host_name=b"manager")
     for case in map(json.loads, CASES.read_text("utf-8").splitlines()):
         if case.get("queue", "1") != "1":

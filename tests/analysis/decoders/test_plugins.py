@@ -241,7 +241,7 @@ def test_the_json_plugin_extracts_the_expected_fields(log: str | bytes, wanted: 
     assert fields(JSON, log) == wanted
 
 
-def test_json_null_is_discarded_where_the_decoder_says_so_but_not_inside_arrays() -> None:
+def test_the_discard_null_option_drops_null_fields_but_not_nulls_inside_arrays() -> None:
     assert fields(JSON, '{"a":null,"b":1}', discards_null=True) == {"~b": "1"}
     assert fields(JSON, '{"a":[null,1]}', discards_null=True, joins_arrays=True) == {"~a": "null,1"}
 
@@ -256,18 +256,18 @@ def test_json_arrays_are_kept_as_text_by_default(array: str, wanted: str) -> Non
     assert fields(JSON, f'{{"a":{array}}}') == {"~a": wanted}
 
 
-def test_json_keeps_non_utf8_bytes() -> None:
+def test_the_json_decoder_keeps_non_utf8_bytes_in_field_names_and_values() -> None:
     assert decoded(JSON, b'{"a":"\xff","\xfe":"x"}').dynamic == [(b"a", b"\xff"), (b"\xfe", b"x")]
 
 
-def test_json_keeps_256_dynamic_fields() -> None:
+def test_the_json_decoder_keeps_only_the_first_256_dynamic_fields() -> None:
     event = decoded(JSON, "{" + ",".join(f'"k{n}":{n}' for n in range(300)) + ',"srcip":"1"}')
     assert [name for name, _ in event.dynamic] == [b"k%d" % n for n in range(256)]
     assert event.static == {"srcip": b"1"}
 
 
 @pytest.mark.parametrize(("opened", "closed"), [('{"a":', "}"), ("[", "]")])
-def test_json_nests_a_thousand_times_and_no_more(opened: str, closed: str) -> None:
+def test_the_json_decoder_rejects_nesting_deeper_than_1000_levels(opened: str, closed: str) -> None:
     deepest = '{"k":' + opened * 999 + "1" + closed * 999 + "}"
     assert len(decoded(JSON, deepest).dynamic) == 1
     deeper = '{"k":' + opened * 1000 + "1" + closed * 1000 + "}"
@@ -311,13 +311,13 @@ def plain(value: Any) -> Any:
     st.integers(0, 300),
     st.binary(max_size=2),
 )
-def test_the_fast_json_parser_equals_the_lenient_one(
+def test_the_fast_and_the_lenient_json_parser_return_equal_results_for_fuzzed_input(
     value: Any, is_ascii: bool, tail: bytes, place: int, noise: bytes
 ) -> None:
     text = json.dumps(value, ensure_ascii=is_ascii).encode("utf-8", "surrogatepass")
     text = text[:place] + noise + text[place:] + tail
     results = []
-    for read in (cjson.parse, cjson.parse_quickly):
+    for read in (cjson.parse, cjson.parse_with_fast_path):
         try:
             results.append(plain(read(text)))
         except cjson.NotJson:
@@ -349,7 +349,7 @@ SAID = "Alert Level: 3; Rule: 5502 - Login session closed.; Location: gate->/var
         ("Alert Level:" + ";: " * 20_000, None),
     ],
 )  # fmt: skip
-def test_the_forwarded_alert_plugin_sets_category_and_forwarded_data(
+def test_the_plugin_for_alerts_forwarded_by_another_manager_extracts_the_original_alert(
     log: str, wanted: ForwardedAlert | None
 ) -> None:
     event = decoded(ALERT, log)
@@ -361,5 +361,5 @@ def test_the_forwarded_alert_plugin_sets_category_and_forwarded_data(
     [rb'{"a":"\":"}', b'{"a":1,"a":1}', rb'["a\u0000b"]', b"[-0]", b"[" * 300 + b"]" * 300],
     ids=range(5),
 )
-def test_the_quick_reader_loses_nothing_of_compact_json(text: bytes) -> None:
-    assert cjson.format_compact(cjson.parse_quickly(text)) == cjson.format_compact(cjson.parse(text))
+def test_the_fast_json_parser_agrees_with_the_lenient_parser_on_edge_cases(text: bytes) -> None:
+    assert cjson.format_compact(cjson.parse_with_fast_path(text)) == cjson.format_compact(cjson.parse(text))

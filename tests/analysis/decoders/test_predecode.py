@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.decoders.predecode import Header, cut_header, output_hostname
+from garrison.analysis.decoders.predecode import Header, predecoder_hostname_for_alert, split_syslog_header
 
 NONE = None
 Row = tuple[str, str | None, str | None, str | None, str | None]
@@ -156,9 +156,9 @@ def encoded(*texts: str | None) -> tuple[bytes | None, ...]:
 
 
 @pytest.mark.parametrize("row", DATED + OTHER, ids=[row[0] for row in DATED + OTHER])
-def test_each_header_form_gives_timestamp_host_program_and_log(row: Row) -> None:
+def test_each_syslog_header_format_is_split_into_timestamp_host_program_and_message(row: Row) -> None:
     message, timestamp, host, program, log = row
-    assert said(cut_header(message.encode())) == encoded(
+    assert said(split_syslog_header(message.encode())) == encoded(
         timestamp, host, program, message if log is None else log
     )
 
@@ -169,13 +169,13 @@ def test_host_and_program_are_parsed_after_the_date(
     date: str, row: tuple[str, str | None, str | None, str | None]
 ) -> None:
     text, host, program, log = row
-    assert said(cut_header((date + text).encode())) == encoded(
+    assert said(split_syslog_header((date + text).encode())) == encoded(
         date[:-1], host, program, text if log is None else log
     )
 
 
-def test_an_umlaut_in_the_month_is_repaired_only_for_matching() -> None:
-    header = cut_header(b"M\xc3\xa4r 02 17:30:52 host prog: umlaut")
+def test_a_syslog_header_with_an_umlaut_month_is_parsed_and_keeps_the_umlaut() -> None:
+    header = split_syslog_header(b"M\xc3\xa4r 02 17:30:52 host prog: umlaut")
     assert said(header) == (b"M\xc3\xa4r 02 17:30:5", b"host", b"prog", b"umlaut")
 
 
@@ -199,8 +199,10 @@ BYTE_BEFORE = [
 
 
 @pytest.mark.parametrize(("message", "follows"), BYTE_BEFORE)
-def test_the_header_records_whether_a_byte_precedes_the_log(message: bytes, follows: bool) -> None:
-    assert cut_header(message).follows_byte is follows
+def test_follows_byte_is_true_only_if_the_header_byte_before_the_log_text_is_left_intact(
+    message: bytes, follows: bool
+) -> None:
+    assert split_syslog_header(message).follows_byte is follows
 
 
 @pytest.mark.parametrize(
@@ -213,8 +215,10 @@ def test_the_header_records_whether_a_byte_precedes_the_log(message: bytes, foll
         (b"2015 Dec 29 10:00:01 host prog: x", None),
     ],
 )
-def test_the_hostname_for_outputs_is_parsed_from_the_full_log(full_log: bytes, shown: bytes | None) -> None:
-    assert output_hostname(full_log) == shown
+def test_the_hostname_shown_in_alerts_is_parsed_from_the_syslog_header_of_the_full_log(
+    full_log: bytes, shown: bytes | None
+) -> None:
+    assert predecoder_hostname_for_alert(full_log) == shown
 
 
 HEADS = st.sampled_from([row[0].encode() for row in DATED + OTHER] + [b"M\xc3\xa4r 02 17:30:52 h p: x"])
@@ -228,7 +232,7 @@ def test_all_header_parts_are_substrings_of_the_message(
     for place, piece in changes:
         head = head[:place] + piece + head[place + 1 :]
     message = head[: max(length, 1)].replace(b"\0", b"")
-    header = cut_header(message)
+    header = split_syslog_header(message)
     assert header.log in message
     for part in (header.timestamp, header.hostname, header.program_name):
         assert part is None or part in message

@@ -8,7 +8,7 @@ from typing import Any
 from garrison.analysis.event import Arrival
 from garrison.analysis.memory import FirstSeenLines, SeenLine
 from garrison.analysis.memory_table import MemoryTable
-from garrison.analysis.modules.assessment_results import DumpRequest, Results
+from garrison.analysis.modules.assessment_results import AssessmentResults, DumpRequest
 from garrison.analysis.run import Analyzer
 from garrison.analysis.state import new_state
 from garrison.wire.control import encode_assessment_request
@@ -32,7 +32,7 @@ class Manager:
         assert verdict is not None
         if verdict.rule is not None and verdict.is_alert:
             self.alerts.append(verdict.rule.id)
-        for request in self.state.modules.results.take_requests():
+        for request in self.state.modules.results.take_dump_requests():
             assert request.agent == "001"
             self.requests.append(
                 encode_assessment_request(request.policy, is_first=request.is_first).decode()
@@ -45,7 +45,7 @@ def said() -> list[tuple[float, str, dict[str, Any]]]:
     return [(at, text[6:], json.loads(text[6:])) for at, text in texts if text.startswith("p:sca:")]
 
 
-def test_a_recorded_conversation_gives_the_stock_requests_and_alerts() -> None:
+def test_recorded_sca_messages_trigger_the_same_dump_requests_and_alerts_as_in_wazuh() -> None:
     manager, asked_by_the_reference = Manager(), set()
     for each in vectors("states/sca.json")["events"]:
         text = each.get("plaintext", "")
@@ -60,7 +60,7 @@ def test_a_recorded_conversation_gives_the_stock_requests_and_alerts() -> None:
     assert manager.state.modules.refused == 0
 
 
-def test_a_manager_that_was_restarted_learns_the_results_without_alerts() -> None:
+def test_a_restarted_manager_resyncs_sca_results_without_repeating_alerts() -> None:
     first = Manager()
     scan = [each for each in said() if each[2].get("policy_id") == "demo_other"][:5]
     for at, text, _ in scan:
@@ -75,22 +75,22 @@ def test_a_manager_that_was_restarted_learns_the_results_without_alerts() -> Non
     assert len(again.alerts) == 1
 
 
-def test_requests_are_bounded() -> None:
-    results = Results(FirstSeenLines(MemoryTable()))
+def test_requests_for_all_sca_results_are_limited_in_number_and_skip_invalid_policy_ids() -> None:
+    results = AssessmentResults(FirstSeenLines(MemoryTable()))
     for at in range(0, 3_600, 60):
-        results.summary(b"001", "cis", ("hash", "file"), True, float(at))
-    assert results.take_requests() == [DumpRequest("001", "cis", True)] * 3
+        results.record_summary(b"001", "cis", ("hash", "file"), True, float(at))
+    assert results.take_dump_requests() == [DumpRequest("001", "cis", True)] * 3
     for policy in ("a:b", "a\nb"):
-        results.summary(b"001", policy, ("hash", "file"), True, 0.0)
-    assert results.take_requests() == []
+        results.record_summary(b"001", policy, ("hash", "file"), True, 0.0)
+    assert results.take_dump_requests() == []
 
 
-def test_results_of_checks_and_policies_that_are_gone_are_forgotten() -> None:
-    results = Results(FirstSeenLines(MemoryTable()))
+def test_stored_results_of_removed_sca_checks_and_policies_are_deleted() -> None:
+    results = AssessmentResults(FirstSeenLines(MemoryTable()))
     for check, scan in (("1", "7"), ("2", "8"), ("3", "8")):
-        assert results.check(b"001", "cis", check, "passed", scan) == (True, None)
-    results.end_dump(b"001", "cis", "8", 0.0)
-    assert results.check(b"001", "cis", "1", "passed", "8") == (True, None)
-    assert results.check(b"001", "cis", "2", "failed", "8") == (True, "passed")
-    results.keep_only(b"001", {"other"})
-    assert results.check(b"001", "cis", "2", "failed", "8") == (True, None)
+        assert results.record_check_result(b"001", "cis", check, "passed", scan) == (True, None)
+    results.finish_full_result_dump(b"001", "cis", "8", 0.0)
+    assert results.record_check_result(b"001", "cis", "1", "passed", "8") == (True, None)
+    assert results.record_check_result(b"001", "cis", "2", "failed", "8") == (True, "passed")
+    results.retain_only_listed_policies(b"001", {"other"})
+    assert results.record_check_result(b"001", "cis", "2", "failed", "8") == (True, None)

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.record import Context, alert_object
+from garrison.alerts.record import Context, build_alert_object
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.modules.dispatch import MAX_KNOWN, KnownTexts
+from garrison.analysis.modules.dispatch import MAX_SEEN_TEXTS, SeenTexts
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from tests.support.reference import full_program, reference_path
 
@@ -27,7 +27,7 @@ CONTEXT = Context(manager_name="vm", cluster_name=None, node_name=None)
 @cache
 def stock_program() -> Program:
     """The stock rules for Windows as installed, because the corpus changes their base rule."""
-    files = load_folder(reference_path("ruleset"))
+    files = load_ruleset_from_folder(reference_path("ruleset"))
     rules = tuple(
         file for file in files.rules if any(part in file.path for part in ("-rules_config", "-win"))
     )
@@ -46,7 +46,7 @@ def judged(text: bytes, place: bytes, queue: str, analyze: Analyzer | None = Non
 def alert(text: bytes, place: bytes, queue: str, analyze: Analyzer | None = None) -> dict[str, Any]:
     verdict = judged(text, place, queue, analyze)
     assert verdict is not None
-    return alert_object(verdict, CONTEXT, "1.1")
+    return build_alert_object(verdict, CONTEXT, "1.1")
 
 
 def fim(change: str = "modified", kind: str = "file", **data: Any) -> bytes:
@@ -93,11 +93,11 @@ def test_a_changed_file_gives_alert_550_with_syscheck_fields(monkeypatch: pytest
         ("deleted", "registry_value", "751"),
     ],
 )
-def test_every_change_of_every_kind_has_its_rule(change: str, kind: str, rule: str) -> None:
+def test_each_fim_change_type_triggers_its_expected_rule(change: str, kind: str, rule: str) -> None:
     assert alert(fim(change, kind), b"syscheck", "8")["rule"]["id"] == rule
 
 
-def test_windows_permissions_audit_data_and_tags_appear_in_the_alert() -> None:
+def test_a_fim_alert_contains_windows_permissions_whodata_audit_fields_and_tags() -> None:
     rights = {"S-1": {"name": "SYSTEM", "allowed": ["read_data", "delete"], "denied": []}}
     text = fim(
         tags="a,b", content_changes="< x\n> y", hard_links=["/etc/c"],
@@ -114,7 +114,7 @@ def test_windows_permissions_audit_data_and_tags_appear_in_the_alert() -> None:
     assert verdict.event.by_name[b"perm"] == b"SYSTEM (allowed): READ_DATA|DELETE"
 
 
-def test_long_paths_are_cut_in_the_log_only() -> None:
+def test_a_long_fim_path_is_truncated_in_full_log_but_not_in_the_path_field() -> None:
     verdict = judged(fim(path="/" + "x" * 2_000), b"syscheck", "8")
     assert verdict is not None and verdict.event.extra is not None
     assert len(verdict.event.extra["path"]) == 2_001 and b" [...] " in verdict.event.full_log.splitlines()[0]
@@ -127,7 +127,7 @@ NO_FIM = [
 
 
 @pytest.mark.parametrize("text", NO_FIM)
-def test_a_message_that_is_no_file_change_is_refused(text: bytes) -> None:
+def test_a_syscheck_message_that_is_not_a_file_change_is_rejected_and_counted(text: bytes) -> None:
     analyze = analyzer()
     assert judged(text, b"syscheck", "8", analyze) is None and analyze.state.modules.refused == 1
 
@@ -135,7 +135,7 @@ def test_a_message_that_is_no_file_change_is_refused(text: bytes) -> None:
 # -- rootcheck
 
 
-def test_a_rootcheck_event_alerts_and_is_recognized_when_repeated() -> None:
+def test_a_rootcheck_event_raises_an_alert_and_is_flagged_as_first_seen_only_once() -> None:
     text = b"System Audit: CIS - Test check {CIS: 1.1.1 RHEL7} {PCI_DSS: 2.2, 2.2.1}. File: /etc/fstab. Reference: http://x ."
     analyze = analyzer()
     shown = alert(text, b"rootcheck", "9", analyze)
@@ -165,11 +165,13 @@ def test_title_and_file_are_extracted_from_a_rootcheck_log(
     assert (verdict.event.by_name.get(b"title"), verdict.event.by_name.get(b"file")) == (title, file)
 
 
-def test_known_texts_are_bounded() -> None:
-    known = KnownTexts()
-    for number in range(MAX_KNOWN + 5):
-        assert known.is_new(b"001", b"%d" % number)
-    assert known.forgotten == 5 and known.is_new(b"001", b"0") and not known.is_new(b"001", b"100")
+def test_the_cache_of_seen_messages_evicts_the_oldest_entries_at_its_limit() -> None:
+    known = SeenTexts()
+    for number in range(MAX_SEEN_TEXTS + 5):
+        assert known.record_if_new(b"001", b"%d" % number)
+    assert (
+        known.forgotten == 5 and known.record_if_new(b"001", b"0") and not known.record_if_new(b"001", b"100")
+    )
 
 
 # -- configuration assessment
@@ -182,7 +184,7 @@ CHECK = {
 }  # fmt: skip
 
 
-def test_a_check_alerts_only_when_its_result_changes() -> None:
+def test_a_repeated_sca_check_alerts_only_when_its_result_changes() -> None:
     analyze = analyzer()
     first = alert(json.dumps(CHECK).encode(), b"sca", "p", analyze)
     assert first["rule"]["id"] == "19007" and "previous_result" not in first["data"]["sca"]["check"]
@@ -200,7 +202,7 @@ def test_a_check_alerts_only_when_its_result_changes() -> None:
                   "file": ["/etc/x", "/etc/y"], "result": "passed", "previous_result": "failed"}}}  # fmt: skip
 
 
-def test_a_scan_summary_alerts_and_an_unchanged_one_has_no_data() -> None:
+def test_a_new_sca_summary_raises_an_alert_with_data_fields_and_a_repeated_one_has_no_data() -> None:
     said = {"type": "summary", "scan_id": 1700000002, "name": "CIS Demo", "description": "d", "policy_id": "cis_demo",
             "passed": 1, "failed": 2, "invalid": 0, "total_checks": 3, "score": 33.3333, "start_time": 1, "end_time": 2,
             "hash": "h", "hash_file": "f", "file": "cis_demo.yml"}  # fmt: skip
@@ -274,7 +276,7 @@ def test_inventory_columns_are_mapped_to_alert_fields(
         (b'{"type":"port","data":{}}', b"syscollector"),
     ],
 )
-def test_unsupported_inventory_rows_give_no_event(text: bytes, place: bytes) -> None:
+def test_unsupported_syscollector_messages_are_dropped_without_an_event(text: bytes, place: bytes) -> None:
     assert judged(text, place, "d") is None
 
 
@@ -313,7 +315,7 @@ def test_a_failed_windows_logon_gives_alert_60122() -> None:
     assert shown["decoder"] == {"name": "windows_eventchannel"} and "predecoder" not in shown
 
 
-def test_other_windows_sections_unnamed_data_and_audit_policies_are_decoded() -> None:
+def test_the_windows_event_decoder_extracts_unnamed_data_elements_and_audit_policy_codes() -> None:
     xml = (
         "<Event><System><EventID>1</EventID></System><EventData><Data>one</Data><Data>two </Data><Binary>00</Binary>"
         "<Data Name='CategoryId'>%%8273</Data><Data Name='SubcategoryId'>%%12544</Data>"
@@ -337,7 +339,7 @@ def test_other_windows_sections_unnamed_data_and_audit_policies_are_decoded() ->
         channel('<!DOCTYPE a [<!ENTITY b "cc"><!ENTITY d "&b;&b;">]><Event>&d;</Event>'),
     ],
 )  # fmt: skip
-def test_unsafe_or_oversized_xml_gives_no_event(text: bytes) -> None:
+def test_a_windows_event_with_unsafe_or_oversized_xml_is_dropped(text: bytes) -> None:
     assert judged(text, b"EventChannel", "f") is None
 
 
@@ -354,7 +356,7 @@ REFUSED_CHARACTERS = [
 
 
 @pytest.mark.parametrize(("written", "kept", "count"), REFUSED_CHARACTERS)
-def test_an_invalid_character_does_not_lose_the_rest_of_a_windows_event(
+def test_a_windows_event_with_an_invalid_xml_character_is_still_fully_decoded(
     written: str, kept: str, count: str | None
 ) -> None:
     text = channel(FAILED_LOGON.replace(">eve<", f">{written}<"))
@@ -368,7 +370,7 @@ def test_an_invalid_character_does_not_lose_the_rest_of_a_windows_event(
 # -- the rest
 
 
-def test_a_cis_cat_result_alerts_only_from_its_own_location() -> None:
+def test_a_cis_cat_result_alerts_only_if_its_location_is_the_cis_cat_wodle() -> None:
     text = (
         b'{"type":"scan_result","scan_id":1,"cis":{"rule_id":"1.1","rule_title":"t","group":"g","description":"d",'
         b'"rationale":"r","remediation":"m","result":"fail"}}'
@@ -379,7 +381,7 @@ def test_a_cis_cat_result_alerts_only_from_its_own_location() -> None:
     assert judged(text, b"elsewhere", "e") is None
 
 
-def test_database_traffic_and_upgrades_are_no_events() -> None:
+def test_dbsync_and_agent_upgrade_messages_produce_no_event() -> None:
     assert judged(b'{"component":"syscheck"}', b"syscheck", "5") is None
     assert judged(b'{"command":"x"}', b"upgrade_module", "u") is None
 
@@ -398,7 +400,7 @@ def test_agent_lifecycle_events_match_their_rules(text: bytes, place: bytes, rul
     assert verdict is not None and verdict.rule is not None and verdict.rule.id == rule
 
 
-def test_mangled_messages_are_events_or_refused() -> None:
+def test_fuzzed_agent_module_messages_never_crash_the_analyzer() -> None:
     dice, analyze = random.Random(5), analyzer()
     samples = [
         (fim(), b"syscheck", "8"), (json.dumps(CHECK).encode(), b"sca", "p"), (channel(FAILED_LOGON), b"EventChannel", "f"),
@@ -415,10 +417,10 @@ def test_mangled_messages_are_events_or_refused() -> None:
             )
         verdict = judged(bytes(raw), place, queue, analyze)
         if verdict is not None:
-            alert_object(verdict, CONTEXT, "1.1")
+            build_alert_object(verdict, CONTEXT, "1.1")
 
 
-def test_deep_and_wide_json_costs_little() -> None:
+def test_a_too_deeply_nested_fim_message_is_rejected_and_a_very_wide_one_is_analyzed() -> None:
     deep = b'{"type":"event","data":' + b'{"a":' * 5_000 + b"1" + b"}" * 5_000 + b"}"
     assert judged(deep, b"syscheck", "8") is None
     wide = fim(changed_attributes=["x" * 10] * 5_000, hard_links=["y"] * 5_000)

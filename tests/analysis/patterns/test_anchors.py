@@ -8,7 +8,7 @@ from garrison.analysis.patterns.pcre2_pattern import is_anchored
 
 
 @pytest.mark.parametrize("source", [rb"^a", rb"^(?:a|(b|c))+", rb"(?i)^a|\Ab", rb"^[]|]\|"])
-def test_a_pattern_with_all_branches_anchored_is_anchored(source: bytes) -> None:
+def test_is_anchored_returns_true_if_every_regex_alternative_is_anchored_at_the_start(source: bytes) -> None:
     assert is_anchored(source)
 
 
@@ -24,5 +24,5 @@ def test_a_pattern_with_all_branches_anchored_is_anchored(source: bytes) -> None
         rb"^[[:alpha:](]|[[:alpha:])]",
     ],
 )
-def test_a_pattern_with_an_unanchored_branch_is_not_anchored(source: bytes) -> None:
+def test_is_anchored_returns_false_if_any_regex_alternative_is_unanchored(source: bytes) -> None:
     assert not is_anchored(source)

@@ -13,10 +13,10 @@ from tests.analysis.patterns.test_prefilter import corpus, mangled
 from tests.support.reference import full_program
 
 
-def test_a_matching_log_is_never_excluded() -> None:
+def test_the_combined_prefilter_never_excludes_a_log_that_matches_a_pattern() -> None:
     program = full_program()
     patterns = [root.prematch for root in program.decoders.unnamed if root.prematch is not None]
-    loose = [(pattern, found) for pattern in patterns if (found := pattern.loose()) is not None]
+    loose = [(pattern, found) for pattern in patterns if (found := pattern.superset_regex()) is not None]
     assert len(loose) > 100
     dice = random.Random(9)
     logs = [*dice.sample(corpus(), 150), *mangled(corpus(), dice, 150)]
@@ -32,21 +32,23 @@ def test_a_matching_log_is_never_excluded() -> None:
 
 
 @pytest.mark.parametrize("log", [b"a\vb", b"ab\n", b"AB 1"])
-def test_a_log_that_the_regex_libraries_read_differently_is_not_excluded(log: bytes) -> None:
+def test_the_combined_prefilter_keeps_logs_on_which_re2_and_the_original_regex_disagree(log: bytes) -> None:
     combined_search = CombinedSearch([compile_pattern(rb"^a\sb$", PCRE2), compile_pattern(rb"b \d", OSREGEX)])
-    assert not combined_search.excludes(log)
-    assert combined_search.excludes(b"something else")
+    assert not combined_search.rules_out_all(log)
+    assert combined_search.rules_out_all(b"something else")
 
 
-def test_an_unsupported_pattern_excludes_no_log() -> None:
+def test_the_combined_prefilter_excludes_no_log_if_one_pattern_is_unsupported() -> None:
     for unknown in (compile_pattern(rb"(a)\1", PCRE2), compile_pattern(b"a", OSMATCH)):
-        assert unknown.loose() is None
-        assert not CombinedSearch([unknown, compile_pattern(rb"b \d", OSREGEX)]).excludes(b"something else")
+        assert unknown.superset_regex() is None
+        assert not CombinedSearch([unknown, compile_pattern(rb"b \d", OSREGEX)]).rules_out_all(
+            b"something else"
+        )
 
 
-def test_the_combined_search_is_disabled_when_patterns_often_match() -> None:
+def test_the_combined_prefilter_disables_itself_if_it_rarely_excludes_a_log() -> None:
     combined_search = CombinedSearch([compile_pattern(rb"b \d", OSREGEX)])
-    assert combined_search.excludes(b"other")
+    assert combined_search.rules_out_all(b"other")
     for _ in range(MIN_TRIALS):
-        assert not combined_search.excludes(b"b 1")
-    assert not combined_search.excludes(b"other"), "nobody looks any more"
+        assert not combined_search.rules_out_all(b"b 1")
+    assert not combined_search.rules_out_all(b"other"), "nobody looks any more"

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from garrison.analysis.patterns import work_limit as effort_of_events
 from garrison.analysis.patterns.languages import MatchPattern, Pattern, Pcre2Pattern, RegexPattern
-from garrison.analysis.patterns.linear import search_like_pcre2
+from garrison.analysis.patterns.linear import compile_pcre2_with_re2
 from garrison.analysis.patterns.work_limit import MAX_S, WORK_LIMIT, WorkLimit
 from garrison.core import osregex
 from garrison.core.osregex import BadOsRegex, SearchGivenUp
@@ -72,7 +72,7 @@ def test_osregex_equals_the_reference_algorithm_of_the_specification(
         plain = plain_patterns.osregex(source, subject, wants_captures=False)
         with long_from(size):
             assert pattern.test(subject) == (plain is not None)
-            assert pattern.find(subject) == (plain[0] if plain else None)
+            assert pattern.find_match_end(subject) == (plain[0] if plain else None)
             found = pattern.extract(subject)
         told = plain_patterns.osregex(source, subject, wants_captures=True)
         assert (found and (found.last, list(found.captures))) == told
@@ -83,7 +83,7 @@ def test_osregex_equals_the_reference_algorithm_of_the_specification(
 def assert_is_let_through(pattern: Pattern, subject: bytes) -> None:
     """Each shortcut's condition holds for every matching subject."""
     low = subject.lower()
-    required, first = pattern.required(), pattern.first_bytes()
+    required, first = pattern.required_substrings(), pattern.first_bytes()
     assert not required or any(text in low for text in required)
     assert first is None or low[0] in first
 
@@ -152,7 +152,7 @@ SHARED = st.recursive(
     st.lists(SUBJECTS, max_size=4),
     LONG_FROM,
 )
-def test_pcre2_agrees_with_another_engine_on_their_common_syntax(
+def test_pcre2_agrees_with_python_re_on_their_common_syntax(
     body: bytes, head: bytes, tail: bytes, subjects: list[bytes], size: int
 ) -> None:
     """Compares PCRE2 with Python's `re` on their common syntax, with positions and captures."""
@@ -163,7 +163,7 @@ def test_pcre2_agrees_with_another_engine_on_their_common_syntax(
         wanted = plain.search(subject)
         with long_from(size):
             assert pattern.test(subject) == (wanted is not None)
-            assert pattern.find(subject) == (wanted and wanted.end() - 1)
+            assert pattern.find_match_end(subject) == (wanted and wanted.end() - 1)
             found = pattern.extract(subject)
         if found is not None and wanted is not None:
             assert_is_let_through(pattern, subject)
@@ -175,7 +175,7 @@ def test_pcre2_agrees_with_another_engine_on_their_common_syntax(
 
 
 @pytest.mark.parametrize("source", [rb"\q", rb"(a", rb"a)", rb"(a|b)", rb"((a))"])
-def test_an_invalid_pattern_raises_an_error(source: bytes) -> None:
+def test_compiling_an_invalid_osregex_pattern_raises_bad_os_regex(source: bytes) -> None:
     with pytest.raises(BadOsRegex):
         RegexPattern(source)
 
@@ -183,12 +183,14 @@ def test_an_invalid_pattern_raises_an_error(source: bytes) -> None:
 @pytest.fixture
 def work_limit() -> Iterator[WorkLimit]:
     """Start the time limit of an event; the default is the bound of a test."""
-    WORK_LIMIT.begin()
+    WORK_LIMIT.begin_event()
     yield WORK_LIMIT
-    WORK_LIMIT.end()
+    WORK_LIMIT.end_event()
 
 
-def test_an_exponential_pattern_is_no_match_and_is_counted(work_limit: WorkLimit) -> None:
+def test_exponential_pcre2_backtracking_returns_no_match_and_is_counted_as_aborted(
+    work_limit: WorkLimit,
+) -> None:
     assert Pcre2Pattern(rb"^(a+)+$").test(b"a" * 60 + b"!") is False
     assert Pcre2Pattern(rb"^(\w+\s?)*$").extract(b"word " * 60 + b"!") is None
     assert work_limit.cuts == 2
@@ -223,23 +225,23 @@ LONG_SUBJECTS = [b"a" * LONG, b"ab" * (LONG // 2), b"a " * (LONG // 2), b"user=a
 
 
 @pytest.mark.parametrize("pattern", COSTLY, ids=lambda pattern: pattern.source[:30].decode())
-def test_no_pattern_stalls(pattern: Pattern) -> None:
+def test_patterns_finish_within_the_time_limit_on_long_hostile_input(pattern: Pattern) -> None:
     """Patterns that only PCRE2 understands may take quadratic time at one position, so the texts are shorter here."""
-    is_linear = not isinstance(pattern, Pcre2Pattern) or search_like_pcre2(pattern.source)
+    is_linear = not isinstance(pattern, Pcre2Pattern) or compile_pcre2_with_re2(pattern.source)
     for subject in LONG_SUBJECTS:
         subject = subject if is_linear else subject[-16_000:]
 
         def both(subject: bytes = subject) -> None:
-            WORK_LIMIT.begin()
+            WORK_LIMIT.begin_event()
             pattern.test(subject)
             pattern.extract(subject)
-            WORK_LIMIT.end()
+            WORK_LIMIT.end_event()
 
         assert cost_s(both, 8 * MAX_S) < 8 * MAX_S
 
 
-def test_excessive_backtracking_is_aborted_and_counted(work_limit: WorkLimit) -> None:
-    work_limit.end()  # only the bound on bytes may stop these walks, also on a slow machine
+def test_an_osregex_search_with_excessive_backtracking_is_aborted_and_counted(work_limit: WorkLimit) -> None:
+    work_limit.end_event()  # only the bound on bytes may stop these walks, also on a slow machine
     pattern = RegexPattern(rb"a\w+ \d()\d")  # nothing stands in for parentheses side by side
     subject = b"a" * 2_000 + b" x"
     with pytest.raises(SearchGivenUp):
@@ -252,7 +254,9 @@ def test_excessive_backtracking_is_aborted_and_counted(work_limit: WorkLimit) ->
 
 @pytest.mark.parametrize("size", [100, 128, 500, 1_024])
 @pytest.mark.parametrize("source", [rb"\.+a\.+b\.+c", rb"a\w+a\w+a\w+!", rb"a\w+ \d"])
-def test_short_hostile_texts_are_matched_quickly(source: bytes, size: int) -> None:
+def test_osregex_matching_of_short_backtracking_input_finishes_within_half_a_second(
+    source: bytes, size: int
+) -> None:
     for subject in (b"a" * size, b"ab" * (size // 2)):
 
         def both(subject: bytes = subject) -> None:
@@ -262,16 +266,18 @@ def test_short_hostile_texts_are_matched_quickly(source: bytes, size: int) -> No
         assert cost_s(both, 0.5) < 0.5
 
 
-def test_an_event_past_its_time_limit_runs_no_more_long_searches(work_limit: WorkLimit) -> None:
+def test_regex_searches_in_long_texts_are_skipped_after_an_event_exceeds_its_time_limit(
+    work_limit: WorkLimit,
+) -> None:
     several: list[Pattern] = [Pcre2Pattern(rb"x.+y"), RegexPattern(rb"x(\d+)y")]
     subject = b"x" * 1_100 + b"1y"
     assert [pattern.extract(subject) is not None for pattern in several] == [True] * 2
     work_limit.max_s = 0.0
     try:
-        work_limit.begin()
-        assert work_limit.is_spent() is False  # wall time is over, processor time begins
+        work_limit.begin_event()
+        assert work_limit.is_exceeded() is False  # wall time is over, processor time begins
         assert [pattern.extract(subject) for pattern in several] == [None] * 2
-        assert work_limit.end() == 2
+        assert work_limit.end_event() == 2
         assert [pattern.extract(subject) is not None for pattern in several] == [True] * 2
     finally:
         work_limit.max_s = MAX_S
@@ -286,20 +292,22 @@ def test_an_event_past_its_time_limit_runs_no_more_long_searches(work_limit: Wor
         (rb"a\S+\(b", b"a"),
     ],
 )
-def test_required_literals_stay_correct_when_a_repetition_backtracks(source: bytes, text: bytes) -> None:
-    assert RegexPattern(source).required() == frozenset({text} - {b""})
+def test_prefilter_literals_are_extracted_correctly_from_backtracking_osregex_patterns(
+    source: bytes, text: bytes
+) -> None:
+    assert RegexPattern(source).required_substrings() == frozenset({text} - {b""})
 
 
-def test_an_anchored_search_of_a_long_text_obeys_the_work_limit(
+def test_an_anchored_regex_search_in_a_long_text_is_aborted_once_the_time_limit_is_exceeded(
     work_limit: WorkLimit, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pattern, subject = RegexPattern(rb"^user (\w+)"), b"user " + b"a" * LONG
     assert pattern.extract(subject) is not None
     monkeypatch.setattr(work_limit, "max_s", -1.0)
-    work_limit.begin()
-    work_limit.is_spent()  # starts the processor time
+    work_limit.begin_event()
+    work_limit.is_exceeded()  # starts the processor time
     assert pattern.extract(subject) is None and work_limit.cuts == 1
 
 
-def test_a_capture_that_ends_before_its_start_is_empty() -> None:
+def test_an_osregex_capture_group_is_empty_if_its_end_offset_precedes_its_start_offset() -> None:
     assert osregex.extract_captures(b"abc", [2, 1, 0, 1]) == (b"", b"a")

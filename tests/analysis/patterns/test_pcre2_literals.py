@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.patterns.pcre2_literals import listed_words, required_literals
+from garrison.analysis.patterns.pcre2_literals import extract_exact_match_values, required_literals
 
 SAMPLES: list[tuple[bytes, set[bytes]]] = [
     (rb"^user (?:root|admin)\d+ login", {b" login"}),
@@ -40,7 +40,9 @@ SAMPLES: list[tuple[bytes, set[bytes]]] = [
 
 
 @pytest.mark.parametrize(("source", "texts"), SAMPLES)
-def test_sample_patterns_give_their_required_literals(source: bytes, texts: set[bytes]) -> None:
+def test_required_literals_returns_the_substrings_that_a_pcre2_match_must_contain(
+    source: bytes, texts: set[bytes]
+) -> None:
     assert required_literals(source) == texts
 
 
@@ -79,7 +81,9 @@ patterns = st.recursive(
 
 @settings(max_examples=500, deadline=None)
 @given(patterns, st.text("aAbBfoOx.=(1 ", max_size=14).map(str.encode))
-def test_every_match_contains_a_required_literal(source: bytes, subject: bytes) -> None:
+def test_every_text_matching_a_pcre2_pattern_contains_a_literal_extracted_from_that_pattern(
+    source: bytes, subject: bytes
+) -> None:
     try:
         found = pcre2.compile(source).search(subject)
     except pcre2.LibraryError:
@@ -89,8 +93,8 @@ def test_every_match_contains_a_required_literal(source: bytes, subject: bytes) 
         assert any(text in subject.lower() for text in texts), (source, texts)
 
 
-def test_only_lists_of_whole_words_have_listed_words() -> None:
-    assert listed_words(rb"^(?:4624|Logon)$") == {b"4624", b"4624\n", b"logon", b"logon\n"}
-    assert listed_words(rb"(?i)\AA b\z") == {b"a b", b"a b\n"}
+def test_exact_match_values_are_extracted_only_from_fully_anchored_literal_alternations() -> None:
+    assert extract_exact_match_values(rb"^(?:4624|Logon)$") == {b"4624", b"4624\n", b"logon", b"logon\n"}
+    assert extract_exact_match_values(rb"(?i)\AA b\z") == {b"a b", b"a b\n"}
     others = (rb"^a|b$", rb"^a", rb"a$", rb"^a.b$", rb"(?m)^a$", rb"^(a|b)+$", rb"^(a)|(b)$", rb"^a\$")
-    assert [source for source in others if listed_words(source) is not None] == []
+    assert [source for source in others if extract_exact_match_values(source) is not None] == []

@@ -13,31 +13,38 @@ SOURCES = (rb"(a)|(b)(c)?", rb"(?i)x+(y*)", rb"", rb"()()", rb"^(?:a(z)?)+$", rb
 
 
 @given(st.sampled_from(SOURCES), st.text("abcxyzXY", max_size=6).map(str.encode) | st.binary(max_size=5))
-def test_direct_calls_and_the_python_wrapper_agree(source: bytes, subject: bytes) -> None:
+def test_low_level_pcre2_calls_return_the_same_matches_as_the_pcre2_python_api(
+    source: bytes, subject: bytes
+) -> None:
     matcher, layer = Matcher(source), pcre2.compile(source)
     found, plain = matcher.search(subject), layer.search(subject)
-    assert matcher.fits(subject) == (plain is not None)
+    assert matcher.matches(subject) == (plain is not None)
     assert (found is None) == (plain is None)
     if found is not None:
         assert (found.end, tuple(found.groups)) == (plain.end(), plain.groups())
 
 
-def test_the_library_is_called_directly_by_default() -> None:
+def test_the_matcher_uses_the_low_level_pcre2_interface_by_default() -> None:
     """A failure here means that the library's inner module changed: searches then use the slower Python layer."""
     assert Matcher(b"a")._code is not None
 
 
-def test_the_python_wrapper_is_the_fallback_for_direct_calls() -> None:
+def test_the_matcher_uses_the_pcre2_python_api_if_the_low_level_interface_is_unavailable() -> None:
     matcher = Matcher(rb"(a)(b)?")
     matcher._code = None
     found = matcher.search(b"xa")
     assert found is not None
-    assert (found.end, found.groups, matcher.fits(b"a"), matcher.fits(b"b")) == (2, [b"a", None], True, False)
+    assert (found.end, found.groups, matcher.matches(b"a"), matcher.matches(b"b")) == (
+        2,
+        [b"a", None],
+        True,
+        False,
+    )
     assert matcher.search(b"b") is None
 
 
-def test_errors_of_the_library_are_raised() -> None:
+def test_the_matcher_raises_pcre2_errors_for_an_invalid_pattern_or_an_exceeded_match_limit() -> None:
     with pytest.raises(pcre2.PatternError):
         Matcher(b"(")
     with pytest.raises(pcre2.LibraryError):
-        Matcher(rb"^(a+)+$").fits(b"a" * 60 + b"!")
+        Matcher(rb"^(a+)+$").matches(b"a" * 60 + b"!")

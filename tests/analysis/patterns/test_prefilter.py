@@ -51,19 +51,19 @@ def judge_both_ways(logs: Iterable[bytes]) -> Iterator[tuple[bytes, object, obje
         yield log, told(short.analyze(arrival)), told(long.analyze(arrival))
 
 
-def test_the_whole_corpus_gets_equal_verdicts() -> None:
+def test_corpus_logs_get_the_same_results_with_and_without_the_prefilter() -> None:
     for log, short, long in judge_both_ways(corpus()):
         assert short == long, log
 
 
 @pytest.mark.parametrize("name", [path.name for path in sorted((ROOT / "logs").glob("*.log"))] or ["any.log"])
-def test_real_logs_get_equal_verdicts(name: str) -> None:
+def test_real_logs_get_the_same_results_with_and_without_the_prefilter(name: str) -> None:
     lines = reference_path(f"logs/{name}").read_bytes().splitlines()
     for log, short, long in judge_both_ways(lines[:1000]):
         assert short == long, log
 
 
-def test_mangled_logs_get_equal_verdicts() -> None:
+def test_fuzzed_logs_get_the_same_results_with_and_without_the_prefilter() -> None:
     for log, short, long in judge_both_ways(mangled(corpus(), random.Random(4), 1500)):
         assert short == long, log
 
@@ -87,10 +87,10 @@ def mangled(logs: list[bytes], dice: random.Random, count: int) -> Iterator[byte
         yield bytes(log)
 
 
-def test_equal_literal_sets_share_one_prefilter_number() -> None:
+def test_patterns_with_equal_required_literals_share_one_prefilter_entry() -> None:
     book = RequiredTexts()
     numbers = [
-        book.add(compile_pattern(source, language).required())
+        book.add(compile_pattern(source, language).required_substrings())
         for source, language in [
             (b"error", "osmatch"),
             (b"^ERROR$", "osmatch"),
@@ -104,11 +104,11 @@ def test_equal_literal_sets_share_one_prefilter_number() -> None:
     assert numbers == [0, 0, NO_PREFILTER, 0, NO_PREFILTER, NO_PREFILTER, 1]
 
 
-def test_a_scan_returns_the_sets_with_a_literal_in_the_log() -> None:
+def test_a_prefilter_scan_returns_the_ids_of_literal_sets_found_in_the_log() -> None:
     book = RequiredTexts()
     for texts in ({b"failed"}, {b"root", b"admin"}, {b"x" * 80}, {b"never"}):
         book.add(frozenset(texts))
-    scanner = Prefilter(book.text_sets).scanner()
+    scanner = Prefilter(book.text_sets).create_scanner()
     assert scanner.scan(b"nothing of it") == set()
     assert scanner.scan(b"FAILED for Admin") == {0, 1}
     assert scanner.scan(b"x" * 80) == {2}
@@ -116,8 +116,8 @@ def test_a_scan_returns_the_sets_with_a_literal_in_the_log() -> None:
     assert scanner.failures == 0
 
 
-def test_an_empty_prefilter_finds_nothing() -> None:
-    assert Prefilter(()).scanner().scan(b"any") == set()
+def test_a_prefilter_without_literals_returns_no_matches() -> None:
+    assert Prefilter(()).create_scanner().scan(b"any") == set()
 
 
 @settings(max_examples=400, deadline=None)
@@ -127,7 +127,9 @@ def test_an_empty_prefilter_finds_nothing() -> None:
     ),
     st.data(),
 )
-def test_the_library_finds_every_text(texts: list[bytes], data: st.DataObject) -> None:
+def test_a_prefilter_scan_agrees_with_a_naive_case_insensitive_substring_search(
+    texts: list[bytes], data: st.DataObject
+) -> None:
     lowered = [text.lower() for text in texts]
     book = RequiredTexts()
     for text in lowered:
@@ -135,4 +137,4 @@ def test_the_library_finds_every_text(texts: list[bytes], data: st.DataObject) -
     pieces = st.one_of(st.sampled_from(texts), st.binary(max_size=40))
     log = b"".join(data.draw(st.lists(pieces, max_size=30)))
     wanted = {number for number, (text,) in enumerate(map(tuple, book.text_sets)) if text in log.lower()}
-    assert Prefilter(book.text_sets).scanner().scan(log) == wanted
+    assert Prefilter(book.text_sets).create_scanner().scan(log) == wanted

@@ -12,41 +12,41 @@ class Clocks:
 
 
 def effort_of(clocks: Clocks) -> WorkLimit:
-    return WorkLimit(1.0, clock=lambda: clocks.wall, cpu=lambda: clocks.cpu)
+    return WorkLimit(1.0, clock=lambda: clocks.wall, cpu_clock=lambda: clocks.cpu)
 
 
-def test_the_time_limit_applies_only_during_an_event() -> None:
+def test_the_time_limit_applies_only_while_an_event_is_being_analyzed() -> None:
     clocks = Clocks()
     work_limit = effort_of(clocks)
     clocks.wall += 1_000
-    assert not work_limit.is_spent()
-    work_limit.begin()
+    assert not work_limit.is_exceeded()
+    work_limit.begin_event()
     clocks.wall += 0.9
-    assert not work_limit.is_spent()
-    work_limit.end()
+    assert not work_limit.is_exceeded()
+    work_limit.end_event()
     clocks.wall += 1_000
-    assert not work_limit.is_spent()
+    assert not work_limit.is_exceeded()
 
 
-def test_a_suspended_machine_does_not_use_up_the_time_limit() -> None:
+def test_a_wall_clock_jump_without_cpu_time_does_not_exceed_the_per_event_time_limit() -> None:
     clocks = Clocks()
     work_limit = effort_of(clocks)
-    work_limit.begin()
+    work_limit.begin_event()
     clocks.wall += 3_600
-    assert not work_limit.is_spent()
+    assert not work_limit.is_exceeded()
     clocks.cpu += 0.9
-    assert not work_limit.is_spent()
+    assert not work_limit.is_exceeded()
     clocks.cpu += 0.2
-    assert work_limit.is_spent()
-    work_limit.begin()
-    assert not work_limit.is_spent()
+    assert work_limit.is_exceeded()
+    work_limit.begin_event()
+    assert not work_limit.is_exceeded()
 
 
-def test_aborted_searches_are_counted_per_event() -> None:
+def test_the_count_of_aborted_regex_searches_is_reset_for_each_event() -> None:
     work_limit = effort_of(Clocks())
-    work_limit.begin()
-    work_limit.cut()
-    work_limit.cut()
-    assert work_limit.end() == 2
-    work_limit.begin()
-    assert work_limit.end() == 0
+    work_limit.begin_event()
+    work_limit.record_abort()
+    work_limit.record_abort()
+    assert work_limit.end_event() == 2
+    work_limit.begin_event()
+    assert work_limit.end_event() == 0

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.rules.options import bare_address
+from garrison.analysis.rules.options import extract_ip_address
 from tests.analysis.lab import Lab, child, told
 
 
-def test_child_rules_see_the_first_valid_alias_and_decoded_values_stay() -> None:
+def test_a_field_alias_copies_the_first_valid_source_field_but_never_overwrites_its_target() -> None:
     lab = Lab(
         child(101, '<alias name="srcip">a, b.c</alias>')
         + child(102, "<srcip>192.0.2.1</srcip>", parent="101")
@@ -30,19 +30,21 @@ def test_child_rules_see_the_first_valid_alias_and_decoded_values_stay() -> None
         (b"cafe", None),
     ],
 )
-def test_only_an_address_becomes_an_address(text: bytes, address: bytes | None) -> None:
-    assert bare_address(text) == address
+def test_extract_ip_address_returns_the_bare_ip_or_nothing_for_text_that_is_not_an_address(
+    text: bytes, address: bytes | None
+) -> None:
+    assert extract_ip_address(text) == address
 
 
 @pytest.mark.parametrize(
     "text", ["<alias>a</alias>", '<alias name="a" />', '<alias name="hostname">a</alias>']
 )
-def test_a_wrong_alias_is_an_error(text: str) -> None:
+def test_an_invalid_alias_element_is_reported_with_file_and_line(text: str) -> None:
     (fault,) = told(child(101, text))
     assert "my.xml:1" in fault and "<alias>" in fault
 
 
-def test_an_alias_does_not_reach_the_copy_of_an_event() -> None:
+def test_applying_an_alias_does_not_modify_an_earlier_copy_of_the_event() -> None:
     analyzer = Lab(child(101, '<alias name="b">a</alias>')).analyzer
     decoded = analyzer.decode(Arrival("1", b"x", b'Dec 10 10:00:00 host tst: {"a":"1"}', 0.0))
     assert decoded is not None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.rules.cdb import address_keys, read_list
+from garrison.analysis.rules.cdb import list_ip_prefix_lookup_keys, read_list
 
 
 @pytest.mark.parametrize(
@@ -35,11 +35,11 @@ def test_a_list_line_is_parsed_into_key_and_value(line: bytes, pair: tuple[bytes
     assert list(read_list(line).items()) == ([pair] if pair else [])
 
 
-def test_the_first_of_equal_keys_counts() -> None:
+def test_the_first_value_wins_for_a_duplicate_key_in_a_cdb_list() -> None:
     assert read_list(b"a:1\nb:2\na:3") == {b"a": b"1", b"b": b"2"}
 
 
-def test_an_address_is_looked_up_by_itself_and_its_prefixes() -> None:
-    assert address_keys(b"10.1.2.3") == [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10."]
-    assert address_keys(b"::1") == [b"::1"]
-    assert address_keys(b"a.") == [b"a.", b"a."]
+def test_an_ip_is_looked_up_by_its_full_address_and_then_its_octet_prefixes() -> None:
+    assert list_ip_prefix_lookup_keys(b"10.1.2.3") == [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10."]
+    assert list_ip_prefix_lookup_keys(b"::1") == [b"::1"]
+    assert list_ip_prefix_lookup_keys(b"a.") == [b"a.", b"a."]

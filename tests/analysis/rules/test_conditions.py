@@ -9,11 +9,11 @@ import pytest
 
 from garrison.analysis.rules.conditions import (
     BadCondition,
-    in_networks,
-    read_network,
-    read_time,
-    read_weekdays,
-    static,
+    build_network_predicate,
+    parse_network,
+    parse_time_condition,
+    parse_weekday_condition,
+    static_field_getter,
 )
 from tests.analysis.lab import Lab
 
@@ -48,12 +48,12 @@ def event(value: str = "", at: float = 0.0):  # type: ignore[no-untyped-def]
         ("any", "1.1.1.1", "1" * 60_000),
     ],
 )
-def test_a_network_condition_matches_addresses_inside_and_can_be_negated(
+def test_a_cidr_condition_matches_ips_inside_the_range_or_outside_it_when_negated(
     network: str, inside: str, outside: str
 ) -> None:
-    test = in_networks(static("srcip"), [read_network(network)], negated=False)
+    test = build_network_predicate(static_field_getter("srcip"), [parse_network(network)], negated=False)
     assert (test(event(inside)), test(event(outside)), test(event())) == (True, False, False)
-    inverse = in_networks(static("srcip"), [read_network(network)], negated=True)
+    inverse = build_network_predicate(static_field_getter("srcip"), [parse_network(network)], negated=True)
     assert (inverse(event(inside)), inverse(event(outside)), inverse(event())) == (False, True, False)
 
 
@@ -73,9 +73,9 @@ def test_a_network_condition_matches_addresses_inside_and_can_be_negated(
         "1.1.1.1/a",
     ],
 )
-def test_invalid_networks_are_refused(text: str) -> None:
+def test_parsing_a_malformed_ip_network_raises_bad_condition(text: str) -> None:
     with pytest.raises(BadCondition):
-        read_network(text)
+        parse_network(text)
 
 
 @pytest.fixture
@@ -114,7 +114,7 @@ def at(clock: str, day: int = 0) -> float:
     ],
 )
 def test_a_time_condition_matches_only_inside_its_range(text: str, yes: str, no: str) -> None:
-    test = read_time(text)
+    test = parse_time_condition(text)
     assert [clock for clock in yes.split() if not test(event(at=at(clock)))] == []
     assert [clock for clock in no.split() if test(event(at=at(clock)))] == []
 
@@ -122,9 +122,9 @@ def test_a_time_condition_matches_only_inside_its_range(text: str, yes: str, no:
 @pytest.mark.parametrize(
     "text", ["", "8", "8-", "-8", "24-1", "1-25", "13 pm-1", "8:5-9", "8-9-10", "a-b", "8-9x", "8!-9"]
 )
-def test_invalid_times_are_refused(text: str) -> None:
+def test_parsing_a_malformed_time_range_raises_bad_condition(text: str) -> None:
     with pytest.raises(BadCondition):
-        read_time(text)
+        parse_time_condition(text)
 
 
 @pytest.mark.usefixtures("zone")
@@ -140,19 +140,19 @@ def test_invalid_times_are_refused(text: str) -> None:
         ("weekends sun thu ", [0, 2, 3]),
     ],
 )
-def test_weekdays_are_those_of_the_local_clock(text: str, days: list[int]) -> None:
-    test = read_weekdays(text)
+def test_a_weekday_condition_matches_by_local_time(text: str, days: list[int]) -> None:
+    test = parse_weekday_condition(text)
     for clock in ("0:00", "23:59"):
         assert [day for day in range(7) if test(event(at=at(clock, day)))] == days
 
 
 @pytest.mark.parametrize("text", ["", " ", "!monday", "mond", "mondays", "monday;friday"])
-def test_invalid_weekdays_are_refused(text: str) -> None:
+def test_parsing_a_malformed_weekday_list_raises_bad_condition(text: str) -> None:
     with pytest.raises(BadCondition):
-        read_weekdays(text)
+        parse_weekday_condition(text)
 
 
-def test_the_last_time_element_wins() -> None:
+def test_a_rule_with_several_time_elements_uses_only_the_last() -> None:
     from tests.analysis.lab import AT, child
 
     local = time.localtime(AT)

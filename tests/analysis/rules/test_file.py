@@ -58,7 +58,7 @@ def test_an_invalid_file_structure_is_refused_with_an_error(text: str, fault: st
     assert [str(each)[: len(fault)] for each in report.faults] == [fault]
 
 
-def test_a_valid_file_structure_is_accepted() -> None:
+def test_a_rule_file_with_stray_text_comments_and_mixed_case_tags_loads() -> None:
     assert told("") == []
     text = f"""\xef\xbb\xbf stray <!-- a --> text
     <var name="TEN">10</var>
@@ -124,12 +124,14 @@ def test_all_unknown_variables_are_reported_at_once() -> None:
         ('id="101" level="5" noalert="yes"', 'warning: rule 101: noalert="yes" has no effect; use 0 or 1'),
     ],
 )
-def test_an_invalid_attribute_gives_one_diagnostic(attributes: str, fault: str) -> None:
+def test_an_invalid_rule_attribute_is_reported_exactly_once_with_file_and_line(
+    attributes: str, fault: str
+) -> None:
     lines = told(f"<rule {attributes}><if_sid>100</if_sid>{GOOD}</rule>")
     assert len(lines) == 1 and lines[0].startswith(f"my.xml:1: {fault}"), lines
 
 
-def test_numbers_are_cut_to_their_digits() -> None:
+def test_numeric_rule_attributes_are_truncated_to_their_maximum_digit_count() -> None:
     lab = Lab(
         child(101, "", 'LEVEL="05" timeframe="1234567" ignore="12345678" maxsize="00012" frequency="0002"')
     )
@@ -148,7 +150,7 @@ def test_an_empty_rule_or_one_without_description_is_an_error() -> None:
     assert told('<rule id="101" level="5"><if_sid>100</if_sid><description></description></rule>') == []
 
 
-def test_a_broken_file_is_reported_once() -> None:
+def test_a_malformed_xml_file_gives_one_error_and_no_follow_up_errors_in_dependent_rules() -> None:
     """Rules and decoders of a broken file cause no second fault."""
     broken = BASE.replace("<description>tst</description>", "<description>tst</descr>")
     lines = [str(fault) for fault in faults(child(101, "<decoded_as>tst</decoded_as>"), base=broken)]
@@ -158,7 +160,7 @@ def test_a_broken_file_is_reported_once() -> None:
     assert len(lines) == 1 and lines[0].startswith("decoders.xml:2: error: </decode>")
 
 
-def test_children_of_a_broken_decoder_get_no_extra_diagnostic() -> None:
+def test_children_of_an_invalid_decoder_produce_no_follow_up_errors() -> None:
     decoders = """
 <decoder name="top"><prematch>^\\[</prematch></decoder>
 <decoder name="one"><parent>top</parent><prematch>a</prematch></decoder>
@@ -169,12 +171,12 @@ def test_children_of_a_broken_decoder_get_no_extra_diagnostic() -> None:
     assert len(lines) == 2 and "does not compile" in lines[0] and "'nobody'" in lines[1]
 
 
-def test_diagnostics_have_line_and_column() -> None:
+def test_a_rule_file_error_includes_its_line_and_column_number() -> None:
     text = '<group name="g,">\n  <rule id="101" level="5">\n    <description>a</description> <nonsense />\n  </rule></group>'
     assert [(fault.line, fault.column) for fault in faults(text)] == [(3, 34)]
 
 
-def test_rule_definitions_ignore_blank_lines_and_comments() -> None:
+def test_the_rule_fingerprint_is_unaffected_by_blank_lines_and_comments() -> None:
     def definition(text: str, root: str = "g,") -> bytes:
         return Lab(text, root=root).program.rules[-1].definition
 

@@ -39,7 +39,9 @@ NOT = [100]
         ('<location negate="yes">^x$</location>', "x", NOT),
     ],
 )
-def test_pattern_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
+def test_a_rule_with_a_match_or_regex_condition_fires_only_for_matching_logs(
+    inside: str, log: str, expected: list[int]
+) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
@@ -92,7 +94,9 @@ def test_pattern_options_select_the_expected_rule(inside: str, log: str, expecte
         ),
     ],
 )
-def test_field_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
+def test_a_rule_with_a_field_condition_fires_only_for_logs_with_a_matching_field_value(
+    inside: str, log: str, expected: list[int]
+) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
@@ -104,7 +108,9 @@ def test_field_options_select_the_expected_rule(inside: str, log: str, expected:
         ("<decoded_as>oth</decoded_as><decoded_as>tst</decoded_as>", '{"x":"1"}', IS),
     ],
 )
-def test_decoder_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
+def test_a_rule_with_a_decoder_condition_fires_only_for_logs_of_a_matching_decoder(
+    inside: str, log: str, expected: list[int]
+) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
@@ -115,7 +121,7 @@ def test_maxsize_matches_logs_of_at_least_that_size() -> None:
 
 
 @pytest.mark.parametrize("kind", ["ids", "level", "group", "matched regex"])
-def test_repeated_parent_elements_are_concatenated(kind: str) -> None:
+def test_repeated_if_sid_if_level_and_if_group_elements_are_concatenated(kind: str) -> None:
     inside = {
         "ids": "<if_sid>10</if_sid><if_sid>0</if_sid>",
         "level": "<if_level>0</if_level><if_level>5</if_level><program_name>tst</program_name>",
@@ -127,7 +133,7 @@ def test_repeated_parent_elements_are_concatenated(kind: str) -> None:
     assert lab.ids("ab", "ab") == ([100, 101] if kind == "matched regex" else [101, 101])
 
 
-def test_repeated_level_elements_are_concatenated_as_digits() -> None:
+def test_repeated_if_level_elements_1_and_2_are_read_as_level_12() -> None:
     rules = child(101, "<match>a</match>", 'level="12"') + rule(
         102, "<if_level>1</if_level><if_level>2</if_level>"
     )
@@ -167,12 +173,14 @@ LIST = {"etc/lists/l": b'alice:a\nalice:b\n10.1.:net\n"a:b":"v:1"\n bob:x\n#c:\n
         ('field="location" lookup="not_match_key"', "x", NOT),
     ],
 )
-def test_list_lookups_select_the_expected_rule(attributes: str, log: str, expected: list[int]) -> None:
+def test_a_rule_with_a_cdb_list_condition_fires_only_if_the_lookup_condition_holds(
+    attributes: str, log: str, expected: list[int]
+) -> None:
     rules = child(101, f"<list {attributes}>etc/lists/l</list>")
     assert Lab(rules, lists=LIST).ids(log) == expected
 
 
-def test_only_the_last_two_lists_count() -> None:
+def test_only_the_last_two_list_elements_of_a_rule_are_evaluated() -> None:
     lists = {"a": b"1:", "b": b"2:", "c": b"3:"}
     inside = "".join(f'<list field="{name}">{name}</list>' for name in lists)
     lab = Lab(child(101, inside), lists=lists)
@@ -182,7 +190,7 @@ def test_only_the_last_two_lists_count() -> None:
     ]
 
 
-def test_a_list_is_named_as_it_is_configured() -> None:
+def test_a_list_reference_must_equal_the_configured_name_except_for_a_cdb_suffix() -> None:
     assert Lab(child(101, '<list field="x">l.cdb</list>'), lists={"l": b"1:"}).ids('{"x":"1"}') == [101]
     assert Lab(child(101, '<list field="x"> l</list>'), lists={"l": b"1:"}).ids('{"x":"1"}') == [100]
 
@@ -197,7 +205,7 @@ def test_a_list_is_named_as_it_is_configured() -> None:
     "different_data different_extra_data different_status different_system_name different_srcgeoip "
     "different_dstgeoip same_field different_field not_same_field global_frequency same_agent not_same_agent".split(),
 )
-def test_valid_spellings_of_same_and_different_options_are_accepted(name: str) -> None:
+def test_all_spellings_of_same_x_and_different_x_correlation_options_load_without_errors(name: str) -> None:
     found = [
         line for line in told(rule(101, f"<if_matched_sid>100</if_matched_sid><{name} />")) if "error" in line
     ]
@@ -209,7 +217,7 @@ def test_valid_spellings_of_same_and_different_options_are_accepted(name: str) -
     "SAME_ID Same_url DIFFERENT_SRCIP Not_same_id NOT_SAME_SOURCE_IP different_source_ip not_same_srcip "
     "not_same_dstip same_hostname same_program_name different_URL same_ same_dstuser".split(),
 )
-def test_invalid_spellings_of_options_are_unknown_elements(name: str) -> None:
+def test_a_misspelled_rule_option_is_reported_as_an_unknown_element(name: str) -> None:
     lines = told(rule(101, f"<if_matched_sid>100</if_matched_sid><{name} />"))
     assert any(f"error: rule 101: unknown element <{name}>" in line for line in lines)
 
@@ -296,7 +304,7 @@ def test_invalid_spellings_of_options_are_unknown_elements(name: str) -> None:
         ),
     ],
 )
-def test_an_invalid_option_gives_one_diagnostic(inside: str, fault: str) -> None:
+def test_an_invalid_rule_option_is_reported_exactly_once_with_file_and_line(inside: str, fault: str) -> None:
     lines = told(child(101, inside), lists={"l": b""})
     assert len(lines) == 1 and lines[0].startswith(f"my.xml:1: {fault}"), lines
 
@@ -309,12 +317,12 @@ def test_an_invalid_if_sid_skips_the_rule_with_a_warning(text: str) -> None:
 
 
 @pytest.mark.parametrize("inside", ["<if_level>high</if_level>", "<if_matched_sid>100, 200</if_matched_sid>"])
-def test_an_invalid_number_skips_the_rule(inside: str) -> None:
+def test_a_rule_with_an_invalid_number_in_an_option_is_skipped_with_a_warning(inside: str) -> None:
     lines = told(rule(101, inside))
     assert len(lines) == 1 and "the rule is left out" in lines[0]
 
 
-def test_a_rule_that_is_left_out_is_checked_no_further() -> None:
+def test_a_skipped_rule_and_its_children_produce_only_one_warning() -> None:
     """The rules below it are left out too, with a single warning."""
     rules = '<rule id="101" level="3"><if_sid>x</if_sid></rule>' + child(102, "", parent="101")
     assert [line.partition(";")[0] for line in told(rules)] == [
@@ -382,7 +390,7 @@ def test_mitre_elements_are_parsed_and_invalid_ones_warn(
         (2, "no_counter no_log", (False, False, False)),
     ],
 )
-def test_options_set_the_log_mail_and_counter_flags(
+def test_the_options_element_controls_whether_a_rule_is_logged_mailed_and_shows_firedtimes(
     level: int, options: str, expected: tuple[bool, bool, bool]
 ) -> None:
     inside = "".join(f"<options>{word}</options>" for word in options.split())
@@ -390,7 +398,7 @@ def test_options_set_the_log_mail_and_counter_flags(
     assert info is not None and (info.is_logged, info.is_mailed, info.shows_counter) == expected
 
 
-def test_output_options_are_stored_in_the_rule_info() -> None:
+def test_no_full_log_no_ar_cve_and_info_elements_are_stored_in_the_rule_metadata() -> None:
     inside = "<options>no_full_log</options><options>no_ar</options><cve>C-</cve><cve>1</cve><info>a</info>"
     inside += '<info type="link">b</info>'
     info = Lab(child(101, inside)).analyze("a").rule
@@ -398,7 +406,7 @@ def test_output_options_are_stored_in_the_rule_info() -> None:
     assert (info.cve, info.info) == (b"C-1", b"ab")
 
 
-def test_alert_and_mail_thresholds_are_fixed_at_load_time() -> None:
+def test_a_rule_between_email_alert_level_and_log_alert_level_sends_mail_but_logs_no_alert() -> None:
     lab = Lab(
         child(101, "", 'level="7"'),
         is_log_test=False,
@@ -408,7 +416,7 @@ def test_alert_and_mail_thresholds_are_fixed_at_load_time() -> None:
     assert (verdict.is_alert, verdict.is_mailed, verdict.is_recorded) == (False, True, True)
 
 
-def test_groups_are_concatenated_without_a_separator() -> None:
+def test_multiple_group_elements_of_a_rule_are_concatenated_without_a_separator() -> None:
     lab = Lab(child(101, "<group>a,b</group><group>c,\n</group>"), root="x,\n")
     info = lab.analyze("a").rule
     assert info is not None and info.groups == b"x,a,bc,"
@@ -416,7 +424,7 @@ def test_groups_are_concatenated_without_a_separator() -> None:
     assert plain is not None and plain.groups == b"x,\n"
 
 
-def test_each_description_element_loses_one_newline() -> None:
+def test_only_the_first_newline_of_each_description_element_is_replaced_by_a_space() -> None:
     text = "<description>line1\n line2\n line3</description><description>\nmore</description>"
     lab = Lab(f'<rule id="101" level="5"><if_sid>100</if_sid>{text}</rule>')
     assert lab.analyze("a").description == b"line1  line2\n line3 more"

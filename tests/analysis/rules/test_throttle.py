@@ -26,7 +26,7 @@ def alerts(lab: Lab, *logs: str, agent: str = "") -> list[bool]:
     return [lab.analyze(each, agent=agent).is_alert for each in logs]
 
 
-def test_a_long_series_alerts_with_its_count_and_stays_recorded() -> None:
+def test_throttled_events_are_all_recorded_and_the_1000th_alerts_with_its_count() -> None:
     lab = Lab(RULES, is_log_test=False)
     verdicts = [lab.analyze(log()) for _ in range(1_100)]
     assert [each.event.by_name.get(COUNT_FIELD) for each in verdicts if each.is_alert] == [
@@ -36,7 +36,7 @@ def test_a_long_series_alerts_with_its_count_and_stays_recorded() -> None:
     assert all(each.is_recorded for each in verdicts)
 
 
-def test_a_series_that_goes_on_keeps_its_level_and_count() -> None:
+def test_throttle_remembers_highest_alert_level_and_event_count_while_events_keep_arriving() -> None:
     lab = Lab(RULES)
     verdicts = []
     for action in ["guess", "worse"] * 5 + ["guess"] * 6:
@@ -46,7 +46,7 @@ def test_a_series_that_goes_on_keeps_its_level_and_count() -> None:
     assert shown == [(0, None), (1, b"2"), (7, b"8"), (15, None)]
 
 
-def test_a_joining_rule_yields_to_a_series_but_never_hides_it() -> None:
+def test_a_rule_that_joins_a_named_throttle_is_suppressed_by_it_but_never_activates_it() -> None:
     assert alerts(Lab(RULES), log("probe"), log("probe"), log()) == [True, False, True]
     lab = Lab(RULES)
     assert alerts(lab, log(), log("probe"), log("crash"), log("probe", "b")) == [True, False, True, True]
@@ -54,45 +54,47 @@ def test_a_joining_rule_yields_to_a_series_but_never_hides_it() -> None:
     assert alerts(lab, log("probe")) == [True]
 
 
-def test_a_second_field_stands_in_for_a_missing_one() -> None:
+def test_the_throttle_key_falls_back_to_the_second_field_if_the_first_is_missing() -> None:
     lab = Lab(child(101, '<action>guess</action><throttle timeframe="60">srcip | action</throttle>'))
     logs = log(address=""), log(address="guess")
     assert alerts(lab, *logs, *logs) == [True, True, False, False]
 
 
-def test_a_higher_level_alerts_once() -> None:
+def test_a_higher_level_event_bypasses_an_active_throttle_once() -> None:
     assert alerts(Lab(RULES), log(), log("worse"), log("worse"), log()) == [True, True, False, False]
 
 
-def test_one_address_or_agent_never_hides_another() -> None:
+def test_alerts_are_throttled_separately_per_source_ip_and_agent() -> None:
     lab = Lab(RULES)
     assert alerts(lab, log(), log(address="b")) + alerts(lab, log(), agent="001") == [True] * 3
 
 
 @pytest.mark.parametrize("address", ["", "a" * 2_000], ids=["empty", "long"])
-def test_events_without_a_usable_value_always_alert(address: str) -> None:
+def test_events_with_an_empty_or_oversized_throttle_key_are_never_throttled(address: str) -> None:
     assert alerts(Lab(RULES), *[log(address=address)] * 2) == [True, True]
 
 
-def test_an_optional_field_separates_series_and_may_be_absent() -> None:
+def test_events_that_lack_an_optional_throttle_key_field_are_throttled_together() -> None:
     lab = Lab(child(101, '<action>guess</action><throttle timeframe="60">srcip?</throttle>'))
     logs = [log(address=address) for address in ("", "a", "a" * 2_000)]
     assert alerts(lab, *logs, *logs) == [True, True, True, False, False, True]
 
 
 @pytest.mark.parametrize(("seconds", "is_alert"), [(59, False), (60, True), (-60, True)])
-def test_a_series_ends_with_its_time_or_a_clock_that_goes_back(seconds: int, is_alert: bool) -> None:
+def test_throttling_ends_after_the_timeframe_or_when_the_clock_jumps_back(
+    seconds: int, is_alert: bool
+) -> None:
     lab = Lab(RULES)
     lab.analyze(log())
     lab.wait(seconds)
     assert alerts(lab, log()) == [is_alert]
 
 
-def test_a_rule_that_opens_no_series_only_joins_one() -> None:
+def test_a_rule_that_cannot_activate_its_throttle_is_suppressed_only_after_another_rule_does() -> None:
     assert alerts(Lab(RULES), log("side"), log("side"), log(), log("side")) == [True, True, True, False]
 
 
-def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
+def test_throttle_state_survives_a_reload_but_is_evicted_when_memory_is_full() -> None:
     lab = Lab(RULES)
     lab.analyze(log())
     lab.analyzer.state = transfer_state(lab.analyzer.state, lab.program, lab.program, 2_000)
@@ -109,6 +111,6 @@ def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
         'timeframe="9" series="a" joins="a"',
     ],
 )
-def test_wrong_attributes_are_errors(attributes: str) -> None:
+def test_invalid_throttle_attributes_are_reported_with_file_and_line(attributes: str) -> None:
     (fault,) = told(child(101, f"<throttle {attributes}>srcip</throttle>"))
     assert "my.xml:1" in fault and "of <throttle>" in fault

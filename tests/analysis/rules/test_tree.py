@@ -42,14 +42,14 @@ def test_siblings_are_sorted_by_level_with_level_zero_first() -> None:
     assert tried(Lab(rules), 100) == [104, 105, 106, 102, 103, 101, 108, 107, 109]
 
 
-def test_an_inaccurate_rule_comes_last_and_keeps_its_level() -> None:
+def test_a_rule_with_accuracy_0_is_evaluated_last_and_keeps_its_level() -> None:
     lab = Lab(child(101, "", 'level="12" accuracy="0"') + child(102, "<match>b</match>", 'level="3"'))
     assert lab.ids("b", "a") == [102, 101]
     assert lab.analyze("a").level == 12
     assert Lab(child(101, "", 'level="0" accuracy="0"')).analyze("a").level == 99
 
 
-def test_the_specification_example_matches_the_expected_rules() -> None:
+def test_a_matching_level_0_rule_suppresses_the_alerts_of_its_siblings() -> None:
     """docs/protocol/rules.md 4: level 0 silences its siblings."""
     rules = (
         child(101, "<match>zzz</match>", 'level="9"')
@@ -61,7 +61,7 @@ def test_the_specification_example_matches_the_expected_rules() -> None:
     assert not lab.analyze("u=bob").is_alert
 
 
-def test_noalert_rules_fall_through_to_their_siblings() -> None:
+def test_evaluation_continues_with_sibling_rules_if_no_child_of_a_noalert_rule_matches() -> None:
     rules = (
         child(101, "", 'level="9" noalert="1"')
         + child(102, "", 'level="3"')
@@ -123,14 +123,14 @@ def test_if_group_attaches_a_rule_to_earlier_rules_of_that_group() -> None:
     assert places(Lab(later), 101) == []
 
 
-def test_if_level_attaches_a_rule_to_parents_by_level() -> None:
+def test_if_level_attaches_a_rule_under_all_rules_of_at_least_that_level() -> None:
     lab = Lab(rule(101, "<if_level>5</if_level>"))
     assert sorted(places(lab, 101)) == [[1], [1, 100], [1, 200]]  # level 0 counts as 99
     inaccurate = child(102, "", 'level="9" accuracy="0"') + rule(101, "<if_level>6</if_level>")
     assert places(Lab(inaccurate), 101) == [[1]]
 
 
-def test_the_counted_rule_may_differ_from_the_parent() -> None:
+def test_if_matched_group_selects_the_parent_rules_when_if_matched_sid_is_also_set() -> None:
     both = rule(
         101,
         "<if_matched_sid>100</if_matched_sid><if_matched_group>g,</if_matched_group>",
@@ -141,14 +141,14 @@ def test_the_counted_rule_may_differ_from_the_parent() -> None:
     assert lab.ids("a", "a", "a") == [100, 100, 101]
 
 
-def test_a_child_is_attached_at_every_position_found_for_its_parent() -> None:
+def test_a_child_rule_is_attached_under_each_tree_position_of_its_parent() -> None:
     two = child(101, "", parent="100,200") + child(102, "", parent="101")
     assert sorted(places(Lab(two), 102)) == [[1, 100, 101], [1, 200, 101]]
     twice = child(101, "", parent="100, 100") + child(102, "", parent="101")
     assert (len(places(Lab(twice), 101)), len(places(Lab(twice), 102))) == (2, 1)
 
 
-def test_the_parent_search_stops_at_the_first_matching_sibling() -> None:
+def test_parent_rule_lookup_stops_at_the_first_match_and_skips_the_subtrees_of_later_siblings() -> None:
     """Rule 101 is a sibling of 103 and also its child. The search stops at the sibling, so the child is not found."""
     rules = (
         child(103, "<match>c</match>", 'level="3"')
@@ -183,7 +183,7 @@ def over(number: int, inside: str, attributes: str = 'level="5"') -> str:
     return rule(number, inside, attributes + ' overwrite="yes"')
 
 
-def test_overwriting_keeps_only_the_position_in_the_tree() -> None:
+def test_an_overwrite_replaces_the_rule_content_but_keeps_its_tree_position() -> None:
     rules = (
         child(101, "", 'level="3"')
         + child(102, "<match>b</match>", 'level="7"')
@@ -203,14 +203,14 @@ def test_overwriting_keeps_only_the_position_in_the_tree() -> None:
     )
 
 
-def test_an_overwritten_level_counts_for_siblings_that_come_later() -> None:
+def test_an_overwritten_rule_is_ordered_by_its_new_level_among_siblings_loaded_later() -> None:
     rules = child(101, "", 'level="3"') + over(101, "", 'level="12"') + child(102, "", 'level="7"')
     assert tried(Lab(rules), 100) == [101, 102]
     lower = child(101, "", 'level="9"') + over(101, "", 'level="3"') + child(102, "", 'level="7"')
     assert tried(Lab(lower), 100) == [102, 101]
 
 
-def test_overwriting_can_add_change_or_remove_correlation() -> None:
+def test_overwriting_a_rule_updates_its_frequency_settings_as_in_wazuh() -> None:
     sid = "<if_matched_sid>100</if_matched_sid>"
     simple = child(101, "<match>x</match>") + over(101, sid, 'level="9" frequency="5"')
     lab = Lab(simple)
@@ -229,13 +229,13 @@ def test_overwriting_can_add_change_or_remove_correlation() -> None:
     assert "if_matched_sid cannot be overwritten" in told(sids)[0]
 
 
-def test_a_changed_group_is_counted_as_before() -> None:
+def test_if_matched_group_still_counts_a_rule_after_an_overwrite_changes_its_group() -> None:
     by_group = rule(102, "<if_matched_group>au</if_matched_group>", 'level="9" frequency="3"')
     rules = child(101, "<group>au,</group>") + by_group + over(101, "<group>zz,</group>")
     assert Lab(rules, root="x,").ids("a", "a", "a") == [101, 101, 102]
 
 
-def test_overwriting_a_root_adds_another() -> None:
+def test_overwriting_a_root_rule_adds_a_second_root_instead_of_replacing_it() -> None:
     root = '<rule id="5" level="3"><match>u=</match><description>five</description></rule>'
     rules = root + over(5, "<match>never</match>", 'level="3"')
     base = BASE.replace(
@@ -246,7 +246,7 @@ def test_overwriting_a_root_adds_another() -> None:
     assert lab.ids("u=") == [5]
 
 
-def test_roots_take_no_parents() -> None:
+def test_a_rule_with_a_root_rule_id_ignores_if_sid_and_becomes_a_root() -> None:
     lab = Lab(rule(7, "<if_sid>100</if_sid>", 'level="12"'))
     assert [node.rule.info.id for node in lab.program.roots] == [1, 7]
     assert lab.ids("a") == [100]

@@ -9,7 +9,7 @@ from tests.api.test_nodes import failed, on_node
 from tests.support.api.node import ApiNode
 
 
-def test_every_upgrade_request_fails_with_a_reason(tmp_path: Path) -> None:
+def test_every_agent_upgrade_request_fails_with_an_error_code_for_each_agent(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         furnish(node)
         answer = await node.call("PUT", "/agents/upgrade", {"agents_list": "000,001,009,999"})

@@ -12,16 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from garrison.api.agents.index import AgentIndex, IndexRows, agent_index_of, updated_index
+from garrison.api.agents.index import AgentIndex, AgentRowTable, build_agent_index, build_updated_agent_index
 from garrison.api.agents.items import (
     FIELDS,
     SHAPE,
     AgentRow,
-    agent_object,
+    build_agent_json,
+    build_manager_row,
     count_group_members,
-    date_test,
     field_getter,
-    manager_row,
+    make_date_search_predicate,
     read_agent_field,
 )
 from garrison.api.http.formats import format_timestamp
@@ -73,21 +73,21 @@ def numbered(pairs: Pairs) -> tuple[list[Agent], dict[str, AgentStatus]]:
     return agents, {agent.id: structs.replace(status, id=agent.id) for agent, (_, status) in told if status}
 
 
-def rows_over(index: AgentIndex, statuses: dict[str, AgentStatus]) -> IndexRows:
-    return IndexRows(index, range(len(index.agents)), statuses.get, lambda node: f"host-of-{node}")
+def rows_over(index: AgentIndex, statuses: dict[str, AgentStatus]) -> AgentRowTable:
+    return AgentRowTable(index, range(len(index.agents)), statuses.get, lambda node: f"host-of-{node}")
 
 
-def as_rows(pairs: Pairs) -> IndexRows:
+def as_rows(pairs: Pairs) -> AgentRowTable:
     agents, statuses = numbered(pairs)
-    return rows_over(agent_index_of(MANAGER, agents, statuses.get), statuses)
+    return rows_over(build_agent_index(MANAGER, agents, statuses.get), statuses)
 
 
-MANAGER = manager_row("gate", "n1")
+MANAGER = build_manager_row("gate", "n1")
 PAIRS = st.lists(st.tuples(AGENTS, STATUSES), max_size=8)
 ROWS = PAIRS.map(as_rows)
 
 
-def ids(rows: IndexRows, **options: Any) -> list[str]:
+def ids(rows: AgentRowTable, **options: Any) -> list[str]:
     """The ids in the list, which must equal those of a plain list of the same rows."""
     found = build_list_page(rows, ListOptions(**options), SHAPE, AT)
     assert found == build_list_page(list(rows), ListOptions(**options), SHAPE, AT)
@@ -96,7 +96,7 @@ def ids(rows: IndexRows, **options: Any) -> list[str]:
 
 def plain_texts(row: AgentRow, wanted: str) -> list[str]:
     """The text of every field that a search for `wanted` reads."""
-    shown = agent_object(row)
+    shown = build_agent_json(row)
     is_dated = "-" in wanted or ":" in wanted
     kinds = FIELDS.items()
     values = [
@@ -113,14 +113,16 @@ def plain_texts(row: AgentRow, wanted: str) -> list[str]:
     ROWS,
     st.sampled_from(["web", "WEB", "9", "4.9", "host-of-n1", "synced", "2026-", "t0", "+00:00", "unknown"]),
 )
-def test_a_search_finds_agents_that_show_the_text(rows: IndexRows, wanted: str) -> None:
+def test_search_returns_agents_with_a_field_containing_the_text(rows: AgentRowTable, wanted: str) -> None:
     found = [row.agent.id for row in rows if any(wanted.lower() in text for text in plain_texts(row, wanted))]
     assert ids(rows, search=wanted) == found
     assert ids(rows, search=f"-{wanted}") == [row.agent.id for row in rows if row.agent.id not in found]
 
 
 @given(ROWS, st.sampled_from(sorted(FIELDS)), st.booleans())
-def test_a_sorted_list_has_all_agents_in_order(rows: IndexRows, name: str, is_down: bool) -> None:
+def test_sorting_by_any_field_returns_every_agent_in_the_requested_order(
+    rows: AgentRowTable, name: str, is_down: bool
+) -> None:
     found = ids(rows, sort=f"{'-' if is_down else '+'}{name}")
     assert sorted(found) == [row.agent.id for row in rows]
     by_id = {row.agent.id: row for row in rows}
@@ -132,21 +134,23 @@ def test_a_sorted_list_has_all_agents_in_order(rows: IndexRows, name: str, is_do
 
 
 @given(ROWS, st.sampled_from(["=", "!=", "<", ">"]), st.sampled_from(["0", "000", "3", "004", "99", "x"]))
-def test_an_id_comparison_selects_the_same_agents_as_a_plain_filter(
-    rows: IndexRows, op: str, value: str
+def test_an_indexed_agent_id_comparison_returns_the_same_agents_as_a_full_scan(
+    rows: AgentRowTable, op: str, value: str
 ) -> None:
-    node = list_filter.parse(f"id{op}{value}", DATABASE_LIST)
-    test = make_item_predicate(node, list_filter.make_clause_compiler(FIELDS, DATABASE_LIST, AT), SHAPE.get)
+    node = list_filter.parse_q_parameter(f"id{op}{value}", DATABASE_LIST)
+    test = make_item_predicate(
+        node, list_filter.make_clause_compiler(FIELDS, DATABASE_LIST, AT), SHAPE.get_field_reader
+    )
     assert ids(rows, q=f"id{op}{value}") == [row.agent.id for row in rows if test(row)]
 
 
 @given(ROWS, st.sampled_from(["status=active", "group=web", "group!=web", "version=null", "lastKeepAlive>1d",
                               "name~WEB", "os.name!=web", "version>4.9", "status=active,name=web"]))  # fmt: skip
-def test_a_query_clause_selects_the_same_agents_as_a_plain_filter(rows: IndexRows, text: str) -> None:
+def test_an_indexed_query_returns_the_same_agents_as_a_full_scan(rows: AgentRowTable, text: str) -> None:
     test = make_item_predicate(
-        list_filter.parse(text, DATABASE_LIST),
+        list_filter.parse_q_parameter(text, DATABASE_LIST),
         list_filter.make_clause_compiler(FIELDS, DATABASE_LIST, AT),
-        SHAPE.get,
+        SHAPE.get_field_reader,
     )
     assert ids(rows, q=text) == [row.agent.id for row in rows if test(row)]
 
@@ -157,20 +161,24 @@ def test_a_query_clause_selects_the_same_agents_as_a_plain_filter(rows: IndexRow
     st.integers(0, 25),
     st.text("0123456789-:t+", min_size=1, max_size=4),
 )
-def test_a_date_search_matches_the_formatted_date(at: int, begin: int, end: int, other: str) -> None:
+def test_a_search_text_matches_a_date_field_only_if_it_occurs_in_the_formatted_timestamp(
+    at: int, begin: int, end: int, other: str
+) -> None:
     text = (format_timestamp(at) or "").lower()
     for wanted in (text[begin:end], other):
         if wanted:
-            assert date_test(wanted)(at) is (wanted in text)
+            assert make_date_search_predicate(wanted)(at) is (wanted in text)
 
 
 @given(ROWS, st.lists(st.sampled_from(sorted(FIELDS)), min_size=1, max_size=3, unique=True))
-def test_a_tally_counts_every_agent_once(rows: IndexRows, names: list[str]) -> None:
+def test_counting_agents_by_field_values_counts_every_agent_once(
+    rows: AgentRowTable, names: list[str]
+) -> None:
     plain = Counter(tuple(field_getter(name)(row) for name in names) for row in rows)
-    assert rows.tally(names) == plain
+    assert rows.count_by_values(names) == plain
 
 
-def test_members_are_counted_in_each_group() -> None:
+def test_agent_in_several_groups_is_counted_in_each_group() -> None:
     assert count_group_members({(("web", "mail"),): 2, (("web",),): 1, (None,): 5}) == {"mail": 2, "web": 3}
 
 
@@ -178,15 +186,15 @@ def test_members_are_counted_in_each_group() -> None:
     PAIRS,
     st.lists(st.tuples(st.integers(1, 12), st.one_of(st.none(), st.tuples(AGENTS, STATUSES))), max_size=6),
 )
-def test_an_updated_index_equals_a_new_one(
+def test_incrementally_updated_index_equals_a_rebuilt_index(
     pairs: Pairs, changes: list[tuple[int, tuple[Agent, AgentStatus | None] | None]]
 ) -> None:
     """Agents are added, changed, connected and removed after lists were sorted."""
     agents, statuses = numbered(pairs)
     table = {agent.id: agent for agent in agents}
-    index = agent_index_of(MANAGER, agents, statuses.get)
+    index = build_agent_index(MANAGER, agents, statuses.get)
     for number, change in changes:
-        rows_over(index, statuses).by("name", is_down=False)
+        rows_over(index, statuses).sort_by_field("name", is_descending=False)
         identity = f"{number:03}"
         statuses.pop(identity, None)
         if change is None:
@@ -197,17 +205,19 @@ def test_an_updated_index_equals_a_new_one(
                 table[identity] = replace(agent, id=identity)
             if status is not None:
                 statuses[identity] = structs.replace(status, id=identity)
-        index = updated_index(index, [identity], table.get, statuses.get)
-    new = agent_index_of(MANAGER, table.values(), statuses.get)
+        index = build_updated_agent_index(index, [identity], table.get, statuses.get)
+    new = build_agent_index(MANAGER, table.values(), statuses.get)
     assert (index.agents, index.texts) == (new.agents, new.texts)
     for name in FIELDS:
         mine, other = rows_over(index, statuses), rows_over(new, statuses)
-        assert list(mine.values(name)) == list(other.values(name))
-        assert list(mine.by(name, is_down=True)) == list(other.by(name, is_down=True))
+        assert list(mine.iter_field_values(name)) == list(other.iter_field_values(name))
+        assert list(mine.sort_by_field(name, is_descending=True)) == list(
+            other.sort_by_field(name, is_descending=True)
+        )
 
 
 @pytest.mark.parametrize("name", sorted(FIELDS))
-def test_an_agent_that_never_connected_has_few_fields(name: str) -> None:
+def test_never_connected_agent_has_only_registration_and_default_status_fields(name: str) -> None:
     _, row = as_rows([(Agent(id="x", name="new", ip="any", key="k"), None)])
     known = {"id": "001", "name": "new", "ip": "any", "registerIP": "any", "status": "never_connected",
              "status_code": 0, "node_name": "unknown", "group_config_status": "not synced"}  # fmt: skip

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from garrison.agent.requests import AgentState, AgentView, CollectorStatistics, FileCount
-from garrison.agent.requests import answer_request as answer_of_agent
-from garrison.api.agents.statistics import MAX_PAGES, CollectorPages, agent_item
+from garrison.agent.requests import build_response_to_manager_request as answer_of_agent
+from garrison.api.agents.statistics import MAX_PAGES, CollectorPages, parse_agent_state
 from garrison.api.http.errors import ApiError
 from garrison.config.model import AgentConfig
 from tests.api.lab import furnish
@@ -50,8 +50,8 @@ def page(names: tuple[str, ...], **more: bool) -> str:
     return json.dumps({**json.loads(collected(*names)), **more})
 
 
-def test_a_recorded_agent_state_becomes_an_api_item() -> None:
-    assert agent_item(recorded()["agent getstate"]) == {
+def test_wazuh_agent_getstate_response_is_converted_to_an_api_item() -> None:
+    assert parse_agent_state(recorded()["agent getstate"]) == {
         "status": "connected",
         "last_keepalive": "2026-11-25T04:30:52Z",
         "last_ack": "2026-11-25T04:30:53Z",
@@ -62,32 +62,32 @@ def test_a_recorded_agent_state_becomes_an_api_item() -> None:
     }
 
 
-def test_a_collector_without_statistics_gives_error_1117() -> None:
+def test_a_logcollector_response_without_statistics_raises_error_1117() -> None:
     with pytest.raises(ApiError, match="Statistics unavailable") as error:
-        CollectorPages().receive(recorded()["logcollector getstate"])
+        CollectorPages().add_page(recorded()["logcollector getstate"])
     assert error.value.code == 1117
 
 
-def test_pages_are_joined_and_start_again_when_the_numbers_changed() -> None:
+def test_logcollector_stats_pages_are_merged_and_paging_restarts_if_stats_change() -> None:
     pages = CollectorPages()
-    assert pages.question == "getstate"
-    pages.receive(page(("/old",), remaining=True, json_updated=True))
-    assert pages.question == "getstate"
-    pages.receive(page(("/a",), remaining=True))
-    assert pages.question == "getstate next"
-    pages.receive(page(("/b",)))
-    assert pages.question is None
+    assert pages.next_request == "getstate"
+    pages.add_page(page(("/old",), remaining=True, json_updated=True))
+    assert pages.next_request == "getstate"
+    pages.add_page(page(("/a",), remaining=True))
+    assert pages.next_request == "getstate next"
+    pages.add_page(page(("/b",)))
+    assert pages.next_request is None
     for span in ("global", "interval"):
         assert [file["location"] for file in pages.item[span]["files"]] == ["/a", "/b"]
         assert pages.item[span]["start"] == "2026-11-25T04:00:00Z"
 
 
-def test_an_agent_that_never_ends_its_pages_gives_an_error() -> None:
+def test_logcollector_stats_with_more_than_64_pages_raise_an_error() -> None:
     pages = CollectorPages()
     for _ in range(MAX_PAGES - 1):
-        pages.receive(page(("/a",), remaining=True))
+        pages.add_page(page(("/a",), remaining=True))
     with pytest.raises(ApiError, match="more than 64 pages"):
-        pages.receive(page(("/a",), remaining=True))
+        pages.add_page(page(("/a",), remaining=True))
 
 
 @pytest.mark.parametrize(
@@ -102,16 +102,16 @@ def test_an_agent_that_never_ends_its_pages_gives_an_error() -> None:
         '{"data":{"global":{"files":[1]}}}',
     ],
 )
-def test_an_answer_without_statistics_is_an_error_with_a_number(text: str) -> None:
+def test_agent_response_without_statistics_raises_error_1117_or_1118(text: str) -> None:
     with pytest.raises(ApiError) as error:
-        agent_item(text)
+        parse_agent_state(text)
     assert error.value.code in (1117, 1118)
     if "global" in text or not text.startswith('{"data":{'):
         with pytest.raises(ApiError):
-            CollectorPages().receive(text)
+            CollectorPages().add_page(text)
 
 
-def test_the_operation_returns_the_answers_of_stock_agents(tmp_path: Path) -> None:
+def test_stats_endpoint_returns_the_statistics_reported_by_wazuh_agents(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)

@@ -10,10 +10,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from garrison.api.backend.trust_client import enrollment_trust, find_refusal_reason
+from garrison.api.backend.trust_client import (
+    find_certificate_rejection_reason,
+    inspect_enrollment_certificate,
+)
 from garrison.config.model import AuthConfig
 from garrison.core.rpc import to_json_values
-from garrison.enrollment.tls_store import ensure_certificate, make_certificate
+from garrison.enrollment.tls_store import ensure_certificate, make_self_signed_certificate
 
 NOW = datetime.now(UTC)
 
@@ -21,42 +24,48 @@ NOW = datetime.now(UTC)
 def test_a_generated_certificate_contains_the_names_of_its_node(tmp_path: Path) -> None:
     names = ("192.0.2.1", "mgr-a", "mgr-a", "not a name", "")
     pair = ensure_certificate(tmp_path, AuthConfig(), NOW, names)
-    found = to_json_values(enrollment_trust(*pair, ["192.0.2.1", "MGR-A", "192.0.2.2", "siem.example.org"]))
+    found = to_json_values(
+        inspect_enrollment_certificate(*pair, ["192.0.2.1", "MGR-A", "192.0.2.2", "siem.example.org"])
+    )
     assert found == {"trusted": pair[0].read_text(), "named": ["192.0.2.1", "MGR-A"], "fault": ""}
 
 
-def test_certificates_of_several_nodes_work_in_one_file(tmp_path: Path) -> None:
+def test_each_node_certificate_verifies_against_a_bundle_of_all_node_certificates(tmp_path: Path) -> None:
     """All certificates have the same subject, so the key identifiers tell them apart."""
     pairs = [ensure_certificate(tmp_path / name, AuthConfig(), NOW) for name in ("a", "b", "c")]
     texts = [certificate.read_text() for certificate, _ in pairs]
-    assert [find_refusal_reason(*pair, "".join(texts)) for pair in pairs] == ["", "", ""]
-    assert find_refusal_reason(*pairs[0], "".join(texts[1:])) == "authority"
+    assert [find_certificate_rejection_reason(*pair, "".join(texts)) for pair in pairs] == ["", "", ""]
+    assert find_certificate_rejection_reason(*pairs[0], "".join(texts[1:])) == "authority"
 
 
-def test_a_ca_signed_certificate_needs_the_ca_certificate(tmp_path: Path) -> None:
-    authority, authority_key = make_certificate(NOW)
+def test_a_ca_signed_enrollment_certificate_verifies_only_if_the_ca_certificate_is_included(
+    tmp_path: Path,
+) -> None:
+    authority, authority_key = make_self_signed_certificate(NOW)
     certificate, key = tmp_path / "cert", tmp_path / "key"
     issued, key_pem = issue(authority, authority_key, "siem.example.org")
     certificate.write_bytes(issued)
     key.write_bytes(key_pem)
-    assert to_json_values(enrollment_trust(certificate, key, ["siem.example.org"])) == {
+    assert to_json_values(inspect_enrollment_certificate(certificate, key, ["siem.example.org"])) == {
         "trusted": "",
         "named": ["siem.example.org"],
         "fault": "authority",
     }
     certificate.write_bytes(issued + authority)
-    found = to_json_values(enrollment_trust(certificate, key, ["siem.example.org", "192.0.2.1"]))
+    found = to_json_values(
+        inspect_enrollment_certificate(certificate, key, ["siem.example.org", "192.0.2.1"])
+    )
     assert found == {"trusted": authority.decode(), "named": ["siem.example.org"], "fault": ""}
-    certificate.write_bytes(issued + make_certificate(NOW)[0])
-    assert enrollment_trust(certificate, key, []).fault == "authority"
+    certificate.write_bytes(issued + make_self_signed_certificate(NOW)[0])
+    assert inspect_enrollment_certificate(certificate, key, []).fault == "authority"
 
 
 def test_an_expired_or_missing_certificate_is_reported(tmp_path: Path) -> None:
     pair = ensure_certificate(tmp_path, AuthConfig(), NOW - timedelta(days=400))
-    assert enrollment_trust(*pair, []).fault == "expired"
+    assert inspect_enrollment_certificate(*pair, []).fault == "expired"
     pair[1].write_text("no key")
-    assert enrollment_trust(*pair, []).fault == "silent"
-    assert enrollment_trust(tmp_path / "none", pair[1], []).fault == "silent"
+    assert inspect_enrollment_certificate(*pair, []).fault == "silent"
+    assert inspect_enrollment_certificate(tmp_path / "none", pair[1], []).fault == "silent"
 
 
 def issue(authority: bytes, authority_key: bytes, name: str) -> tuple[bytes, bytes]:

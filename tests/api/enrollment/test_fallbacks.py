@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.api.enrollment.fallbacks import fallback_addresses, on_other_ports
+from garrison.api.enrollment.fallbacks import fallback_addresses, list_nodes_on_other_ports
 from garrison.coordination.identity.node_info import NodeInfo
 
 
@@ -38,23 +38,23 @@ NODES = [
         ("2001:0db8:0::6", ("Two.Example.org", "192.0.2.2", "192.0.2.1")),
     ],
 )
-def test_fallbacks_list_every_other_node_once_with_the_master_last(
+def test_agent_fallback_addresses_list_every_other_node_once_with_the_master_last(
     first: str, others: tuple[str, ...]
 ) -> None:
     assert fallback_addresses(NODES, first, 1514) == others
 
 
-def test_nodes_on_another_port_are_reported() -> None:
+def test_nodes_with_another_agent_port_are_excluded_from_fallbacks_and_reported() -> None:
     assert fallback_addresses(NODES, "x", 2514) == ("192.0.2.3",)
-    assert on_other_ports(NODES, 1514) == ["elsewhere"]
+    assert list_nodes_on_other_ports(NODES, 1514) == ["elsewhere"]
 
 
 @pytest.mark.parametrize(
     "address", ["a,b", "a b", "fe80::1%eth0", "$(id)", "'", "</address>", "", "192.0.2.300"]
 )
-def test_an_invalid_address_of_a_node_is_left_out(address: str) -> None:
+def test_a_node_with_an_invalid_address_is_omitted_from_the_agent_fallback_addresses(address: str) -> None:
     assert fallback_addresses([node("odd", address), node("one", "192.0.2.2")], "x", 1514) == ("192.0.2.2",)
 
 
-def test_two_nodes_with_one_address_give_one_fallback() -> None:
+def test_an_address_shared_by_two_nodes_appears_once_in_the_agent_fallback_addresses() -> None:
     assert fallback_addresses([node("a", "192.0.2.2"), node("b", "192.0.2.2")], "x", 1514) == ("192.0.2.2",)

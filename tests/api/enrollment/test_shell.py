@@ -14,8 +14,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.api.enrollment.shell import format_msi_properties, quote_posix, quote_powershell
-from garrison.api.enrollment.steps import OWN_HOME, EnrollmentOptions, build_steps, port_test
-from garrison.config.parse import parse_agent
+from garrison.api.enrollment.steps import (
+    GARRISON_AGENT_HOME,
+    EnrollmentOptions,
+    build_agent_setup_commands,
+    build_port_test_command,
+)
+from garrison.config.parse import parse_agent_config
 
 HOSTILE = "a'b\"c $(id) `id` ; rm -rf / & | > x \\ \n * ~ \u2019; calc \u201b %PATH% ${x} !!"
 TEXTS = st.text(st.characters(blacklist_characters="\0", blacklist_categories=["Cs"]), max_size=40)
@@ -38,7 +43,7 @@ def powershell_text(text: str) -> str:
     return re.sub(f"({quote})\\1", r"\1", found[1])
 
 
-def test_a_real_shell_takes_each_value_as_one_word() -> None:
+def test_real_shell_parses_each_quoted_value_as_one_argument() -> None:
     assert words_of(f"{quote_posix(HOSTILE)} {quote_posix('')} {quote_posix('-x')}") == [HOSTILE, "", "-x"]
 
 
@@ -49,11 +54,11 @@ def test_any_value_survives_posix_and_powershell_quoting(values: list[str]) -> N
     assert [powershell_text(quote_powershell(value)) for value in values] == values
 
 
-def test_the_password_reaches_the_package_as_it_is() -> None:
+def test_install_command_passes_password_with_special_characters_unchanged() -> None:
     order = EnrollmentOptions(
         system="deb", address="192.0.2.1", group="web", name="web-1", password=HOSTILE, agent_port=2514
     )
-    install, start = build_steps("package", order)
+    install, start = build_agent_setup_commands("package", order)
     assert install.shell == "sh" and "systemctl" in start.text
     told = subprocess.run(
         [
@@ -75,20 +80,20 @@ def test_the_password_reaches_the_package_as_it_is() -> None:
     }
 
 
-def test_an_agent_gets_every_address_in_the_requested_order(tmp_path: Path) -> None:
+def test_install_command_lists_all_manager_addresses_in_the_requested_order(tmp_path: Path) -> None:
     addresses = ("siem.example", "192.0.2.1", "2001:db8::2")
 
     def text_for(system: str, way: str = "package") -> str:
         order = EnrollmentOptions(
             system=system, address=addresses[0], fallbacks=addresses[1:], agent_port=2514
         )
-        return build_steps(way, order)[0].text
+        return build_agent_setup_commands(way, order)[0].text
 
     assert "WAZUH_MANAGER='siem.example,192.0.2.1,2001:db8::2' " in text_for("deb")
     assert 'WAZUH_MANAGER="siem.example,192.0.2.1,2001:db8::2" ' in text_for("windows")
     subprocess.run(["sh", "-c", text_for("container")], cwd=tmp_path, timeout=20, check=True)
     found = yaml.safe_load((tmp_path / "compose.yaml").read_text())
-    config = parse_agent(found["configs"]["agent"]["content"], "ossec.conf").config
+    config = parse_agent_config(found["configs"]["agent"]["content"], "ossec.conf").config
     assert [(server.address, server.port) for server in config.client.servers] == [
         (address, 2514) for address in addresses
     ]
@@ -97,10 +102,10 @@ def test_an_agent_gets_every_address_in_the_requested_order(tmp_path: Path) -> N
 PEM = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n" * 2
 
 
-def test_the_certificates_are_there_before_the_agent_enrolls(tmp_path: Path) -> None:
+def test_install_steps_write_the_ca_certificate_before_starting_the_agent(tmp_path: Path) -> None:
     def made(system: str, way: str = "package") -> dict[str, str]:
         order = EnrollmentOptions(system=system, address="m", trusted=PEM)
-        return {step.what: step.text for step in build_steps(way, order)}
+        return {step.what: step.text for step in build_agent_setup_commands(way, order)}
 
     stock = made("deb")
     assert list(stock) == ["install", "trust", "start"]
@@ -124,55 +129,57 @@ def test_the_certificates_are_there_before_the_agent_enrolls(tmp_path: Path) -> 
     assert found["configs"]["authority"]["content"] == PEM
     mounted = {each["source"]: each["target"] for each in found["services"]["agent"]["configs"]}
     assert mounted["authority"] == "/wazuh-config-mount/etc/manager-ca.pem"
-    config = parse_agent(found["configs"]["agent"]["content"], "ossec.conf").config
+    config = parse_agent_config(found["configs"]["agent"]["content"], "ossec.conf").config
     assert config.client.enrollment.server_ca_path == "etc/manager-ca.pem"
 
 
-def test_the_file_for_macos_is_quoted_for_both_shells() -> None:
+def test_password_in_macos_env_file_survives_two_rounds_of_shell_evaluation() -> None:
     order = EnrollmentOptions(system="macos", address="m", password=HOSTILE)
-    line = build_steps("package", order)[0].text.partition(" > /tmp/wazuh_envs")[0]
+    line = build_agent_setup_commands("package", order)[0].text.partition(" > /tmp/wazuh_envs")[0]
     script = f'eval "$({line})"; printf %s "$WAZUH_REGISTRATION_PASSWORD"'
     done = subprocess.run(["sh", "-c", script], capture_output=True, timeout=60, check=True)
     assert done.stdout.decode() == HOSTILE
 
 
-def test_windows_gets_one_command_line() -> None:
+def test_windows_install_command_quotes_msi_properties_in_one_argument_string() -> None:
     order = EnrollmentOptions(system="windows", address="m.example", password='it\'s "so"')
-    install, start = build_steps("package", order)
+    install, start = build_agent_setup_commands("package", order)
     line = powershell_text(install.text.partition("-ArgumentList ")[2])
     assert line.endswith('/q WAZUH_MANAGER="m.example" WAZUH_REGISTRATION_PASSWORD="it\'s ""so"""')
     assert format_msi_properties([("A", "b c")]) == 'A="b c"' and start.shell == "powershell"
 
 
 @pytest.mark.parametrize("system", ["deb", "rpm", "macos"])
-def test_the_commands_for_our_agent_install_its_key(system: str) -> None:
+def test_key_enrollment_command_writes_the_agent_key_to_client_keys(system: str) -> None:
     order = EnrollmentOptions(
         system=system, address="2001:db8::1", name="x", group="web,db", password="p w", key="001 x any k"
     )
-    key = build_steps("key", order)[0].text
+    key = build_agent_setup_commands("key", order)[0].text
     assert "'001 x any k' | sudo tee /" in key and "client.keys" in key
 
 
-def test_a_container_gets_one_complete_compose_file(tmp_path: Path) -> None:
+def test_container_install_command_writes_a_complete_compose_file(tmp_path: Path) -> None:
     order = EnrollmentOptions(
         system="container", address="m.example", group="web", name="web-1", password=HOSTILE
     )
-    install, start = build_steps("package", order)
+    install, start = build_agent_setup_commands("package", order)
     subprocess.run(["sh", "-c", install.text], cwd=tmp_path, timeout=60, check=True)
     text = (tmp_path / "compose.yaml").read_text()
     found = yaml.safe_load(text)
     agent = found["services"]["agent"]
     assert agent["hostname"] == "web-1" and start.text.startswith("sudo docker compose up")
     assert agent["environment"]["WAZUH_REGISTRATION_PASSWORD"].replace("$$", "$") == HOSTILE
-    config = parse_agent(found["configs"]["agent"]["content"], "ossec.conf").config
+    config = parse_agent_config(found["configs"]["agent"]["content"], "ossec.conf").config
     assert config.client.servers[0].address == "m.example"
-    bare = build_steps("package", EnrollmentOptions(system="container", address="m"))[0].text
+    bare = build_agent_setup_commands("package", EnrollmentOptions(system="container", address="m"))[0].text
     assert "uts: host" in bare and "agent_name" not in bare
-    key = build_steps("key", EnrollmentOptions(system="container", address="m", key="001 x any k"))[0].text
+    key = build_agent_setup_commands(
+        "key", EnrollmentOptions(system="container", address="m", key="001 x any k")
+    )[0].text
     assert "'001 x any k' | sudo docker compose exec" in key
 
 
-def test_the_check_command_reports_reachable_ports() -> None:
+def test_the_generated_connectivity_check_command_prints_whether_each_port_is_reachable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as open_one, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         ports = open_one.getsockname()[1], closed.getsockname()[1]
@@ -180,16 +187,18 @@ def test_the_check_command_reports_reachable_ports() -> None:
             system="deb", address="127.0.0.1", enroll_port=ports[0], agent_port=ports[1]
         )
         done = subprocess.run(
-            ["sh", "-c", port_test(order).text], capture_output=True, timeout=60, check=True
+            ["sh", "-c", build_port_test_command(order).text], capture_output=True, timeout=60, check=True
         )
     assert done.stdout.decode().splitlines() == [f"{ports[0]} is reached", f"{ports[1]} is not reached"]
     for system in ("windows", "macos"):
-        told = port_test(EnrollmentOptions(system=system, address="m'x")).text
+        told = build_port_test_command(EnrollmentOptions(system=system, address="m'x")).text
         assert "1515" in told and "1514" in told and "m'x" not in told
 
 
 @pytest.mark.parametrize("system", ["deb", "rpm"])
-def test_our_agent_gets_the_home_of_its_service_which_starts_at_boot(tmp_path: Path, system: str) -> None:
+def test_garrison_agent_install_commands_write_its_config_files_and_enable_its_service(
+    tmp_path: Path, system: str
+) -> None:
     order = EnrollmentOptions(
         system=system,
         address="2001:db8::1",
@@ -200,14 +209,15 @@ def test_our_agent_gets_the_home_of_its_service_which_starts_at_boot(tmp_path: P
         group="web,db",
         password="it's $so",
     )
-    _, enroll, start = build_steps("garrison", order)
+    _, enroll, start = build_agent_setup_commands("garrison", order)
     unit = (Path(__file__).parents[3] / "deploy/systemd/garrison-agent.service").read_text()
     assert (
-        f" agent --home {OWN_HOME}\n" in unit and start.text == "sudo systemctl enable --now garrison-agent"
+        f" agent --home {GARRISON_AGENT_HOME}\n" in unit
+        and start.text == "sudo systemctl enable --now garrison-agent"
     )
     command = enroll.text.replace("sudo garrison", f"{sys.executable} -m garrison.cli.main")
-    subprocess.run(["sh", "-c", command.replace(OWN_HOME, str(tmp_path))], timeout=60, check=True)
-    client = parse_agent((tmp_path / "etc/ossec.conf").read_text(), "ossec.conf").config.client
+    subprocess.run(["sh", "-c", command.replace(GARRISON_AGENT_HOME, str(tmp_path))], timeout=60, check=True)
+    client = parse_agent_config((tmp_path / "etc/ossec.conf").read_text(), "ossec.conf").config.client
     assert [(server.address, server.port) for server in client.servers] == [
         ("2001:db8::1", 2514),
         ("m2", 2514),

@@ -27,12 +27,12 @@ SHARED: dict[str, Any] = {
 }
 
 
-def test_the_address_of_one_node_needs_only_its_certificate() -> None:
+def test_trust_bundle_for_one_node_address_contains_only_the_certificate_of_that_node() -> None:
     assert collect_trusted_certificates(NODES, ["192.0.2.1"], OWN).certificates == A
     assert collect_trusted_certificates(NODES, ["192.0.2.1"], {"n1": OWN["n1"]}).certificates == A
 
 
-def test_several_addresses_need_the_certificates_of_all() -> None:
+def test_trust_bundle_for_several_addresses_contains_the_certificate_of_each_node_once() -> None:
     assert (
         collect_trusted_certificates(NODES, ["192.0.2.1", "192.0.2.2", "192.0.2.3"], OWN).certificates
         == A + B
@@ -45,14 +45,14 @@ def test_several_addresses_need_the_certificates_of_all() -> None:
     )
 
 
-def test_a_balancer_address_must_be_in_the_certificate_of_every_node() -> None:
+def test_no_trust_bundle_is_returned_if_a_node_certificate_lacks_the_load_balancer_address() -> None:
     answers = {"n1": SHARED["n1"], "n2": OWN["n2"]}
     found = collect_trusted_certificates(NODES, ["siem.example.org"], answers)
     assert found == EnrollmentTrust(reason="unnamed", node="n2", address="siem.example.org")
     assert "node n2" in found.reason_text() and "does not name siem.example.org" in found.reason_text()
 
 
-def test_no_certificates_are_trusted_if_no_node_enrolls_agents() -> None:
+def test_no_trust_bundle_is_returned_if_no_node_has_enrollment_enabled() -> None:
     assert (
         collect_trusted_certificates(NODES, ["192.0.2.3"], {})
         == collect_trusted_certificates([], ["siem"], {})
@@ -72,5 +72,5 @@ def test_no_certificates_are_trusted_if_no_node_enrolls_agents() -> None:
         (CertificateCheck(A * 2000, ["192.0.2.1"], ""), "silent"),
     ],
 )
-def test_an_answer_without_certificates_is_refused(answer: Any, reason: str) -> None:
+def test_missing_or_invalid_node_certificate_is_rejected_with_a_reason(answer: Any, reason: str) -> None:
     assert collect_trusted_certificates(NODES, ["192.0.2.1"], {"n1": answer}).reason == reason

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from garrison.api.hosts.stock_routes import stock_host_routes
+from garrison.api.hosts.stock_routes import iter_wazuh_host_state_routes
 from garrison.hosts import tables
 from garrison.hosts.queries.kinds import KINDS
 from garrison.query.syntax import MAX_DEPTH
@@ -25,7 +25,7 @@ def replay(api: HostApi, name: str, *, without: str) -> None:
 
 
 @played
-async def test_the_inventory_of_a_stock_agent_is_listed_in_the_stock_format(tmp_path: Path) -> None:
+async def test_inventory_of_a_wazuh_agent_is_listed_in_the_wazuh_api_format(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         replay(api, "inventory-samples", without="DELETED")
         names = "os hardware packages processes ports netaddr users browser_extensions".split()
@@ -44,9 +44,11 @@ async def test_the_inventory_of_a_stock_agent_is_listed_in_the_stock_format(tmp_
 
 
 @played
-async def test_every_field_can_be_selected_sorted_and_queried(tmp_path: Path) -> None:
+async def test_every_field_of_each_host_list_endpoint_is_accepted_in_select_sort_and_q(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
-        for route in stock_host_routes():
+        for route in iter_wazuh_host_state_routes():
             if route.method == "GET" and route.query:
                 path = route.path.format(agent_id="001", policy_id="p")
                 refusal = await api.node.call("GET", path, "select=none&changes_since=9d", status=400)
@@ -58,7 +60,7 @@ async def test_every_field_can_be_selected_sorted_and_queried(tmp_path: Path) ->
 
 
 @played
-async def test_lists_support_filters_sorting_queries_and_search(tmp_path: Path) -> None:
+async def test_the_package_list_endpoint_applies_filter_sort_q_and_search_parameters(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         assert await api.lines(FLEET, "agent_id size", name="OpenSSL", sort="-size") == [
             "003 15",
@@ -101,7 +103,9 @@ async def test_lists_support_filters_sorting_queries_and_search(tmp_path: Path) 
 
 
 @played
-async def test_as_of_and_changes_since_return_past_states_and_changes(tmp_path: Path) -> None:
+async def test_as_of_parameter_returns_past_host_state_and_changes_since_returns_later_changes(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         assert await api.lines("/syscheck/001", "size changes", as_of=day(4)) == ["10 1"]
         assert await api.lines("/syscheck/001", "size change", changes_since=day(4)) == ["20 changed"]
@@ -116,7 +120,9 @@ async def test_as_of_and_changes_since_return_past_states_and_changes(tmp_path: 
 
 
 @played
-async def test_files_and_registry_entries_are_listed_and_filtered(tmp_path: Path) -> None:
+async def test_the_syscheck_endpoint_lists_files_and_registry_entries_and_filters_by_hash_or_type(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         key, rights = {"path": "HKEY_LOCAL_MACHINE\\Run", "arch": "[x64]"}, {"S-1-5-18": {"name": "SYSTEM"}}
         api.store.put(2, tables.REGISTRY_KEYS, **key, perm=rights, mtime=300)
@@ -135,7 +141,9 @@ async def test_files_and_registry_entries_are_listed_and_filtered(tmp_path: Path
 
 
 @played
-async def test_assessment_policies_and_checks_are_listed(tmp_path: Path) -> None:
+async def test_the_sca_endpoints_list_policy_scores_and_checks_with_their_compliance_and_rules(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         for policy in "ab":
             api.store.put(
@@ -189,7 +197,7 @@ async def test_assessment_policies_and_checks_are_listed(tmp_path: Path) -> None
 
 
 @played
-async def test_a_finding_is_solved_after_a_day_and_can_be_cleared(tmp_path: Path) -> None:
+async def test_rootcheck_finding_is_solved_when_no_longer_reported_and_can_be_cleared(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         for number, findings in ((10, ["Old.", "New. {CIS: 1.4}"]), (12, ["New. {CIS: 1.4}"])):
             for log in ("Starting rootcheck scan.", *findings, "Ending rootcheck scan."):
@@ -209,7 +217,7 @@ async def test_a_finding_is_solved_after_a_day_and_can_be_cleared(tmp_path: Path
 
 
 @played
-async def test_hostile_values_of_an_agent_break_no_list(tmp_path: Path) -> None:
+async def test_list_endpoints_succeed_when_an_agent_reported_malicious_values(tmp_path: Path) -> None:
     texts = ("\0\x1b'\"\\", "\udcff", '{"a":' + "[" * 990 + "]" * 990 + "}")
     async with host_api(tmp_path) as api:
         for table in tables.TABLES.values():
@@ -219,7 +227,7 @@ async def test_hostile_values_of_an_agent_break_no_list(tmp_path: Path) -> None:
                 cells |= {"policy_id": "p", "result": "failed", "compliance": {"a": [[1]]}, "rules": [1, {}]}
                 api.store.send(4, row_event(table, **cells | {"log": ascii(text)}))
         assert len(await api.items("/syscheck/004")) >= 2
-        for route in stock_host_routes():
+        for route in iter_wazuh_host_state_routes():
             if route.method == "GET":
                 await api.items(route.path.format(agent_id="004", policy_id="p"), pretty=True)
         await api.items("/x/v1/hosts/004/changes", kinds=",".join(KINDS))
@@ -227,6 +235,8 @@ async def test_hostile_values_of_an_agent_break_no_list(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_summary_of_files_has_no_other_fields(tmp_path: Path) -> None:
+async def test_selecting_a_non_summary_field_in_a_syscheck_summary_request_returns_error_1724(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         assert await api.error("/syscheck/001", summary=True, select="md5") == 1724

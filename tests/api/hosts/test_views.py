@@ -13,13 +13,13 @@ import pytest
 
 from garrison.api.backend import host_states
 from garrison.api.hosts import changes_reader, pages
-from garrison.api.hosts.views import LASTING
-from garrison.core.tasks import start
+from garrison.api.hosts.views import DEFAULT_CHANGE_KINDS
+from garrison.core.tasks import start_task
 from garrison.hosts.queries import rows as rows_load
 from garrison.hosts.queries.kinds import KINDS
 from garrison.hosts.queries.match import VersionBound
 from garrison.hosts.reader import HostReader
-from garrison.hosts.schema import SUSPECT, agent_number, to_timestamp_us
+from garrison.hosts.schema import SUSPECT_MARKER, agent_id_to_number, to_timestamp_us
 from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS, TABLES
 from tests.api.hosts.lab import DEB, TCP, HostApi, day, host_api
 from tests.hosts.lab import damage_table, line
@@ -43,17 +43,17 @@ HOSTS = "/x/v1/hosts"
         "deb ? < 1",
     ],
 )
-def test_a_version_bound_accepts_matching_installed_versions(text: str) -> None:
+def test_a_version_constraint_is_satisfied_by_installed_package_versions_inside_its_range(text: str) -> None:
     package_format, installed, *bound = text.split()
-    assert VersionBound(*bound).holds(package_format, installed)
+    assert VersionBound(*bound).is_satisfied_by(package_format, installed)
 
 
 @pytest.mark.parametrize("limit", [0, 1000])
 @played
-async def test_each_way_of_searching_finds_the_same(
+async def test_host_search_returns_the_same_results_whichever_query_plan_is_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: int
 ) -> None:
-    for name in ("MAX_FEW_AGENTS", "MAX_SPARSE_ROWS", "MAX_LOOKED_UP_PATHS"):
+    for name in ("MAX_AGENTS_FOR_DIRECT_SCAN", "MAX_SPARSE_ROWS", "MAX_LOOKED_UP_PATHS"):
         monkeypatch.setattr(rows_load, name, limit)
     async with host_api(tmp_path) as api:
         for query, wanted in (
@@ -76,7 +76,9 @@ async def test_each_way_of_searching_finds_the_same(
 
 
 @played
-async def test_rare_values_count_hosts_and_not_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_values_endpoint_counts_distinct_hosts_per_value_not_rows(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with host_api(tmp_path) as api:
         values = f"{HOSTS}/values"
         exact = {kind: await api.lines(values, "values hosts is_exact", kind=kind) for kind in KINDS}
@@ -93,7 +95,7 @@ async def test_rare_values_count_hosts_and_not_rows(tmp_path: Path, monkeypatch:
 
 
 @played
-async def test_changes_and_diffs_are_listed_for_a_time_range(
+async def test_the_changes_and_diff_endpoints_return_host_inventory_changes_within_a_time_range(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with host_api(tmp_path) as api:
@@ -125,7 +127,7 @@ async def test_changes_and_diffs_are_listed_for_a_time_range(
 
 
 @played
-async def test_a_first_scan_is_no_change_but_a_short_lived_item_is(tmp_path: Path) -> None:
+async def test_change_list_omits_the_initial_scan_but_includes_short_lived_items(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         data = {"index": "/a", "attributes": {"type": "file", "size": 1, "checksum": "a" * 40}}
         api.store.send(4, line("5:fim_file", component="fim_file", type="state", data=data))
@@ -138,7 +140,9 @@ async def test_a_first_scan_is_no_change_but_a_short_lived_item_is(tmp_path: Pat
 
 
 @played
-async def test_a_host_snapshot_shows_its_items_at_a_given_time(tmp_path: Path) -> None:
+async def test_a_host_snapshot_returns_the_processes_ports_users_and_files_at_the_given_time(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         found = await api.data(f"{HOSTS}/001/moment", at="2025-03-05T08:30:00.000+0000")
         assert [found[name]["total"] for name in ("processes", "ports", "users", "files")] == [3, 2, 1, 1]
@@ -151,7 +155,7 @@ async def test_a_host_snapshot_shows_its_items_at_a_given_time(tmp_path: Path) -
 
 
 @played
-async def test_rights_are_enforced_for_each_agent_and_kind(tmp_path: Path) -> None:
+async def test_host_endpoints_enforce_permissions_per_agent_and_inventory_type(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         policy = {"actions": ["syscollector:read"], "resources": ["agent:group:blue"], "effect": "allow"}
         token = await api.node.user_with("blue", policy)
@@ -187,7 +191,9 @@ async def test_a_query_beyond_the_size_or_time_limit_is_refused(
         interrupted.set()
 
     async with host_api(tmp_path) as api:
-        reading = start(api.node.application.api.hosts.read(count_for_long, is_fleet=True), name="long")
+        reading = start_task(
+            api.node.application.api.hosts.read(count_for_long, is_fleet_wide=True), name="long"
+        )
         await asyncio.to_thread(began.wait, 60)
         reading.cancel()
         assert await asyncio.to_thread(interrupted.wait, 60)
@@ -199,12 +205,12 @@ async def test_a_query_beyond_the_size_or_time_limit_is_refused(
 
 
 @played
-async def test_an_id_with_more_zeros_is_another_host(tmp_path: Path) -> None:
+async def test_agent_ids_differing_only_in_leading_zeros_are_separate_hosts(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         agents = api.node.agents.table
         agents["0001"] = replace(agents["001"], id="0001", name="twin")
-        api.store.put(agent_number("0001"), PACKAGES, name="own")
-        api.store.put(agent_number("00000001"), PACKAGES, name="own")
+        api.store.put(agent_id_to_number("0001"), PACKAGES, name="own")
+        api.store.put(agent_id_to_number("00000001"), PACKAGES, name="own")
         policy = {"actions": ["syscollector:read"], "resources": ["agent:id:0001"], "effect": "allow"}
         token = await api.node.user_with("twin", policy)
         for path in (HOSTS, "/syscollector/0001/packages"):
@@ -214,7 +220,7 @@ async def test_an_id_with_more_zeros_is_another_host(tmp_path: Path) -> None:
 
 
 @played
-async def test_hashes_addresses_and_the_whole_query_language_find_hosts(tmp_path: Path) -> None:
+async def test_hosts_can_be_searched_by_file_hash_ip_address_or_query_expression(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         api.store.put(2, FILES, day(8), path="/usr/bin/x", hash_sha256="c" * 64)
         api.store.put(
@@ -256,7 +262,9 @@ async def test_changes_between_the_first_and_the_second_scan_are_listed(tmp_path
 
 
 @played
-async def test_an_answer_names_the_data_that_it_lacks(tmp_path: Path) -> None:
+async def test_a_host_diff_response_lists_the_inventory_types_for_which_data_is_missing(
+    tmp_path: Path,
+) -> None:
     async def gaps(path: str, **query: str) -> list[tuple[str, str, list[str]]]:
         data = await api.data(f"/x/v1/hosts/{path}", **query)
         assert data["affected_items"] == []
@@ -265,8 +273,10 @@ async def test_an_answer_names_the_data_that_it_lacks(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         api.store.apply(erased=[1])
         assert await gaps("002/diff", from_="2025-03-06") == []
-        assert await gaps("001/diff") == await gaps("001/changes") == [("001", "no_data", LASTING)]
-        assert await gaps("002/diff", other="001") == [("001", "no_data", LASTING)]
+        assert (
+            await gaps("001/diff") == await gaps("001/changes") == [("001", "no_data", DEFAULT_CHANGE_KINDS)]
+        )
+        assert await gaps("002/diff", other="001") == [("001", "no_data", DEFAULT_CHANGE_KINDS)]
         assert await gaps("002/diff", kinds="os,groups", from_="2025-03-06") == [
             ("002", "no_data", ["groups"])
         ]
@@ -278,7 +288,7 @@ async def test_an_answer_names_the_data_that_it_lacks(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_host_that_enrolls_again_keeps_its_past(tmp_path: Path) -> None:
+async def test_re_enrolled_host_keeps_its_inventory_history(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         enroll_again(api, "001", "077")
         rows = [
@@ -301,15 +311,17 @@ async def test_a_host_that_enrolls_again_keeps_its_past(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_damaged_store_answers_503_and_is_reported(tmp_path: Path) -> None:
+async def test_a_query_on_a_corrupt_host_database_returns_503_and_writes_a_corruption_marker_file(
+    tmp_path: Path,
+) -> None:
     async with host_api(tmp_path) as api:
         damage_table(api.store, "packages_now")
         assert await api.error("/x/v1/hosts/001/items", 503) == 1006
-        assert api.store.path.with_name(SUSPECT).exists()
+        assert api.store.path.with_name(SUSPECT_MARKER).exists()
 
 
 @played
-async def test_the_past_of_a_name_needs_the_rights_on_its_former_agent(tmp_path: Path) -> None:
+async def test_history_of_re_enrolled_host_requires_permission_on_its_former_agent_id(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         enroll_again(api, "001", "077")
         policy = {"actions": ["syscollector:read"], "resources": ["agent:id:077"], "effect": "allow"}

@@ -51,7 +51,7 @@ def test_a_call_over_tls_succeeds_with_the_expected_headers(tmp_path: Path) -> N
                 assert (wrong.status_code, wrong.headers["allow"]) == (405, "DELETE, GET, POST")
                 folder_up = await client.get(f"{url}/security%2Fusers/me", headers=headers)
                 assert folder_up.status_code == 404
-            assert await until(lambda: server.port.connection_limit.open() == 0)
+            assert await until(lambda: server.port.connection_limit.open_count() == 0)
 
     asyncio.run(work())
 
@@ -91,22 +91,22 @@ async def _closed(reader: asyncio.StreamReader) -> bytes:
             return b""
 
 
-def test_silent_and_slow_peers_lose_their_connection_and_others_are_served(
+def test_idle_and_slow_clients_are_disconnected_while_other_clients_are_served(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(web_request, "BODY_WITHIN_S", 0.3)
-    monkeypatch.setattr(web_port, "SILENT_S", 0.3)
+    monkeypatch.setattr(web_request, "BODY_TIMEOUT_S", 0.3)
+    monkeypatch.setattr(web_port, "SILENCE_TIMEOUT_S", 0.3)
 
     async def work() -> None:
         async with served(tmp_path, own(https={"enabled": False})) as (node, server, url):
             port = server.port.ports[0]
             with pytest.MonkeyPatch.context() as short:
-                short.setattr(web_port, "HEAD_WITHIN_S", 0.3)
+                short.setattr(web_port, "HEADER_TIMEOUT_S", 0.3)
                 silent = await asyncio.open_connection(ADDRESS, port)
                 slow = await asyncio.open_connection(ADDRESS, port)
                 slow[1].write(b"GET / HTTP/1.1\r\nHost: x\r\n")
                 # their time is still running, or is over on a machine that was suspended
-                await until(lambda: server.port.connection_limit.open() == 1 or slow[0].at_eof())
+                await until(lambda: server.port.connection_limit.open_count() == 1 or slow[0].at_eof())
             trickling = await asyncio.open_connection(ADDRESS, port)
             head = f"POST /security/roles HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {node.token}\r\n"
             trickling[1].write(
@@ -118,12 +118,14 @@ def test_silent_and_slow_peers_lose_their_connection_and_others_are_served(
             assert b"408" in (await _closed(trickling[0])).split(b"\r\n")[0]
             for _, writer in (silent, slow, trickling):
                 writer.close()
-            await until(lambda: server.port.connection_limit.open() == 0)
+            await until(lambda: server.port.connection_limit.open_count() == 0)
 
     asyncio.run(work())
 
 
-def test_one_address_cannot_take_all_connections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connections_beyond_the_per_ip_limit_are_closed_while_other_ips_are_served(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(web_port, "MAX_PER_ADDRESS", 3)
 
     async def work() -> None:
@@ -132,7 +134,7 @@ def test_one_address_cannot_take_all_connections(tmp_path: Path, monkeypatch: py
             mine = [await asyncio.open_connection(ADDRESS, port) for _ in range(3)]
             for _, writer in mine:
                 writer.write(b"GET")
-            await until(lambda: server.port.connection_limit.open() == 3)
+            await until(lambda: server.port.connection_limit.open_count() == 3)
             more = await asyncio.open_connection(ADDRESS, port)
             more[1].write(b"GET")
             assert await _closed(more[0]) == b"" and server.port.connection_limit.refused == 1
@@ -145,7 +147,7 @@ def test_one_address_cannot_take_all_connections(tmp_path: Path, monkeypatch: py
     asyncio.run(work())
 
 
-def test_cors_is_off_unless_it_is_switched_on(tmp_path: Path) -> None:
+def test_cors_headers_are_sent_only_if_cors_is_enabled(tmp_path: Path) -> None:
     asked = {"Origin": "https://console.example", "Access-Control-Request-Method": "GET"}
 
     async def work() -> None:
@@ -169,7 +171,7 @@ def test_cors_is_off_unless_it_is_switched_on(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_only_trusted_proxies_report_the_client_address(tmp_path: Path) -> None:
+def test_x_forwarded_for_is_honored_only_from_trusted_proxies(tmp_path: Path) -> None:
     async def failed_from(folder: Path, proxies: list[str]) -> int:
         access = {"max_login_attempts": 1, "max_request_per_minute": 0, "trusted_proxies": proxies}
         async with (
@@ -190,7 +192,7 @@ def test_only_trusted_proxies_report_the_client_address(tmp_path: Path) -> None:
     assert asyncio.run(failed_from(tmp_path / "b", ["127.0.0.0/8"])) == 0
 
 
-def test_broken_tls_is_reported_at_once(tmp_path: Path) -> None:
+def test_invalid_tls_cipher_setting_raises_config_error_at_startup(tmp_path: Path) -> None:
     settings = own(https={"ssl_ciphers": "NO-SUCH-CIPHER"})
 
     async def work() -> None:
@@ -201,7 +203,7 @@ def test_broken_tls_is_reported_at_once(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_all_errors_of_the_settings_are_reported_at_once() -> None:
+def test_all_invalid_api_settings_are_listed_in_a_single_config_error() -> None:
     with pytest.raises(ConfigError) as error:
         settings_of(
             port=99999, hots="x", https={"key": "../server.key"}, access={"max_login_attempts": "many"}
@@ -215,7 +217,7 @@ def test_all_errors_of_the_settings_are_reported_at_once() -> None:
 STREAM = "/x/v1/alerts/stream"
 
 
-def test_a_closed_stream_releases_its_listener(tmp_path: Path) -> None:
+def test_event_stream_listener_is_removed_when_the_client_disconnects(tmp_path: Path) -> None:
     async def work() -> None:
         async with served(tmp_path, own(https={"enabled": False})) as (node, _, url):
             headers = {"Authorization": f"Bearer {node.token}"}
@@ -225,13 +227,13 @@ def test_a_closed_stream_releases_its_listener(tmp_path: Path) -> None:
             ):
                 assert reply.headers["content-type"] == "text/event-stream; charset=utf-8"
                 assert (await anext(reply.aiter_bytes())).startswith(b":")
-                assert node.stream.listeners == 1
-            await until(lambda: node.stream.listeners == 0)
+                assert node.stream.listener_count == 1
+            await until(lambda: node.stream.listener_count == 0)
 
     asyncio.run(work())
 
 
-def test_a_reader_that_pauses_gets_the_number_of_missed_alerts(tmp_path: Path) -> None:
+def test_stalled_alert_stream_client_receives_the_number_of_missed_alerts(tmp_path: Path) -> None:
     """Forty megabytes of alerts for a peer that reads nothing, more than all buffers on the way hold."""
 
     async def work() -> None:
@@ -249,6 +251,6 @@ def test_a_reader_that_pauses_gets_the_number_of_missed_alerts(tmp_path: Path) -
                 while await reader.readline() != b"event: gap\n":
                     assert not reader.at_eof()
             writer.close()
-            await until(lambda: node.stream.listeners == 0)
+            await until(lambda: node.stream.listener_count == 0)
 
     asyncio.run(work())

@@ -46,7 +46,7 @@ ITEM: dict[str, Any] = {
 
 def asked(text: str, item: dict[str, Any] = ITEM, *, is_database: bool = True) -> bool:
     dialect = DATABASE_LIST if is_database else ARRAY_LIST
-    return matches(list_filter.parse(text, dialect), item, dialect)
+    return matches(list_filter.parse_q_parameter(text, dialect), item, dialect)
 
 
 def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
@@ -88,7 +88,9 @@ def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
         ("name='; DROP TABLE agents;--", None),
     ],
 )
-def test_queries_on_database_lists_match_or_give_error_1407(text: str, wanted: bool | None) -> None:
+def test_a_q_filter_on_a_database_list_matches_expected_rows_or_raises_1407_if_invalid(
+    text: str, wanted: bool | None
+) -> None:
     if wanted is None:
         with pytest.raises(Refused) as error:
             asked(text)
@@ -116,7 +118,7 @@ def test_a_missing_field_equals_null_and_fails_other_comparisons() -> None:
         ("name~xx,id=004", True),
     ],
 )
-def test_queries_on_array_lists_match_the_expected_rows(text: str, wanted: bool) -> None:
+def test_a_q_filter_on_an_in_memory_list_matches_the_expected_rows(text: str, wanted: bool) -> None:
     assert asked(text, is_database=False) is wanted
 
 
@@ -169,7 +171,9 @@ leaves = st.builds(Clause, field=names, op=st.sampled_from(["=", "!=", "~"]), va
     st.sampled_from(["=", "!=", "<", ">", "~"]),
     st.sampled_from(["0", "3", "2.5", "9"]),
 )
-def test_the_shortcut_for_ordered_ids_agrees_with_the_evaluator(ids: set[int], op: str, value: str) -> None:
+def test_fast_path_for_id_comparisons_returns_same_rows_as_the_general_evaluator(
+    ids: set[int], op: str, value: str
+) -> None:
     items, text = [{"id": f"{number:03}"} for number in sorted(ids)], f"id{op}{value}"
     shape: ListShape[dict[str, Any]] = ListShape(
         fields=FIELDS, read=dict.get, build=dict, ident="id", is_database=True
@@ -197,8 +201,8 @@ def written(node: Condition) -> str:
 
 
 @given(trees)
-def test_formatted_queries_round_trip(node: Condition) -> None:
-    assert list_filter.parse(written(node), DATABASE_LIST) == node
+def test_a_query_tree_formatted_as_text_parses_back_to_the_same_tree(node: Condition) -> None:
+    assert list_filter.parse_q_parameter(written(node), DATABASE_LIST) == node
 
 
 rows = st.fixed_dictionaries({"name": st.one_of(st.none(), values), "os.name": values})
@@ -234,12 +238,14 @@ def plainly(node: Condition, row: dict[str, Any]) -> bool:
 
 
 @given(texts, rows)
-def test_the_evaluator_agrees_with_a_plain_one(node: Condition, row: dict[str, Any]) -> None:
+def test_query_evaluator_agrees_with_a_naive_reference_implementation(
+    node: Condition, row: dict[str, Any]
+) -> None:
     assert matches(node, row, DATABASE_LIST) is plainly(node, row)
 
 
 @given(st.text(max_size=200), st.booleans())
-def test_any_text_is_a_query_or_an_error(text: str, is_database: bool) -> None:
+def test_arbitrary_query_text_is_either_parsed_or_rejected_with_400(text: str, is_database: bool) -> None:
     try:
         asked(text, is_database=is_database)
     except Refused as error:

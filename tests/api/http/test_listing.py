@@ -19,7 +19,7 @@ ROWS: list[dict[str, Any]] = [
     {"name": "mail", "count": 9, "os": {"name": "windows"}},
     {"name": "Default", "count": 9, "os": {"name": "debian"}},
 ]
-SHAPE = build_list_shape(["name", "os.name"], ident="name", order="name", numbers=["count"])
+SHAPE = build_list_shape(["name", "os.name"], id_field="name", default_sort="name", numeric_fields=["count"])
 
 
 def page(**options: Any) -> ListPage:
@@ -37,7 +37,7 @@ def test_rows_are_sorted_by_the_given_fields_and_directions() -> None:
     assert names(page(sort="os.name,count")) == ["Default", "web", "mail"]
 
 
-def test_offset_and_limit_select_a_page_and_keep_the_total() -> None:
+def test_offset_and_limit_return_one_page_with_the_total_count_of_all_rows() -> None:
     assert (names(page(offset=1, limit=1)), page(offset=1, limit=1).total) == (["mail"], 3)
     assert page(offset=10) == ListPage([], 3)
     assert page(offset=1 << 64) == ListPage([], 3)
@@ -61,7 +61,9 @@ def test_select_returns_only_the_named_fields() -> None:
 @pytest.mark.parametrize(
     ("options", "code"), [({"sort": "age"}, 1403), ({"select": ("age",)}, 1724), ({"q": "age=3"}, 1408)]
 )
-def test_an_unknown_field_is_refused_with_its_code(options: dict[str, Any], code: int) -> None:
+def test_an_unknown_field_in_list_options_raises_the_matching_api_error_code(
+    options: dict[str, Any], code: int
+) -> None:
     with pytest.raises((ApiError, Refused)) as error:
         page(**options)
     assert error.value.code == code
@@ -70,9 +72,9 @@ def test_an_unknown_field_is_refused_with_its_code(options: dict[str, Any], code
 
 
 @given(st.integers(0, 50), st.integers(1, 50), st.integers(0, 40))
-def test_pages_cover_the_list_once(offset: int, limit: int, size: int) -> None:
+def test_consecutive_pages_return_every_row_exactly_once(offset: int, limit: int, size: int) -> None:
     rows = [{"name": f"{number:03}"} for number in range(size)]
-    shape = build_list_shape(["name"], order="name")
+    shape = build_list_shape(["name"], default_sort="name")
     found: list[Any] = []
     for begin in range(offset, size, limit):
         found += build_list_page(rows, ListOptions(offset=begin, limit=limit), shape, AT).items

@@ -13,7 +13,7 @@ from garrison.api.http.parameters import (
     WAIT,
     BodyMember,
     Parameter,
-    list_parameters,
+    build_list_parameters,
     parse_body,
     parse_list_options,
     parse_query_parameters,
@@ -21,7 +21,7 @@ from garrison.api.http.parameters import (
 
 IDS = Parameter(name="agents_list", form=formats.AGENT_ID, is_list=True)
 STATUS = Parameter(name="status", choices=("active", "disconnected"), is_list=True)
-ALL = (PRETTY, WAIT, IDS, STATUS, *list_parameters())
+ALL = (PRETTY, WAIT, IDS, STATUS, *build_list_parameters())
 
 
 def test_parameters_are_parsed_and_missing_ones_get_defaults() -> None:
@@ -33,7 +33,7 @@ def test_parameters_are_parsed_and_missing_ones_get_defaults() -> None:
     assert parse_list_options(values).limit == 500
 
 
-def test_a_list_may_be_given_as_repeated_names() -> None:
+def test_repeated_query_parameter_is_parsed_as_a_list() -> None:
     assert parse_query_parameters(ALL, [("agents_list", "001"), ("agents_list", "002")])["agents_list"] == (
         "001",
         "002",
@@ -69,10 +69,10 @@ def test_an_invalid_parameter_gives_status_400_with_its_name(name: str, value: s
     with pytest.raises(ApiError) as error:
         parse_query_parameters(ALL, [(name, value)])
     assert (error.value.status, error.value.code) == (400, 0) and name in error.value.detail
-    assert "error" not in error.value.body()
+    assert "error" not in error.value.build_response_body()
 
 
-def test_conflicting_or_missing_parameters_fail_and_lenient_forms_pass() -> None:
+def test_conflicting_or_missing_query_parameters_fail_and_lenient_mode_accepts_python_lists() -> None:
     assert parse_query_parameters(ALL, [("limit", "2"), ("limit", "2")])["limit"] == 2
     with pytest.raises(ApiError, match="several values"):
         parse_query_parameters(ALL, [("limit", "1"), ("limit", "2")])
@@ -104,22 +104,22 @@ def test_conflicting_or_missing_parameters_fail_and_lenient_forms_pass() -> None
         (formats.PATH, ["/var/log/x", "C:\\a b"], ["/a/../b", "a;b", "a$b"]),
     ],
 )
-def test_each_format_accepts_valid_and_refuses_invalid_values(
+def test_each_parameter_format_validator_accepts_valid_and_rejects_invalid_values(
     form: formats.ValueFormat, good: list[str], bad: list[str]
 ) -> None:
-    assert all(form.fits(each) for each in good) and not any(form.fits(each) for each in bad)
+    assert all(form.matches(each) for each in good) and not any(form.matches(each) for each in bad)
 
 
 @given(st.text(max_size=60))
-def test_no_name_of_a_file_leaves_its_folder(text: str) -> None:
+def test_file_name_formats_reject_path_traversal(text: str) -> None:
     for form in (formats.XML_NAME, formats.LIST_NAME, formats.FILE_NAME, formats.GROUP):
-        if form.fits(text):
+        if form.matches(text):
             assert "/" not in text and "\\" not in text and text not in (".", "..") and "\0" not in text
-    if formats.RULESET_DIR.fits(text):
+    if formats.RULESET_DIR.matches(text):
         assert ".." not in text and text.startswith(("etc/", "ruleset/"))
 
 
-def test_a_body_is_validated_against_its_declared_members() -> None:
+def test_a_request_body_is_rejected_if_its_fields_violate_the_declared_schema() -> None:
     members = [
         BodyMember(name="name", required=True, maximum=5),
         BodyMember(name="force", kind="object"),
@@ -137,4 +137,4 @@ def test_a_body_is_validated_against_its_declared_members() -> None:
     ):
         with pytest.raises(ApiError):
             parse_body(members, wrong)
-    assert parse_body(members, {"name": "a", "x": 1}, is_open=True) == {"name": "a"}
+    assert parse_body(members, {"name": "a", "x": 1}, allows_extra_fields=True) == {"name": "a"}

@@ -41,7 +41,7 @@ CASES = {
 """Rule -> (series, its values by the minute in the faulty cluster, those in the healthy one)."""
 
 
-def test_each_rule_fires_for_its_fault_alone(tmp_path: Path) -> None:
+def test_each_prometheus_rule_fires_on_its_failure_and_not_on_a_healthy_cluster(tmp_path: Path) -> None:
     assert f"{len(CASES)} rules found" in promtool("check", "rules", str(ALERT_RULES))
     inputs, checks = [], []
     for rule, rows in CASES.items():
@@ -78,7 +78,7 @@ LOSS = re.compile(
 )
 
 
-def test_a_shipped_rule_watches_every_metric_of_dropped_things(tmp_path: Path) -> None:
+def test_every_data_loss_metric_is_covered_by_a_shipped_prometheus_rule(tmp_path: Path) -> None:
     async def scrape() -> str:
         async with api_node(tmp_path) as node:
             node.cluster.answers["metrics"] = {}

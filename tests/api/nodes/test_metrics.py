@@ -7,8 +7,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from garrison.api.nodes.metrics import Metric, encode_metrics, histogram_metric
-from garrison.core.tally import BOUNDS_S
+from garrison.api.nodes.metrics import Metric, build_histogram_metric, encode_metrics
+from garrison.core.tally import DELAY_BUCKETS_S
 from tests.support.api.node import api_node
 from tests.support.dashboard import asked_series, given_series, queries
 
@@ -22,7 +22,7 @@ REPORT: dict[str, Any] = {
     },
     "alerts": {
         "levels": [{5: 3, 12: 1}.get(level, 0) for level in range(17)],
-        "waits": [*({0.05: 2, 1.0: 1}.get(bound, 0) for bound in BOUNDS_S), 1],
+        "waits": [*({0.05: 2, 1.0: 1}.get(bound, 0) for bound in DELAY_BUCKETS_S), 1],
     },
     "engine_lag": {"m1": 0},
     "agents_by_status": {"active": 7},
@@ -30,7 +30,7 @@ REPORT: dict[str, Any] = {
 }
 
 
-def test_metrics_are_for_this_host_and_callers_with_the_right(tmp_path: Path) -> None:
+def test_metrics_are_served_only_to_localhost_or_authorized_callers(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["metrics"] = REPORT
@@ -71,7 +71,7 @@ def _is_right(text: str) -> None:
 
 
 def test_histogram_buckets_are_cumulative() -> None:
-    found = histogram_metric("x", "y", (0.1, 2.0), [1, 0, 2], 7.5)
+    found = build_histogram_metric("x", "y", (0.1, 2.0), [1, 0, 2], 7.5)
     assert isinstance(found, Metric) and encode_metrics([found]).decode().splitlines()[1:] == [
         "# TYPE x histogram",
         'x_bucket{le="0.1"} 1.0',

@@ -13,14 +13,14 @@ from typing import Any
 import jwt
 import pytest
 
-from garrison.access.change import read_policy
-from garrison.access.model import decode_security, encode_security, first_security
+from garrison.access.change import parse_policy
+from garrison.access.model import build_initial_security, decode_security, encode_security
 from garrison.access.store import BUCKET, DOCUMENT
 from garrison.api.rpc import ChangeSharedFile
 from garrison.coordination.dispatcher import API_CALL
 from garrison.coordination.gateway import rights
 from garrison.core.errors import ClusterDataLost, PeerError
-from garrison.core.rpc import TABLE
+from garrison.core.rpc import RPC_METHODS
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub
@@ -37,7 +37,7 @@ def claims_of(token: str) -> dict[str, Any]:
     return dict(jwt.decode(token, options={"verify_signature": False}))
 
 
-def test_first_users_have_random_passwords_shown_once_in_a_private_file(tmp_path: Path) -> None:
+def test_default_users_get_random_passwords_written_to_an_owner_only_file(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path / "a") as one, api_node(tmp_path / "b", name="node09") as other:
             assert set(one.words) == {"wazuh", "wazuh-wui"} and len(set(one.words.values())) == 2
@@ -52,7 +52,7 @@ def test_first_users_have_random_passwords_shown_once_in_a_private_file(tmp_path
     run(work())
 
 
-def test_a_token_has_the_claims_that_tools_read(tmp_path: Path) -> None:
+def test_token_contains_the_wazuh_compatible_jwt_claims(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             assert jwt.get_unverified_header(node.token)["alg"] == "ES512"
@@ -69,7 +69,7 @@ def test_a_token_has_the_claims_that_tools_read(tmp_path: Path) -> None:
     run(work())
 
 
-def test_a_token_is_renewed_until_the_password_is_too_old(tmp_path: Path) -> None:
+def test_token_can_be_renewed_only_up_to_twelve_hours_after_login(tmp_path: Path) -> None:
     """Each renewed token lives its full time, but none beyond twelve hours after the log-in. A changed user gets
     none."""
 
@@ -102,7 +102,7 @@ def test_a_token_is_renewed_until_the_password_is_too_old(tmp_path: Path) -> Non
     run(work())
 
 
-def test_a_token_of_a_long_life_is_not_renewed_after_twelve_hours(tmp_path: Path) -> None:
+def test_long_lived_token_cannot_be_renewed_twelve_hours_after_login(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call("PUT", "/security/config", body={"auth_token_exp_timeout": 86400})
@@ -115,7 +115,9 @@ def test_a_token_of_a_long_life_is_not_renewed_after_twelve_hours(tmp_path: Path
     run(work())
 
 
-def test_a_login_supports_raw_json_and_deprecated_forms(tmp_path: Path) -> None:
+def test_login_returns_the_token_as_text_or_json_and_get_login_adds_a_deprecated_header(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             word = node.words["wazuh"]
@@ -163,7 +165,7 @@ def test_forged_tokens_are_refused(tmp_path: Path) -> None:
             claims = claims_of(node.token)
             header, body, signature = node.token.split(".")
             as_none = jwt.encode(claims, None, algorithm="none")
-            public = node.store.keys().public_pem()
+            public = node.store.token_key_pair().public_pem()
             as_secret = header.replace(
                 header, base64.urlsafe_b64encode(b'{"alg":"HS512","typ":"JWT"}').decode().rstrip("=")
             )
@@ -182,7 +184,7 @@ def test_forged_tokens_are_refused(tmp_path: Path) -> None:
     run(work())
 
 
-def test_every_change_of_rights_revokes_the_affected_tokens(tmp_path: Path) -> None:
+def test_every_permission_change_revokes_the_affected_tokens(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             token = await node.user_with("oper", READ_ALL)
@@ -234,7 +236,7 @@ def test_nodes_accept_tokens_of_other_nodes_and_refuse_revoked_ones(tmp_path: Pa
             token = await second.token_of("wazuh", first.words["wazuh"])
             await first.call("GET", "/security/users/me", token=token)
             await first.call("PUT", "/security/user/revoke", token=token)
-            await until(lambda: second.store.security().generation == 1)
+            await until(lambda: second.store.current_security().generation == 1)
             await second.call("GET", "/security/users/me", token=token, status=401)
             token = await second.token_of("wazuh", first.words["wazuh"])
             await first.call("GET", "/security/users/me", token=token)
@@ -242,7 +244,7 @@ def test_nodes_accept_tokens_of_other_nodes_and_refuse_revoked_ones(tmp_path: Pa
     run(work())
 
 
-def test_a_lost_nats_response_creates_no_duplicate(tmp_path: Path) -> None:
+def test_role_is_created_only_once_when_the_nats_response_is_lost(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.hub.lose_answers("node01", 1)
@@ -258,7 +260,7 @@ def test_a_lost_nats_response_creates_no_duplicate(tmp_path: Path) -> None:
     run(work())
 
 
-def test_reads_work_and_writes_fail_with_a_reason_while_nats_is_unavailable(tmp_path: Path) -> None:
+def test_logins_and_reads_succeed_but_security_changes_fail_while_nats_is_unavailable(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.hub.cut_all()
@@ -328,7 +330,7 @@ def test_a_run_as_login_gets_the_roles_of_its_auth_context(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("count", [200])
-def test_two_hundred_log_ins_at_once_get_no_more_tries_than_the_limit(tmp_path: Path, count: int) -> None:
+def test_concurrent_logins_cannot_exceed_the_login_attempt_limit(tmp_path: Path, count: int) -> None:
     async def work() -> None:
         settings = settings_of(
             access={"max_login_attempts": 5, "max_request_per_minute": 0}, authentication_pool_size=4
@@ -348,7 +350,7 @@ def test_two_hundred_log_ins_at_once_get_no_more_tries_than_the_limit(tmp_path: 
     run(work())
 
 
-def test_requests_are_counted_by_user_and_address(tmp_path: Path) -> None:
+def test_request_rate_limit_applies_per_user_and_client_address(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path, settings=settings_of(access={"max_request_per_minute": 3})) as node:
             for _ in range(3):
@@ -398,7 +400,9 @@ async def _links(node: ApiNode) -> None:
     ] == 5001
 
 
-def test_changes_of_users_roles_and_policies_are_validated(tmp_path: Path) -> None:
+def test_invalid_or_duplicate_users_roles_and_policies_are_rejected_with_an_error_code(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
 
@@ -474,7 +478,7 @@ def test_changes_of_users_roles_and_policies_are_validated(tmp_path: Path) -> No
     run(work())
 
 
-def test_no_answer_holds_a_password_or_its_hash(tmp_path: Path) -> None:
+def test_user_responses_contain_no_password_or_password_hash(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             for path in ("/security/users", "/security/users/me"):
@@ -484,7 +488,7 @@ def test_no_answer_holds_a_password_or_its_hash(tmp_path: Path) -> None:
     run(work())
 
 
-def test_a_caller_with_a_right_on_one_user_sees_only_that_one(tmp_path: Path) -> None:
+def test_user_list_contains_only_users_that_the_caller_may_read(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             token = await node.user_with(
@@ -509,7 +513,7 @@ async def _built_in(node: ApiNode, name: str, role: int) -> str:
     return await node.token_of(name, password)
 
 
-def test_an_administrator_of_users_gets_no_rights_of_others(tmp_path: Path) -> None:
+def test_user_administrator_cannot_escalate_privileges(tmp_path: Path) -> None:
     """Neither a role, a context nor another user's password gives the right; the user cannot delete roles either."""
 
     async def work() -> None:
@@ -525,7 +529,7 @@ def test_an_administrator_of_users_gets_no_rights_of_others(tmp_path: Path) -> N
             ):
                 reply = await node.raw(method, path, query, headers=headers)
                 assert not json.loads(reply.body).get("data", {}).get("affected_items"), path
-            security = node.store.security()
+            security = node.store.current_security()
             assert (security.users[101].roles, security.users[100].roles) == ((3,), (1,))
             assert security.roles[100].name == "kept"
             hostile = {"password": "Chosen.By.M3"}
@@ -574,18 +578,20 @@ def test_an_administrator_of_users_gets_no_rights_of_others(tmp_path: Path) -> N
     run(work())
 
 
-def test_names_in_a_policy_keep_their_letter_case() -> None:
+def test_policy_keywords_are_lowercased_but_resource_names_keep_their_case() -> None:
     content = {
         "actions": ["Agent:READ"],
         "resources": ["Agent:ID:001&AGENT:Group:Web-Servers"],
         "effect": "ALLOW",
     }
-    assert read_policy(content) == (("agent:read",), ("agent:id:001&agent:group:Web-Servers",), "allow")
+    assert parse_policy(content) == (("agent:read",), ("agent:id:001&agent:group:Web-Servers",), "allow")
 
 
-def test_documents_of_former_versions_are_decoded(tmp_path: Path) -> None:
+def test_stored_users_and_policies_from_an_older_version_get_defaults_for_missing_fields(
+    tmp_path: Path,
+) -> None:
     """Built-in policies are those of this version, and missing members have their old meaning."""
-    first = first_security({"wazuh": "a", "wazuh-wui": "b"})
+    first = build_initial_security({"wazuh": "a", "wazuh-wui": "b"})
     values = json.loads(encode_security(first))
     for user in values["users"]:
         del user["is_run_as_limited"]
@@ -594,9 +600,9 @@ def test_documents_of_former_versions_are_decoded(tmp_path: Path) -> None:
     assert decode_security(json.dumps(values).encode()) == first
 
 
-def test_a_damaged_document_is_refused() -> None:
-    good = encode_security(first_security({"wazuh": "a", "wazuh-wui": "b"}))
-    assert decode_security(good) == first_security({"wazuh": "a", "wazuh-wui": "b"})
+def test_decoding_corrupt_stored_user_and_role_data_raises_peer_error() -> None:
+    good = encode_security(build_initial_security({"wazuh": "a", "wazuh-wui": "b"}))
+    assert decode_security(good) == build_initial_security({"wazuh": "a", "wazuh-wui": "b"})
     for bad in (
         b"",
         b"[]",
@@ -609,12 +615,14 @@ def test_a_damaged_document_is_refused() -> None:
             decode_security(bad)
 
 
-def test_a_node_with_an_issued_identity_reads_neither_users_nor_the_key_of_tokens() -> None:
-    assert not rights.may_read(BUCKET) and not rights.may_write("w1", BUCKET, DOCUMENT, b"{}")
-    assert not {API_CALL, TABLE[ChangeSharedFile].call_name} & rights.CALLABLE
+def test_restricted_worker_node_cannot_access_users_or_the_token_signing_key() -> None:
+    assert not rights.may_read_bucket(BUCKET) and not rights.may_write_bucket_entry(
+        "w1", BUCKET, DOCUMENT, b"{}"
+    )
+    assert not {API_CALL, RPC_METHODS[ChangeSharedFile].call_name} & rights.CALLABLE_COMMANDS
 
 
-def test_the_audit_log_names_the_author_and_no_password(tmp_path: Path) -> None:
+def test_audit_log_records_the_author_of_a_user_change_but_not_the_password(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call(
@@ -642,41 +650,45 @@ async def _written(node: ApiNode, view: Path) -> bool:
 
 async def _looked(node: ApiNode, *, is_lost: bool) -> bool:
     await node.clock.advance(1)
-    return bool(node.store.alarm()) is is_lost
+    return bool(node.store.data_loss_alarm()) is is_lost
 
 
 def test_users_lost_in_nats_are_restored_from_the_disk_of_the_master(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call("POST", "/security/roles", body={"name": "night"})
-            before, keys = node.store.security(), node.store.keys().private_pem()
+            before, keys = node.store.current_security(), node.store.token_key_pair().private_pem()
             view, hub = tmp_path / "api/configuration/security/security.json", node.hub
             await until(lambda: _written(node, view))
         hub.lose_data()
         async with api_node(tmp_path, hub=hub) as node:
             assert not node.words, "no new passwords"
-            assert node.store.security() == before and node.store.keys().private_pem() == keys
+            assert (
+                node.store.current_security() == before and node.store.token_key_pair().private_pem() == keys
+            )
 
     run(work())
 
 
-def test_new_users_of_another_master_wait_for_a_recovery(tmp_path: Path) -> None:
+def test_after_nats_data_loss_a_worker_keeps_cached_users_and_rejects_changes_until_recovery(
+    tmp_path: Path,
+) -> None:
     async def work() -> None:
         hub = Hub()
         async with api_node(tmp_path / "1", hub=hub) as first:
             await first.call("POST", "/security/roles", body={"name": "night"})
             async with api_node(tmp_path / "2", hub=hub, name="node02", is_master=False) as worker:
-                await until(lambda: worker.store.security() == first.store.security())
-                before = worker.store.security()
+                await until(lambda: worker.store.current_security() == first.store.current_security())
+                before = worker.store.current_security()
                 hub.lose_data()
                 async with api_node(tmp_path / "3", hub=hub, name="node03") as fresh:
-                    assert fresh.words and fresh.store.security() != before
+                    assert fresh.words and fresh.store.current_security() != before
                     await until(lambda: _looked(worker, is_lost=True))
-                    assert worker.store.security() == before
+                    assert worker.store.current_security() == before
                     with pytest.raises(ClusterDataLost, match="garrison cluster recover"):
-                        await worker.store.change(lambda security: (security, None))
-                    await worker.store.restore()
-                    await until(lambda: fresh.store.security() == before)
+                        await worker.store.update_security_data(lambda security: (security, None))
+                    await worker.store.restore_local_users_to_cluster()
+                    await until(lambda: fresh.store.current_security() == before)
                     await until(lambda: _looked(worker, is_lost=False))
 
     run(work())
@@ -684,7 +696,7 @@ def test_new_users_of_another_master_wait_for_a_recovery(tmp_path: Path) -> None
 
 @pytest.mark.parametrize("is_from_0_3_0", [False, True])
 @pytest.mark.parametrize("is_stale_first", [False, True])
-def test_a_deleted_role_stays_deleted_whichever_copy_restores_nats(
+def test_deleted_role_stays_deleted_after_nats_data_loss_whichever_node_restarts_first(
     tmp_path: Path, is_stale_first: bool, is_from_0_3_0: bool
 ) -> None:
     async def work() -> None:
@@ -692,9 +704,9 @@ def test_a_deleted_role_stays_deleted_whichever_copy_restores_nats(
         async with api_node(tmp_path / "new", hub=hub, name="new") as master:
             await master.call("POST", "/security/roles", body={"name": "night"})
             async with api_node(tmp_path / "old", hub=hub, name="old", is_master=False) as worker:
-                assert worker.store.security() == master.store.security()
+                assert worker.store.current_security() == master.store.current_security()
             await master.call("DELETE", "/security/roles", {"role_ids": "100"})
-            newest = master.store.security()
+            newest = master.store.current_security()
             assert 100 not in newest.roles
         for path in tmp_path.glob("*/api/configuration/security/security.json") if is_from_0_3_0 else ():
             path.write_text(
@@ -707,34 +719,36 @@ def test_a_deleted_role_stays_deleted_whichever_copy_restores_nats(
             async with api_node(tmp_path / other, hub=hub, name=other, is_master=False) as second:
                 if is_stale_first:
                     await until(lambda: _looked(second, is_lost=True))
-                    await second.store.restore()
+                    await second.store.restore_local_users_to_cluster()
                     await until(lambda: _looked(second, is_lost=False))
-                await until(lambda: first.store.security() == second.store.security() == newest)
-                assert not first.store.alarm() and not second.store.alarm()
+                await until(
+                    lambda: first.store.current_security() == second.store.current_security() == newest
+                )
+                assert not first.store.data_loss_alarm() and not second.store.data_loss_alarm()
 
     run(work())
 
 
-def test_a_stale_master_refuses_a_deleted_user_once_a_newer_node_is_back(tmp_path: Path) -> None:
+def test_stale_master_rejects_deleted_user_once_a_node_with_newer_data_rejoins(tmp_path: Path) -> None:
     async def work() -> None:
         hub = Hub()
         async with api_node(tmp_path / "new", hub=hub, name="new") as master:
             tokens = [await master.user_with(name) for name in ("gone", "stays")]
             async with api_node(tmp_path / "old", hub=hub, name="old", is_master=False) as worker:
-                assert worker.store.security() == master.store.security()
+                assert worker.store.current_security() == master.store.current_security()
             await master.call("DELETE", "/security/users", {"user_ids": "100"})
         hub.lose_data()
         async with api_node(tmp_path / "old", hub=hub, name="old") as stale:
             await until(lambda: bool(stale.store.copy.table.positions))
-            assert stale.store.admitted_user("gone") is not None, "alone, it cannot know"
+            assert stale.store.find_user_for_login("gone") is not None, "alone, it cannot know"
             async with api_node(tmp_path / "new", hub=hub, name="new", is_master=False) as newer:
-                await until(lambda: stale.store.admitted_user("gone") is None)
+                await until(lambda: stale.store.find_user_for_login("gone") is None)
                 for token, status in zip(tokens, (401, 200), strict=True):
                     await stale.call("GET", "/security/users/me", token=token, status=status)
                 with pytest.raises(ClusterDataLost, match="newer users"):
-                    await stale.store.change(lambda security: (security, None))
-                await newer.store.restore()
-                await until(lambda: stale.store.security() == newer.store.security())
-                await stale.store.change(lambda security: (security, None))
+                    await stale.store.update_security_data(lambda security: (security, None))
+                await newer.store.restore_local_users_to_cluster()
+                await until(lambda: stale.store.current_security() == newer.store.current_security())
+                await stale.store.update_security_data(lambda security: (security, None))
 
     run(work())

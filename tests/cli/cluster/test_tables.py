@@ -7,17 +7,17 @@ import pytest
 from garrison.cli.cluster import tables as cluster_tables
 from garrison.cluster.rpc.agents import ListedAgent
 from garrison.cluster.rpc.nodes import HealthReport, ListedNode
-from garrison.core.rpc import convert
+from garrison.core.rpc import validate_and_convert
 from tests.support.questions import filled
 
 
-def test_the_node_table_matches_the_specification() -> None:
+def test_the_cluster_control_node_table_matches_the_wazuh_output_byte_for_byte() -> None:
     nodes = [
         {"name": "master-01", "type": "master", "version": "4.14.7", "address": "10.0.0.1"},
         {"name": "worker-01", "type": "worker", "version": "4.14.7", "address": "10.0.0.11"},
         {"name": "worker-00", "type": "worker", "version": "4.14.7", "address": "10.0.0.10"},
     ]
-    assert cluster_tables.format_node_table(convert(nodes, list[ListedNode])) == (
+    assert cluster_tables.format_node_table(validate_and_convert(nodes, list[ListedNode])) == (
         "NAME       TYPE    VERSION  ADDRESS    \n"
         "master-01  master  4.14.7   10.0.0.1   \n"
         "worker-01  worker  4.14.7   10.0.0.11  \n"
@@ -25,7 +25,7 @@ def test_the_node_table_matches_the_specification() -> None:
     )
 
 
-def test_the_agent_table_matches_the_specification() -> None:
+def test_the_cluster_control_agent_table_matches_the_wazuh_output_byte_for_byte() -> None:
     def agent(*cells: str | None) -> dict[str, str | None]:
         return dict(zip(("id", "name", "ip", "status", "version", "node"), cells, strict=True))
 
@@ -35,7 +35,7 @@ def test_the_agent_table_matches_the_specification() -> None:
         agent("002", "agent-b", "any", "active", "Wazuh v4.14.7", None),
         agent("003", "agent-c", "any", "never_connected", None, None),
     ]
-    assert cluster_tables.format_agent_table(convert(agents, list[ListedAgent])) == (
+    assert cluster_tables.format_agent_table(validate_and_convert(agents, list[ListedAgent])) == (
         "ID   NAME       IP         STATUS           VERSION        NODE NAME  \n"
         "000  localhost  127.0.0.1  active           unknown        unknown    \n"
         "001  agent-a    10.0.0.11  active           Wazuh v4.14.7  worker-01  \n"
@@ -88,7 +88,7 @@ HEALTH = {
 }
 
 
-def test_the_brief_health_report_matches_the_specification() -> None:
+def test_the_short_cluster_control_health_report_matches_the_wazuh_output_byte_for_byte() -> None:
     assert cluster_tables.format_brief_health(filled(HEALTH, HealthReport)) + "\n" == (
         "Cluster name: wazuh\n"
         "\n"
@@ -100,7 +100,7 @@ def test_the_brief_health_report_matches_the_specification() -> None:
     )
 
 
-def test_the_full_health_report_matches_the_specification() -> None:
+def test_the_full_cluster_control_health_report_matches_the_wazuh_output_byte_for_byte() -> None:
     assert cluster_tables.format_full_health(filled(HEALTH, HealthReport)) + "\n" == (
         """Cluster name: wazuh
 
@@ -143,11 +143,13 @@ Connected nodes (1):
     ("seconds", "text"),
     [(None, "n/a"), (0.0, "0.001s"), (0.0004, "0.001s"), (0.1, "0.1s"), (0.0042, "0.004s")],
 )
-def test_durations_are_formatted_as_expected(seconds: float | None, text: str) -> None:
+def test_sync_durations_in_seconds_are_formatted_as_in_wazuh_cluster_control(
+    seconds: float | None, text: str
+) -> None:
     assert cluster_tables.format_duration(seconds) == text
 
 
-def test_the_usage_text_has_the_stock_indentation() -> None:
+def test_cluster_control_usage_text_is_indented_as_in_wazuh() -> None:
     lines = (cluster_tables.USAGE + "\n").split("\n")
     assert lines[0] == "" and lines[1].startswith("    cluster_control.py [-h]")
     assert lines[3].startswith("    \t-l  ") and lines[-2] == "    "

@@ -35,7 +35,7 @@ def archive_texts(path: Path) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("end", ["</ossec_config>", "</broken>"])
-def test_no_secret_is_in_the_archive(end: str, tmp_path: Path) -> None:
+def test_the_diagnose_archive_contains_no_secrets(end: str, tmp_path: Path) -> None:
     home, path = tmp_path / "home", tmp_path / "report.tar.gz"
     assert init_manager(home) == 0
     for name, text in {
@@ -74,7 +74,7 @@ def test_no_secret_is_in_the_archive(end: str, tmp_path: Path) -> None:
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-def test_an_agent_has_an_archive_too(tmp_path: Path) -> None:
+def test_diagnose_creates_an_archive_for_an_agent_home(tmp_path: Path) -> None:
     assert main(f"init agent --home {tmp_path}/a --manager m1.example".split()) == 0
     assert main(f"diagnose {tmp_path}/report --home {tmp_path}/a".split()) == 0
     texts = archive_texts(tmp_path / "report")

@@ -39,7 +39,9 @@ rules/a.xml:6: error: rule 100002: level="99"; use a number from 0 to 16
     )
 
 
-def test_long_lines_are_shown_around_the_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_source_line_is_truncated_around_the_error_position(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     rules = f'<rule id="100001" level="5"><match>{"a" * 300}</match><nonsense/><description>x</description></rule>'
     _, _, told = check(tmp_path, rules, capsys)
     fault, line, mark = told.splitlines()
@@ -50,12 +52,16 @@ def test_long_lines_are_shown_around_the_error(tmp_path: Path, capsys: pytest.Ca
     )
 
 
-def test_hostile_bytes_are_shown_as_text(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_terminal_escape_codes_in_rule_source_are_escaped_in_error_output(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     _, _, told = check(tmp_path, '<rule id="100001" level="5">\x1b[31m<nonsense/></rule>', capsys)
     assert "\x1b" not in told and "\\x1b[31m" in told
 
 
-def test_warnings_alone_are_no_failure(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_rules_exits_with_0_when_there_are_only_warnings(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     rules = '<rule id="100001" level="5"><if_sid>1,7</if_sid><description>x</description></rule>'
     status, out, told = check(tmp_path, rules, capsys)
     assert (status, out) == (0, "2 rules of 1 file loaded, 0 errors, 1 warning\n")
@@ -68,7 +74,7 @@ def test_warnings_alone_are_no_failure(tmp_path: Path, capsys: pytest.CaptureFix
     ["<if_sid>7</if_sid>", "<if_sid>x</if_sid>", "<if_group>none</if_group>",
      '<list field="srcip">etc/lists/none</list>', "<category>ids</category>"],
 )  # fmt: skip
-def test_a_rule_that_is_left_out_fails_the_check(
+def test_check_rules_exits_with_1_when_a_rule_is_skipped_during_loading(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], inside: str
 ) -> None:
     rules = f'<rule id="100001" level="5">{inside}<description>x</description></rule>'
@@ -90,7 +96,7 @@ def test_a_folder_without_a_ruleset_fails_the_check(
     assert "ruleset.json: error: not an object; an object" in capsys.readouterr().err
 
 
-def test_the_ruleset_of_a_home_is_checked_by_path_or_option(
+def test_check_rules_accepts_a_home_directory_as_argument_or_home_option(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "etc/rules").mkdir(parents=True)

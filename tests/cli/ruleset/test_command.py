@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.ruleset.line_template import find_template
-from garrison.cli.ruleset.logtest_jsonl import answer_lines
+from garrison.cli.ruleset.line_template import infer_line_template
+from garrison.cli.ruleset.logtest_jsonl import process_jsonl_requests
 from tests.support.starter import starter_program
 
 HEADER = "Nov 25 10:00:00 gate shop[7]: "
@@ -32,7 +32,9 @@ def new(lines: list[str], *more: str, name: str = "shop") -> int:
     return main(["rules", "new", name, "samples", *more])
 
 
-def test_samples_generate_rules_and_a_test_that_detects_a_wrong_edit(capsys: Output) -> None:
+def test_rules_new_generates_test_cases_that_pass_and_then_fail_if_the_decoder_is_changed(
+    capsys: Output,
+) -> None:
     assert new(LOGINS) == 0
     shown = capsys.readouterr().out
     assert "host 'gate', program 'shop'" in shown and "history is not known" in shown
@@ -55,7 +57,9 @@ def test_samples_generate_rules_and_a_test_that_detects_a_wrong_edit(capsys: Out
         (["Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9"], "<if_sid>200107</if_sid>"),
     ],
 )
-def test_lines_with_a_decoder_get_only_a_rule(lines: list[str], condition: str) -> None:
+def test_rules_new_generates_no_decoder_if_an_existing_decoder_matches_the_samples(
+    lines: list[str], condition: str
+) -> None:
     assert new(lines, "--level", "2") == 0
     assert condition in Path("shop/rules/shop.xml").read_text()
     assert not Path("shop/decoders").exists()
@@ -79,32 +83,34 @@ def test_lines_with_a_decoder_get_only_a_rule(lines: list[str], condition: str) 
         (LOGINS, ["--home", "nowhere"], "is not a home folder"),
     ],
 )
-def test_wrong_input_writes_nothing(lines: list[str], more: list[str], error: str, capsys: Output) -> None:
+def test_rules_new_exits_with_2_and_writes_no_files_on_invalid_input(
+    lines: list[str], more: list[str], error: str, capsys: Output
+) -> None:
     assert new(lines, *more) == 2
     assert error in capsys.readouterr().err
     assert not Path("shop").exists()
 
 
-def test_a_byte_order_mark_and_the_names_of_header_fields_are_accepted() -> None:
+def test_rules_new_accepts_a_utf8_bom_and_renames_fields_that_clash_with_syslog_header_fields() -> None:
     assert new(["\xef\xbb\xbf" + HEADER + "lost hostname=a", HEADER + "lost hostname=b"]) == 0
     assert "<order>log_hostname</order>" in Path("shop/decoders/shop.xml").read_text()
 
 
-def test_a_name_is_never_a_path() -> None:
+def test_rules_new_rejects_a_name_with_path_traversal() -> None:
     assert new(LOGINS, name="../shop") == 2
 
 
 @pytest.mark.parametrize(
     "case", ["{", '{"log":"a"}', '{"log":"a","expected_alert":true,"expected_feilds":{}}']
 )
-def test_an_invalid_case_is_named_with_its_line(case: str, capsys: Output) -> None:
+def test_rules_test_reports_an_invalid_test_case_with_file_and_line_number(case: str, capsys: Output) -> None:
     Path("cases").write_text("\n" + case)
     assert main(["rules", "test", "cases"]) == 2
     assert "cases:2" in capsys.readouterr().err
 
 
-def test_one_line_gives_a_template_for_other_times_users_and_addresses() -> None:
-    template = find_template(
+def test_pattern_derived_from_one_log_line_matches_other_times_users_and_addresses() -> None:
+    template = infer_line_template(
         [r"2026-11-25 10:00:00 user=ana read C:\a$ from 203.0.113.9 to 192.0.2.1 port 80"]
     )
     assert template is not None
@@ -115,31 +121,31 @@ def test_one_line_gives_a_template_for_other_times_users_and_addresses() -> None
     )
 
 
-def test_the_log_test_takes_a_queue(capsys: Output) -> None:
+def test_logtest_request_accepts_a_valid_queue_field_and_rejects_an_invalid_one(capsys: Output) -> None:
     event = "<Event><System><EventID>1102</EventID><Channel>Security</Channel></System></Event>"
     requests = [
         json.dumps({"log": json.dumps({"Event": event}), "queue": queue}).encode() for queue in ("f", [])
     ]
-    assert answer_lines(starter_program(), requests) == 1
+    assert process_jsonl_requests(starter_program(), requests) == 1
     shown = capsys.readouterr()
     assert json.loads(shown.out)["rule_id"] == "203115"
     assert "line 2: invalid request: 'queue' must be" in shown.err
 
 
-def test_a_rule_that_would_hide_a_brute_force_gets_a_warning(capsys: Output) -> None:
+def test_rules_new_warns_if_the_new_rule_would_suppress_a_brute_force_rule(capsys: Output) -> None:
     assert new(["Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9"]) == 0
     assert "rules that count them: 200111" in capsys.readouterr().out
 
 
-def test_members_of_json_get_their_common_names() -> None:
+def test_rules_new_command_generates_aliases_from_json_fields_to_srcip_and_dstuser() -> None:
     assert new(['{"event":"refund","clientIp":"203.0.113.9","userName":"ana"}']) == 0
     text = Path("shop/rules/shop.xml").read_text()
     assert '<alias name="srcip">clientIp<' in text and '<alias name="dstuser">userName<' in text
 
 
-def test_the_log_test_says_why_it_cannot_read_a_line(capsys: Output) -> None:
+def test_logtest_reports_the_reason_when_a_line_cannot_be_parsed(capsys: Output) -> None:
     lines = [rb'{"log":"\ud800"}', b'{"log":"25/11 gate shop: x"}', b'{"log":"x","queue":"f"}']
-    assert answer_lines(starter_program(), lines) == 1
+    assert process_jsonl_requests(starter_program(), lines) == 1
     shown = capsys.readouterr()
     header, event = (json.loads(line)["note"] for line in shown.out.splitlines())
     assert "line 1: invalid request" in shown.err and "No syslog header" in header and "<Event>" in event

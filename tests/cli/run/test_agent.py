@@ -23,11 +23,11 @@ CONF = """<ossec_config>
 """
 
 
-def test_the_agent_obeys_signals_and_exits_with_status_0(tmp_path: Path) -> None:
+def test_the_agent_process_reloads_on_sighup_and_exits_with_0_on_a_stop_signal(tmp_path: Path) -> None:
     async def play() -> None:
         for folder in ("etc", "logs"):
             (tmp_path / folder).mkdir()
-        (tmp_path / "etc/client.keys").write_text(ENTRY.line() + "\n")
+        (tmp_path / "etc/client.keys").write_text(ENTRY.format_line() + "\n")
         conf = tmp_path / "etc/ossec.conf"
         async with manager(ENTRY) as node:
             conf.write_text(CONF.format(port=node.port, more=""))
@@ -53,7 +53,7 @@ def test_the_agent_obeys_signals_and_exits_with_status_0(tmp_path: Path) -> None
     asyncio.run(play())
 
 
-def test_a_wrong_home_folder_exits_with_an_error(tmp_path: Path) -> None:
+def test_the_agent_command_exits_with_1_if_home_is_not_an_installation_directory(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "garrison.cli.main", "agent", "--home", str(tmp_path)],
         capture_output=True, text=True, timeout=120, check=False,

@@ -9,7 +9,9 @@ import pytest
 from garrison.cli.main import main
 
 
-def test_errors_of_the_api_files_are_printed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_prints_errors_in_api_yaml_and_exits_with_1(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     home = tmp_path / "home"
     key = "0123456789abcdef0123456789abcdef"
     assert main(["init", "manager", "--home", str(home), "--key", key, "--bind", "127.0.0.1"]) == 0

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.parse import parse_agent_config, parse_manager_config
 
 KEY = "0123456789abcdef0123456789abcdef"
 
@@ -19,7 +19,7 @@ def init_manager(home: Path, *more: str) -> int:
     return main(["init", "manager", "--home", str(home), "--key", KEY, "--bind", "127.0.0.1", *more])
 
 
-def test_init_manager_creates_a_home_with_protected_files(
+def test_init_manager_creates_a_valid_home_directory_with_restrictive_file_modes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "m"
@@ -42,13 +42,13 @@ def test_init_manager_creates_a_home_with_protected_files(
     assert capsys.readouterr().out == "3 files, 36 options read: 0 errors, 0 warnings\n"
 
 
-def test_enrollment_needs_a_password_unless_it_is_switched_off(
+def test_init_manager_generates_an_enrollment_password_unless_passwords_are_disabled(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert init_manager(tmp_path / "m") == 0
     password = (tmp_path / "m/etc/authd.pass").read_text().strip()
     assert len(password) == 32 and f"to enroll: {password}" in capsys.readouterr().out
-    assert parse_manager((tmp_path / "m/etc/ossec.conf").read_text(), "x").config.auth.use_password
+    assert parse_manager_config((tmp_path / "m/etc/ossec.conf").read_text(), "x").config.auth.use_password
     assert init_manager(tmp_path / "m", "--force") == 0
     assert (tmp_path / "m/etc/authd.pass").read_text().strip() == password
     assert password not in capsys.readouterr().out, "it is shown once"
@@ -67,7 +67,7 @@ def test_enrollment_needs_a_password_unless_it_is_switched_off(
     assert "anybody who reaches port 1515 can enroll an agent" in told and "1 warning" in told
 
 
-def test_an_existing_configuration_is_not_overwritten(
+def test_init_manager_overwrites_an_existing_ossec_conf_only_with_force(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert init_manager(tmp_path) == 0
@@ -94,7 +94,7 @@ def test_an_existing_configuration_is_not_overwritten(
         (["--password", " "], "not a password"),
     ],
 )
-def test_invalid_options_write_nothing(
+def test_init_manager_with_invalid_options_exits_with_1_and_creates_no_files(
     words: list[str], told: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "m"
@@ -103,7 +103,7 @@ def test_invalid_options_write_nothing(
     assert not home.exists()
 
 
-def test_init_agent_creates_a_valid_home_with_its_tool(
+def test_init_agent_creates_a_valid_home_with_a_working_agent_auth_launcher(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "a"
@@ -115,18 +115,20 @@ def test_init_agent_creates_a_valid_home_with_its_tool(
     assert done.returncode == 1 and "-m" in done.stdout + done.stderr
 
 
-def test_init_agent_with_a_ca_file_verifies_its_managers(
+def test_init_agent_with_manager_ca_option_writes_server_ca_path_to_the_config(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "a"
     words = ["--manager", "10.0.0.1", "--manager-ca", "etc/ca.pem"]
     assert main(["init", "agent", "--home", str(home), *words]) == 0
     assert f"agent-auth -m 10.0.0.1 -v {home}/etc/ca.pem" in capsys.readouterr().out
-    config = parse_agent((home / "etc/ossec.conf").read_text(), "ossec.conf").config
+    config = parse_agent_config((home / "etc/ossec.conf").read_text(), "ossec.conf").config
     assert config.client.enrollment.server_ca_path == "etc/ca.pem"
 
 
-def test_errors_are_printed_with_file_and_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_prints_each_error_with_file_and_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     wrong = tmp_path / "ossec.conf"
     wrong.write_text("<ossec_config>\n<cluster><port>x</port></cluster>\n</ossec_config>\n")
     missing = tmp_path / "missing.conf"
@@ -137,7 +139,9 @@ def test_errors_are_printed_with_file_and_line(tmp_path: Path, capsys: pytest.Ca
     assert told.out.endswith("1 file, 1 option read: 3 errors, 1 warning\n")
 
 
-def test_all_errors_are_printed_at_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_manager_reports_all_invalid_options_in_one_run(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     home = tmp_path / "m"
     words = [
         "--node-name",
@@ -192,7 +196,7 @@ def test_init_agent_creates_a_home_only_for_valid_options(
         assert told in capsys.readouterr().err
 
 
-def test_file_modes_ignore_the_umask_and_existing_folders_keep_theirs(tmp_path: Path) -> None:
+def test_init_sets_file_modes_regardless_of_umask_and_keeps_existing_folder_modes(tmp_path: Path) -> None:
     tmp_path.chmod(0o711)
     home = tmp_path / "opt" / "m"
     before = os.umask(0)
@@ -209,7 +213,7 @@ def test_file_modes_ignore_the_umask_and_existing_folders_keep_theirs(tmp_path: 
             assert mode == (0o660 if "shared" in path.parts else 0o640), path
 
 
-def test_force_replaces_only_the_configuration(tmp_path: Path) -> None:
+def test_init_force_rewrites_ossec_conf_but_keeps_agent_keys_and_group_configs(tmp_path: Path) -> None:
     assert init_manager(tmp_path) == 0
     (tmp_path / "etc/shared/default/agent.conf").write_text("<agent_config>mine</agent_config>")
     (tmp_path / "etc/client.keys").write_text("001 a any k\n")
@@ -219,7 +223,9 @@ def test_force_replaces_only_the_configuration(tmp_path: Path) -> None:
     assert "<node_name>other</node_name>" in (tmp_path / "etc/ossec.conf").read_text()
 
 
-def test_tools_find_their_home_from_anywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_launcher_scripts_set_garrison_home_regardless_of_the_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     python = tmp_path / "it's a python"
     python.write_text('#!/bin/sh\necho "$GARRISON_HOME|$*"\n')
     python.chmod(0o755)
@@ -234,7 +240,7 @@ def test_tools_find_their_home_from_anywhere(tmp_path: Path, monkeypatch: pytest
         assert done.stdout == f"{home}|-P -m garrison.cli.control a  b c\n"
 
 
-def test_a_folder_that_cannot_be_created_is_reported(
+def test_init_exits_with_1_if_the_home_directory_cannot_be_created(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "file").write_text("x")
@@ -242,7 +248,9 @@ def test_a_folder_that_cannot_be_created_is_reported(
     assert "ERROR: " in capsys.readouterr().err
 
 
-def test_a_home_is_checked_with_its_groups(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_also_validates_the_agent_conf_of_each_group(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert init_manager(tmp_path) == 0
     group = tmp_path / "etc/shared/web"
     group.mkdir()
@@ -276,7 +284,7 @@ def test_check_rules_prints_errors_with_file_and_line(
     assert main(["check-rules", str(tmp_path / "nowhere")]) == 1
 
 
-def test_former_files_of_the_starter_ruleset_are_deleted_and_others_kept(tmp_path: Path) -> None:
+def test_init_force_deletes_obsolete_starter_rule_files_and_keeps_other_rule_files(tmp_path: Path) -> None:
     home = tmp_path / "home"
     assert init_manager(home) == 0
     rules = home / "ruleset/rules"
@@ -287,7 +295,9 @@ def test_former_files_of_the_starter_ruleset_are_deleted_and_others_kept(tmp_pat
     assert (rules / "0095-sshd_rules.xml").exists()
 
 
-def test_secrets_come_from_standard_input(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_init_reads_cluster_key_and_password_from_stdin_when_the_file_name_is_a_dash(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO(f"{KEY}\r\nsecret"))
     assert main(["init", "manager", "--home", str(tmp_path), "--key-file", "-", "--password-file", "-"]) == 0
     assert f"<key>{KEY}</key>" in (tmp_path / "etc/ossec.conf").read_text()
@@ -297,7 +307,7 @@ def test_secrets_come_from_standard_input(tmp_path: Path, monkeypatch: pytest.Mo
 @pytest.mark.parametrize(
     ("content", "reason"), [(None, "No such file"), (b"\n", "the line is empty"), (b"\xff", "not a text")]
 )
-def test_a_wrong_secret_file_is_named(
+def test_invalid_password_file_aborts_init_with_its_path_and_the_reason(
     content: bytes | None, reason: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     if content is not None:
@@ -308,7 +318,7 @@ def test_a_wrong_secret_file_is_named(
     assert not (tmp_path / "m").exists()
 
 
-def test_refresh_renews_only_tools_and_starter_rules(tmp_path: Path) -> None:
+def test_init_refresh_overwrites_only_launcher_scripts_and_starter_rules(tmp_path: Path) -> None:
     refresh = ["init", "refresh", "--home", str(tmp_path)]
     assert main(refresh) == 1 and not list(tmp_path.iterdir())
     assert init_manager(tmp_path) == 0
@@ -319,3 +329,8 @@ def test_refresh_renews_only_tools_and_starter_rules(tmp_path: Path) -> None:
             file.write("<!-- edited -->")
     assert main(refresh) == 0
     assert [path for path in ours + theirs if "<!-- edited -->" in path.read_text()] == theirs
+
+
+def test_init_manager_writes_the_advertised_address(tmp_path: Path) -> None:
+    assert init_manager(tmp_path, "--advertise", "192.0.2.7") == 0
+    assert "<advertised_addr>192.0.2.7</advertised_addr>" in (tmp_path / "etc/ossec.conf").read_text()

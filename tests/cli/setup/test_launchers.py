@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.setup.launchers import LAUNCHER, repair_launchers
+from garrison.cli.setup.launchers import LAUNCHER, add_safe_path_flag_to_launchers
 from garrison.core.request_process import RequestProcess
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -39,25 +39,29 @@ def former_launcher(folder: Path) -> Path:
     return path
 
 
-def test_a_tool_of_a_new_home_ignores_the_current_folder(tmp_path: Path, marker: Path) -> None:
+def test_new_launcher_does_not_import_modules_from_the_working_directory(
+    tmp_path: Path, marker: Path
+) -> None:
     assert main(["init", "agent", "--home", str(tmp_path / "home"), "--manager", "192.0.2.1"]) == 0
     subprocess.run([tmp_path / "home/bin/wazuh-control", "--help"], capture_output=True, timeout=60)
     assert not marker.exists()
 
 
-def test_an_old_launcher_is_repaired_once_and_keeps_its_mode(tmp_path: Path, marker: Path) -> None:
+def test_repair_adds_the_python_safe_path_flag_to_a_launcher_script_once_and_keeps_its_mode(
+    tmp_path: Path, marker: Path
+) -> None:
     launcher = former_launcher(tmp_path)
     subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
     marker.unlink()  # fails unless the former launcher imported the module
-    repair_launchers(launcher.parent)
-    repair_launchers(launcher.parent)
+    add_safe_path_flag_to_launchers(launcher.parent)
+    add_safe_path_flag_to_launchers(launcher.parent)
     subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
     assert not marker.exists()
     assert launcher.read_text().count(" -P") == 1 and launcher.stat().st_mode & 0o777 == 0o710
 
 
 @pytest.mark.parametrize("service", ["node", "agent"])
-def test_starting_a_service_repairs_its_launchers(tmp_path: Path, service: str) -> None:
+def test_service_start_adds_the_safe_path_flag_to_old_launcher_scripts(tmp_path: Path, service: str) -> None:
     launcher = former_launcher(tmp_path)
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/ossec.conf").write_text("<unclosed>")
@@ -66,13 +70,13 @@ def test_starting_a_service_repairs_its_launchers(tmp_path: Path, service: str) 
     assert " -P -m " in launcher.read_text()
 
 
-def test_a_child_process_ignores_the_current_folder(marker: Path) -> None:
+def test_child_process_does_not_import_modules_from_the_working_directory(marker: Path) -> None:
     with pytest.raises(ChildProcessError):  # the module serves no requests
-        asyncio.run(RequestProcess("garrison.cli.main", "no-such-command").exchange(b"", 60))
+        asyncio.run(RequestProcess("garrison.cli.main", "no-such-command").send_request(b"", 60))
     assert not marker.exists()
 
 
-def test_every_start_of_python_keeps_the_current_folder_out() -> None:
+def test_every_python_invocation_in_the_sources_excludes_cwd_from_sys_path() -> None:
     sources = [*(ROOT / "src/garrison").rglob("*.py"), *filter(os.path.isfile, (ROOT / "deploy").rglob("*"))]
     unsafe = re.compile(r'sys\.executable,\s+"-(?!P")|bin/python3?(?![\w.]| -P| -I)')
     assert [str(path.relative_to(ROOT)) for path in sources if unsafe.search(path.read_text())] == []

@@ -23,7 +23,7 @@ from garrison.cli.target.https_client import RemoteTarget
 from garrison.cluster.control.context_store import contexts_path, load_contexts
 from garrison.core import version
 from garrison.core.errors import Refused
-from garrison.enrollment.tls_store import make_certificate
+from garrison.enrollment.tls_store import make_self_signed_certificate
 from tests.support.cluster import Cluster, cluster
 from tests.support.dashboard import ALERT_RULES, promtool
 
@@ -41,7 +41,7 @@ def said(line: str, status: int = 0) -> str:
 
 
 def administrator() -> RemoteTarget:
-    context = load_contexts().named("far")
+    context = load_contexts().require_context("far")
     return RemoteTarget(context.cluster, context.ca_file, context.token)
 
 
@@ -66,7 +66,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         nodes.change("m1", "add_group", {"group": "web"})
         for name in ("one", "two", "of-near", "of-far"):
             nodes.change("m1", "add_agent", {"name": name})
-        administrator().call("POST", "/events", body={"events": [LOG.format("203.0.113.9")]})
+        administrator().call_api("POST", "/events", body={"events": [LOG.format("203.0.113.9")]})
         nodes.wait(lambda: "203.0.113.9" in said("search"))
         yield nodes
 
@@ -88,11 +88,11 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         ("jobs", "JOB"),
     ],
 )
-def test_the_control_socket_and_https_print_the_same(line: str, text: str) -> None:
+def test_commands_print_the_same_output_over_the_control_socket_and_https(line: str, text: str) -> None:
     assert text in said(line) == said(f"--context near {line}")
 
 
-def test_a_drain_and_jobs_are_followed_over_https(tmp_path: Path) -> None:
+def test_drain_and_background_job_commands_run_to_completion_over_https(tmp_path: Path) -> None:
     assert "may be stopped" in said("cluster drain m1 --force")
     assert "drained" in said("cluster status", 2)
     assert "takes agents again" in said("cluster undrain m1")
@@ -107,7 +107,7 @@ def test_a_drain_and_jobs_are_followed_over_https(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("way", ["near", "far"])
-def test_agents_are_changed_under_the_name_of_the_caller(way: str) -> None:
+def test_agent_commands_apply_changes_and_record_the_caller_in_the_audit_log(way: str) -> None:
     agents = f"--context {way} agents"
     partly = said(f"{agents} assign web of-{way} 999", 1)
     assert "Added to the group: 00" in partly and "ERROR: 999" in partly
@@ -119,23 +119,25 @@ def test_agents_are_changed_under_the_name_of_the_caller(way: str) -> None:
     assert json.loads(said("cluster journal --json"))[0]["who"].startswith("api:") == (way == "far")
 
 
-def test_each_new_alert_is_followed_once_and_can_be_shown(nodes: Cluster) -> None:
+def test_alert_polling_returns_each_new_alert_once_and_alerts_show_prints_it(nodes: Cluster) -> None:
     steps = poll_new_alerts(administrator(), {"address": "198.51.100.1"})
     assert next(steps) == []
-    administrator().call("POST", "/events", body={"events": [LOG.format("198.51.100.1")]})
+    administrator().call_api("POST", "/events", body={"events": [LOG.format("198.51.100.1")]})
     (alert,) = nodes.wait(lambda: next(steps))
     assert next(steps) == []
     assert json.loads(said(f"alerts show {alert['id']} --context near")) == alert
 
 
-def test_a_token_has_the_rights_of_its_user(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cli_commands_are_limited_to_the_permissions_of_the_logged_in_user(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     api, password = administrator(), "Another.Passw0rd"
     policy = {"actions": ["agent:read"], "resources": ["agent:id:001"], "effect": "allow"}
-    api.call("POST", "/security/users", body={"username": "reader", "password": password})
-    api.call("POST", "/security/roles", body={"name": "first"})
-    api.call("POST", "/security/policies", body={"name": "first", "policy": policy})
-    api.call("POST", "/security/roles/100/policies", {"policy_ids": 100})
-    api.call("POST", "/security/users/100/roles", {"role_ids": 100})
+    api.call_api("POST", "/security/users", body={"username": "reader", "password": password})
+    api.call_api("POST", "/security/roles", body={"name": "first"})
+    api.call_api("POST", "/security/policies", body={"name": "first", "policy": policy})
+    api.call_api("POST", "/security/roles/100/policies", {"policy_ids": 100})
+    api.call_api("POST", "/security/users/100/roles", {"role_ids": 100})
     monkeypatch.setenv("GARRISON_TOKEN", api.log_in("reader", password))
     assert [each["name"] for each in json.loads(said("agents list --json"))] == ["one"]
     assert "203.0.113.9" not in said("alerts list")
@@ -145,27 +147,33 @@ def test_a_token_has_the_rights_of_its_user(monkeypatch: pytest.MonkeyPatch) -> 
     assert "run garrison login" in said("agents list", 1)
 
 
-def test_another_certificate_or_host_gets_no_token(tmp_path: Path, nodes: Cluster) -> None:
-    (tmp_path / "other").write_bytes(make_certificate(datetime.now(UTC), [nodes["m1"].address])[0])
+def test_token_is_not_sent_to_an_untrusted_certificate_or_a_different_host(
+    tmp_path: Path, nodes: Cluster
+) -> None:
+    (tmp_path / "other").write_bytes(
+        make_self_signed_certificate(datetime.now(UTC), [nodes["m1"].address])[0]
+    )
     assert "the certificate is not trusted" in said(f"agents list --ca-file {tmp_path}/other", 1)
     assert "no token for this cluster" in said("agents list --cluster other.example", 1)
     assert contexts_path().stat().st_mode & 0o777 == 0o600
-    assert load_contexts().named("far").token not in said("context list --json")
+    assert load_contexts().require_context("far").token not in said("context list --json")
 
 
-def test_a_token_is_renewed_after_half_of_its_life(nodes: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    first = load_contexts().named("far").token
+def test_the_cli_renews_its_api_token_after_half_of_the_token_lifetime(
+    nodes: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = load_contexts().require_context("far").token
     monkeypatch.setattr(https_client, "time", SimpleNamespace(time=lambda: time.time() + 500))
-    nodes.wait(lambda: said("cluster terms") and load_contexts().named("far").token != first)
+    nodes.wait(lambda: said("cluster terms") and load_contexts().require_context("far").token != first)
 
 
 @pytest.mark.parametrize("line", ["GET /security/users", "POST /x/v1/token", "GET /x/v1/alerts/stream"])
-def test_the_socket_gives_no_user_token_or_stream(line: str, nodes: Cluster) -> None:
+def test_control_socket_rejects_user_token_and_alert_stream_endpoints(line: str, nodes: Cluster) -> None:
     with pytest.raises(Refused, match="needs a token"):
-        LocalTarget(nodes["m1"].home).call(*line.split())
+        LocalTarget(nodes["m1"].home).call_api(*line.split())
 
 
-def test_the_metrics_serve_the_alert_rules_and_follow_the_naming_rules() -> None:
+def test_the_metrics_endpoint_exports_every_metric_used_by_the_prometheus_alert_rules() -> None:
     text = b"".join(administrator().download("/metrics", {})).decode()
     values = {name: float(value) for name, value in re.findall(r"(?m)^garrison_(\S+) (\S+)$", text)}
     assert 0 < values['disk_free_bytes{folder="logs"}'] < values['disk_size_bytes{folder="logs"}']
@@ -179,11 +187,11 @@ def test_the_metrics_serve_the_alert_rules_and_follow_the_naming_rules() -> None
     promtool("check", "metrics", text=text)
 
 
-def test_a_start_that_fails_gives_its_reason(
+def test_failed_node_start_exits_with_1_and_prints_the_reason(
     nodes: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(control, "REFUSED_AFTER_S", 0.0)
-    monkeypatch.setattr(control, "ALONE_AFTER_S", control.START_TIMEOUT_S)
+    monkeypatch.setattr(control, "REFUSAL_GRACE_S", 0.0)
+    monkeypatch.setattr(control, "CLUSTER_WAIT_NOTICE_S", control.START_TIMEOUT_S)
     first = nodes["m1"].address
     home = nodes.add("w1", f"{first}00", "worker", "--key", "z" * 32).home
     try:

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main, make_parser
-from garrison.cli.target.options import normalize_cluster_url, resolve_context
-from garrison.cluster.control.client import find_home
+from garrison.cli.target.options import normalize_cluster_url, resolve_connection_context
+from garrison.cluster.control.client import find_home_directory
 from garrison.cluster.control.context_store import contexts_path
 
 Capture = pytest.CaptureFixture[str]
@@ -42,15 +42,17 @@ def _contexts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         ("agents remove 1", "Confirm with --yes"),
     ],
 )
-def test_the_error_names_the_chosen_node(line: str, text: str, capsys: Capture) -> None:
+def test_invalid_or_unreachable_target_exits_with_1_and_a_specific_error(
+    line: str, text: str, capsys: Capture
+) -> None:
     assert main(line.split()) == 1
     assert text in capsys.readouterr().err
 
 
-def test_the_environment_overrides_the_current_context(
+def test_the_garrison_home_variable_overrides_the_current_cli_context(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
-    assert find_home() == tmp_path / "lab"
+    assert find_home_directory() == tmp_path / "lab"
     monkeypatch.setenv("GARRISON_HOME", "/other")
     assert main("context use prod".split()) == 0
     assert "GARRISON_HOME is set" in capsys.readouterr().err
@@ -59,14 +61,14 @@ def test_the_environment_overrides_the_current_context(
 
 
 @pytest.mark.parametrize("content", ["{", '{"format": 2}', '{"contexts": []}'])
-def test_a_file_that_cannot_be_read_is_named_and_kept(content: str, capsys: Capture) -> None:
+def test_corrupt_contexts_file_is_reported_by_path_and_not_overwritten(content: str, capsys: Capture) -> None:
     contexts_path().write_text(content)
     assert main("context add x --cluster m2".split()) == 1
     assert str(contexts_path()) in capsys.readouterr().err and contexts_path().read_text() == content
     assert main(["quiet"]) == 2  # 1 would mean a finding
 
 
-def test_cluster_urls_are_normalized() -> None:
+def test_cluster_urls_are_normalized_to_lowercase_https_with_an_explicit_port() -> None:
     given = ["M1", "https://m1/", "[::1]:5"]
     assert list(map(normalize_cluster_url, given)) == [
         "https://m1:55000",
@@ -75,13 +77,18 @@ def test_cluster_urls_are_normalized() -> None:
     ]
 
 
-def test_the_token_of_one_cluster_goes_to_no_other(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+def test_token_from_the_environment_is_not_sent_to_a_different_cluster(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
     monkeypatch.setenv("GARRISON_CLUSTER", "m2")
     monkeypatch.setenv("GARRISON_TOKEN", "a.b.c")
     assert main("--context prod cluster terms".split()) == 1
     assert "no token for this cluster" in capsys.readouterr().err
 
 
-def test_a_url_shared_by_two_contexts_selects_the_current_one() -> None:
+def test_the_current_cli_context_is_preferred_if_two_contexts_have_the_given_cluster_url() -> None:
     assert main("context add reader --cluster m1".split()) == main("context use reader".split()) == 0
-    assert resolve_context(make_parser().parse_args("cluster terms --cluster m1".split()))[0] == "reader"
+    assert (
+        resolve_connection_context(make_parser().parse_args("cluster terms --cluster m1".split()))[0]
+        == "reader"
+    )

@@ -34,7 +34,9 @@ def need(program: str) -> None:
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_the_tab_key_completes(shell: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_completion_script_completes_command_lines_in_a_real_shell(
+    shell: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     need(shell)
     assert main(["completion", shell]) == 0
     (tmp_path / "_garrison").write_text(capsys.readouterr().out)

@@ -29,7 +29,7 @@ Capture = pytest.CaptureFixture[str]
         ("outputs zzz", 2, "choose from list, test"),
     ],
 )
-def test_help_and_suggestions_are_printed_with_the_right_exit_status(
+def test_the_cli_prints_help_or_a_typo_suggestion_and_exits_with_the_matching_status(
     line: str, status: int, text: str, capsys: Capture
 ) -> None:
     with pytest.raises(SystemExit) as end:
@@ -42,14 +42,16 @@ def test_help_and_suggestions_are_printed_with_the_right_exit_status(
     ["hunt", "rules test", "restore", "import-keys", "import-home", "check-config", "rehearse --rules",
      "cluster config push", "context add a --cluster m1 --ca-file"],
 )  # fmt: skip
-def test_a_missing_file_is_named_without_an_error_number(line: str, tmp_path: Path, capsys: Capture) -> None:
+def test_missing_file_error_shows_the_path_without_a_raw_errno(
+    line: str, tmp_path: Path, capsys: Capture
+) -> None:
     assert main([*line.split(), str(tmp_path / "nope")]) != 0
     said = "".join(capsys.readouterr())
     assert str(tmp_path / "nope") in said and "Errno" not in said
 
 
 @pytest.mark.parametrize("line", ["main context list", "control info"])
-def test_a_closed_pipe_ends_a_tool_silently(line: str) -> None:
+def test_a_cli_tool_exits_with_141_and_no_traceback_if_its_stdout_pipe_is_closed(line: str) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     done = subprocess.run(
@@ -82,7 +84,7 @@ def test_moving_agents_asks_for_confirmation_at_a_terminal(
     assert ("is not a home folder" if goes_on else "nothing was changed") in said
 
 
-def test_a_table_holds_no_terminal_code(capsys: Capture) -> None:
+def test_table_output_contains_no_terminal_control_characters(capsys: Capture) -> None:
     print_table(["a", "b", "c"], [[0, None, "x\x1b[2J\ny"]])
     header, row = capsys.readouterr().out.splitlines()
     assert header == "A  B  C" and row.startswith("0  -  x") and row.isprintable()
@@ -92,7 +94,7 @@ def test_wide_characters_keep_the_columns_aligned() -> None:
     assert format_table(["name", "id"], [["主机", 1], ["web-1", 2]]) == "NAME   ID\n主机   1\nweb-1  2"
 
 
-def test_a_narrow_terminal_gets_every_character_within_its_width(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_table_wraps_to_a_narrow_terminal_without_losing_characters(monkeypatch: pytest.MonkeyPatch) -> None:
     rows = [["001", "[red]" + "x" * 60]]
     monkeypatch.setenv("COLUMNS", "30")
     assert len(format_table(["id", "text"], rows).splitlines()) == 2, "a pipe gets whole rows"

@@ -14,7 +14,7 @@ from garrison.cluster.admission.plan import (
     AdmissionLimits,
     NodeCondition,
     Reason,
-    find_reasons_to_close,
+    find_reasons_to_refuse_agents,
 )
 from garrison.cluster.admission.service import Admission
 from tests.support.clock import FakeClock
@@ -54,15 +54,18 @@ MARKS = AdmissionLimits(low_disk_bytes=64 * MIB, engine_away_s=30)
         (NodeCondition(now=100, free_bytes=0, is_draining=True), (), (Reason.DISK, Reason.DRAINING)),
     ],
 )
-def test_each_node_condition_gives_the_expected_reasons_to_refuse_agents(
+def test_each_unhealthy_node_state_yields_the_matching_reason_to_reject_agent_connections(
     condition: NodeCondition, before: tuple[Reason, ...], expected: tuple[Reason, ...]
 ) -> None:
-    assert find_reasons_to_close(condition, MARKS, before) == expected
+    assert find_reasons_to_refuse_agents(condition, MARKS, before) == expected
 
 
-def test_thresholds_of_zero_disable_the_checks() -> None:
+def test_zero_thresholds_disable_the_disk_space_and_nats_outage_checks() -> None:
     nothing = AdmissionLimits(low_disk_bytes=0, engine_away_s=0)
-    assert find_reasons_to_close(NodeCondition(now=1e6, free_bytes=0, engine_away_since=0), nothing, ()) == ()
+    assert (
+        find_reasons_to_refuse_agents(NodeCondition(now=1e6, free_bytes=0, engine_away_since=0), nothing, ())
+        == ()
+    )
 
 
 class FakeServer:
@@ -70,29 +73,29 @@ class FakeServer:
         self.told: list[str] = []
         self.agents = 5
 
-    def hand_over(self, reason: str) -> None:
+    def hand_over_all_agents(self, reason: str) -> None:
         self.told.append(f"shut: {reason}")
 
     def refuse_new_agents(self, reason: str) -> None:
         self.told.append(f"no more: {reason}")
 
-    def take_agents(self, reason: str) -> None:
+    def resume_accepting(self, reason: str) -> None:
         self.told.append(f"open: {reason}")
 
-    def connected(self) -> int:
+    def count_connected_agents(self) -> int:
         return self.agents
 
     def max_agents(self) -> int:
         return 100
 
 
-def test_servers_are_notified_once_of_each_admission_change(
+def test_agent_server_is_notified_once_when_the_node_stops_or_resumes_accepting_agents(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def play() -> None:
         clock, server, said = FakeClock(), FakeServer(), []
         works, free = [True], [1 << 40]
-        monkeypatch.setattr(admission_serve, "free_bytes", lambda folder: free[0])
+        monkeypatch.setattr(admission_serve, "get_free_disk_bytes", lambda folder: free[0])
         admission = Admission(
             server,
             tmp_path,
@@ -102,28 +105,28 @@ def test_servers_are_notified_once_of_each_admission_change(
             engine_works=lambda: True,
             publish=said.append,
         )
-        admission.update()
+        admission.update_agent_acceptance()
         assert server.told == [] and said == []
         works[0] = False
         for _ in range(20):
-            admission.update()
+            admission.update_agent_acceptance()
             await clock.advance(1)
         assert server.told == [f"shut: {Reason.OUTPUTS.value}"] and said == [Reason.OUTPUTS.value]
         free[0] = 0
-        admission.update()
+        admission.update_agent_acceptance()
         works[0] = True
         for _ in range(20):
-            admission.update()
+            admission.update_agent_acceptance()
             await clock.advance(1)
-        assert admission.reasons() == (Reason.DISK,)
+        assert admission.refusal_reasons() == (Reason.DISK,)
         free[0] = 1 << 40
-        admission.update()
+        admission.update_agent_acceptance()
         assert server.told[1:] == [
             f"shut: {Reason.DISK.value}",
             f"open: {Reason.OUTPUTS.value}",
             f"open: {Reason.DISK.value}",
         ]
-        assert said[-1] == "" and admission.reasons() == ()
+        assert said[-1] == "" and admission.refusal_reasons() == ()
         del server.told[:]
         admission.set_draining(True)
         admission.set_draining(True)
@@ -134,18 +137,18 @@ def test_servers_are_notified_once_of_each_admission_change(
         admission.set_draining(False)
         assert server.told[1:] == [f"open: {Reason.DRAINING.value}"] and said[-1] == ""
         server.agents = 100
-        admission.update()
+        admission.update_agent_acceptance()
         assert server.told[-1] == f"no more: {Reason.FULL.value}", "a full node keeps its agents"
 
     asyncio.run(play())
 
 
 def test_free_space_of_a_missing_folder_is_unknown(tmp_path: Path) -> None:
-    assert admission_serve.free_bytes(tmp_path) is not None
-    assert admission_serve.free_bytes(tmp_path / "absent") is None
+    assert admission_serve.get_free_disk_bytes(tmp_path) is not None
+    assert admission_serve.get_free_disk_bytes(tmp_path / "absent") is None
 
 
-def test_an_isolated_node_refuses_agents_after_a_failed_lookup_and_reopens(tmp_path: Path) -> None:
+def test_partitioned_node_temporarily_rejects_agents_after_failed_key_lookups(tmp_path: Path) -> None:
     async def play() -> None:
         clock, server, is_cut_off, is_checked, failures = FakeClock(), FakeServer(), False, False, 0
         admission = Admission(
@@ -159,8 +162,8 @@ def test_an_isolated_node_refuses_agents_after_a_failed_lookup_and_reopens(tmp_p
             closed = []
             for second in range(count):
                 failures += failures_per_s
-                admission.update()
-                closed += [second] if admission.reasons() else []
+                admission.update_agent_acceptance()
+                closed += [second] if admission.refusal_reasons() else []
                 await clock.advance(1)
             return closed
 

@@ -13,23 +13,23 @@ from hypothesis import strategies as st
 
 from garrison.cluster.audit.changes import (
     BUCKET,
-    MAX_ABOUT,
-    MAX_KEPT,
+    MAX_DESCRIPTION_CHARS,
+    MAX_JOURNAL_ENTRIES,
     AuditEntry,
-    decode_change,
+    decode_audit_entry,
     describe_agent_change,
-    encode_change,
-    find_excess_keys,
-    make_entry_key,
+    encode_audit_entry,
+    find_oldest_keys_over_limit,
+    make_audit_entry_key,
 )
 from garrison.cluster.audit.commands import AuditCommands
-from garrison.cluster.audit.entries import describe_command
+from garrison.cluster.audit.entries import describe_command_for_audit_log
 from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.rpc.groups import AddGroup
 from garrison.cluster.rpc.status import ListChanges
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import Acknowledged, answer_type, decode_request
+from garrison.core.rpc import Acknowledged, decode_request, get_response_type
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_coordination import Hub
 from tests.support.questions import dependencies, filled, kind_named
@@ -68,83 +68,83 @@ CHANGE = AuditEntry(at=5.5, who="ann", node="m1", kind="group added", about="web
         ("add_group", {"group": "a\x1b[2J"}, {}, ("group added", "a\\x1b[2J")),
     ],
 )  # fmt: skip
-def test_each_change_gives_the_expected_audit_entry(
+def test_each_modifying_command_is_mapped_to_its_audit_entry_type_and_description(
     command: str, given_: dict[str, Any], answer: Any, expected: Any
 ) -> None:
     question = decode_request(given_, kind_named(command))
-    assert describe_command(question, filled(answer, answer_type(question))) == expected
+    assert describe_command_for_audit_log(question, filled(answer, get_response_type(question))) == expected
 
 
-def test_a_command_to_many_agents_is_one_short_entry() -> None:
+def test_audit_entry_for_thousands_of_agents_truncates_the_id_list() -> None:
     told_of = describe_agent_change([f"{number:03}" for number in range(1, 5000)], "web")
     assert told_of.startswith("agents 001, 002, ") and told_of.endswith(", 020 and 4979 more: web")
-    assert len(describe_agent_change(["9" * 8] * 5000, "x" * 500)) == MAX_ABOUT
+    assert len(describe_agent_change(["9" * 8] * 5000, "x" * 500)) == MAX_DESCRIPTION_CHARS
 
 
-def test_changes_round_trip_and_invalid_data_is_refused() -> None:
-    assert decode_change(encode_change(CHANGE)) == CHANGE
-    plain = json.loads(encode_change(CHANGE))
+def test_an_encoded_audit_entry_decodes_unchanged_and_invalid_fields_raise_peer_error() -> None:
+    assert decode_audit_entry(encode_audit_entry(CHANGE)) == CHANGE
+    plain = json.loads(encode_audit_entry(CHANGE))
     for wrong in (
         {"at": "x"}, {"at": True}, {"at": float("nan")}, {"who": 1}, {"node": "n" * 129}, {"kind": "else"},
-        {"kind": []}, {"about": "x" * (MAX_ABOUT + 1)},
+        {"kind": []}, {"about": "x" * (MAX_DESCRIPTION_CHARS + 1)},
     ):  # fmt: skip
         with pytest.raises(PeerError):
-            decode_change(json.dumps({**plain, **wrong}).encode())
+            decode_audit_entry(json.dumps({**plain, **wrong}).encode())
 
 
 @given(st.binary(max_size=80))
-def test_any_bytes_are_a_change_or_refused(data: bytes) -> None:
+def test_decoding_arbitrary_bytes_as_an_audit_entry_raises_peer_error(data: bytes) -> None:
     with pytest.raises(PeerError):
-        decode_change(data)
+        decode_audit_entry(data)
 
 
-def test_keys_sort_by_time_and_the_oldest_are_pruned() -> None:
+def test_audit_entry_keys_sort_by_time_and_the_oldest_beyond_the_limit_are_pruned() -> None:
     keys = [
-        make_entry_key(AuditEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
+        make_audit_entry_key(AuditEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
         for at in (2, 10, 9)
     ]
     assert sorted(keys) == [keys[0], keys[2], keys[1]]
-    many = [f"{number:017d}-00" for number in range(MAX_KEPT + 3)]
-    assert find_excess_keys(many) == many[:3] and find_excess_keys(many[:5]) == []
+    many = [f"{number:017d}-00" for number in range(MAX_JOURNAL_ENTRIES + 3)]
+    assert find_oldest_keys_over_limit(many) == many[:3] and find_oldest_keys_over_limit(many[:5]) == []
 
 
-def test_a_lost_response_adds_no_duplicate_and_unavailable_nats_is_no_failure() -> None:
+def test_audit_write_is_not_duplicated_on_retry_and_returns_false_if_nats_is_down() -> None:
     async def scene() -> None:
         hub = Hub()
         journal = AuditLog(hub.link("m1"), SeededEntropy())
         hub.lose_answers("m1", 1)
-        assert await journal.note(CHANGE) and await journal.read() == [CHANGE]
-        bucket = await hub.link("m1").bucket(BUCKET)
+        assert await journal.record_change(CHANGE) and await journal.read() == [CHANGE]
+        bucket = await hub.link("m1").open_bucket(BUCKET)
         await bucket.put("x", b"[]")
         assert await journal.read() == [CHANGE], "what is none is passed over"
         hub.cut("m1")
-        assert await journal.note(CHANGE) is False
+        assert await journal.record_change(CHANGE) is False
 
     asyncio.run(scene())
 
 
-def test_the_audit_log_is_bounded() -> None:
+def test_writing_an_audit_entry_prunes_the_log_to_its_maximum_entry_count() -> None:
     async def scene() -> None:
         hub = Hub()
-        bucket = await hub.link("m1").bucket(BUCKET)
-        for number in range(MAX_KEPT + 20):
-            await bucket.put(f"{number:017d}-00", encode_change(CHANGE))
+        bucket = await hub.link("m1").open_bucket(BUCKET)
+        for number in range(MAX_JOURNAL_ENTRIES + 20):
+            await bucket.put(f"{number:017d}-00", encode_audit_entry(CHANGE))
         journal = AuditLog(hub.link("m1"), SeededEntropy())
-        await journal.note(CHANGE)
-        assert len(await bucket.entries()) == MAX_KEPT
+        await journal.record_change(CHANGE)
+        assert len(await bucket.list_entries()) == MAX_JOURNAL_ENTRIES
 
     asyncio.run(scene())
 
 
-def test_an_entry_names_the_account_and_failed_commands_are_not_logged() -> None:
+def test_audit_entry_records_the_calling_user_and_failed_commands_are_not_logged() -> None:
     async def scene() -> None:
-        deps = dependencies(Hub().link("m1"), SimpleNamespace(holder=lambda: "m1"))
+        deps = dependencies(Hub().link("m1"), SimpleNamespace(get_holder=lambda: "m1"))
         commands = AuditCommands(deps, AuditLog(deps.link, SeededEntropy()), FakeClock())
         deps.dispatcher.add(commands, OneGroup())
-        await commands.run(AddGroup("web", asked_by="root"), "ann")
+        await commands.run_and_audit(AddGroup("web", asked_by="root"), "ann")
         with pytest.raises(Refused):
-            await commands.run(AddGroup("other"), "ann")
-        (change,) = await commands.run(ListChanges(), "ann")
+            await commands.run_and_audit(AddGroup("other"), "ann")
+        (change,) = await commands.run_and_audit(ListChanges(), "ann")
         assert (change.who, change.node, change.kind, change.about) == ("ann", "m1", "group added", "web")
 
     asyncio.run(scene())

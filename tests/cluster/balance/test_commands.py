@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from garrison.cluster.balance.commands import BalanceCommands, move_agents_off_node, move_local_agents
-from garrison.cluster.rpc.failover import MAX_MOVED, MAX_REFUSED_S
+from garrison.cluster.rpc.failover import MAX_MOVES_PER_CALL, MAX_REFUSED_S
 from garrison.core.errors import CoordinationError, Refused
 from tests.support.memory_coordination import Hub
 from tests.support.questions import dependencies
@@ -24,7 +24,7 @@ class Agents:
     async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes:
         return b"err Cannot send request"
 
-    def move(self, identity: str, refused_for_s: float) -> bool:
+    def move_agent(self, identity: str, refused_for_s: float) -> bool:
         self.moved.append((identity, refused_for_s))
         return identity in self.here
 
@@ -36,7 +36,7 @@ def served(hub: Hub, name: str, agents: Agents | None) -> Any:
     return link
 
 
-def test_agents_of_another_node_are_moved_by_it() -> None:
+def test_move_request_is_executed_by_the_node_that_the_agents_are_connected_to() -> None:
     async def play() -> None:
         hub = Hub()
         there, here = Agents("001", "002"), Agents("007")
@@ -60,13 +60,13 @@ def test_agents_of_another_node_are_moved_by_it() -> None:
         {"ids": "001"},
         {"ids": ["../x"]},
         {"ids": [1]},
-        {"ids": ["001"] * (MAX_MOVED + 1)},
+        {"ids": ["001"] * (MAX_MOVES_PER_CALL + 1)},
         {"ids": ["001"], "refused_for_s": -1},
         {"ids": ["001"], "refused_for_s": 1.5},
         {"ids": ["001"], "refused_for_s": MAX_REFUSED_S + 1},
     ],
 )
-def test_an_invalid_request_is_refused_and_moves_no_agent(question: dict[str, Any]) -> None:
+def test_a_malformed_move_agents_request_is_rejected_and_moves_no_agent(question: dict[str, Any]) -> None:
     async def play() -> None:
         hub = Hub()
         agents = Agents("001")
@@ -79,14 +79,14 @@ def test_an_invalid_request_is_refused_and_moves_no_agent(question: dict[str, An
 
 
 @pytest.mark.parametrize("answer", [b"", b"\xff", b"[]", b"{}", b'{"moved":"001"}', b'{"moved":null}'])
-def test_an_invalid_response_of_a_node_raises_an_error(answer: bytes) -> None:
+def test_a_malformed_response_to_a_move_agents_request_raises_coordination_error(answer: bytes) -> None:
     async def play() -> None:
         hub = Hub()
 
         async def odd(data: bytes) -> bytes:
             return answer
 
-        hub.link("w1").serve("move_agents", odd)
+        hub.link("w1").register_handler("move_agents", odd)
         with pytest.raises(CoordinationError, match="w1 sent an invalid answer"):
             await move_agents_off_node(hub.link("m1"), None, "w1", ["001"], 60.0)
 
@@ -102,12 +102,16 @@ def test_an_invalid_response_of_a_node_raises_an_error(answer: bytes) -> None:
         (b"ok \xff", 60),
     ],
 )
-def test_an_agent_with_one_server_is_let_in_at_its_third_attempt(answer: bytes, refused_for_s: float) -> None:
+def test_a_moved_agent_with_one_server_address_is_accepted_again_by_its_third_reconnect(
+    answer: bytes, refused_for_s: float
+) -> None:
     refusals: list[float] = []
 
     async def send_request(*request: object) -> bytes:
         return answer
 
-    agents = SimpleNamespace(send_request=send_request, move=lambda identity, time_s: refusals.append(time_s))
+    agents = SimpleNamespace(
+        send_request=send_request, move_agent=lambda identity, time_s: refusals.append(time_s)
+    )
     asyncio.run(move_local_agents(agents, ["001"], 60))  # type: ignore[arg-type]
     assert refusals == [refused_for_s]

@@ -16,24 +16,24 @@ from garrison.cluster.balance.plan import (
     BalancePlan,
     BalanceSettings,
     Move,
-    compute_unevenness,
-    is_within_tolerance,
-    loads,
-    plan_moves,
+    are_loads_within_tolerance,
+    compute_load_unevenness,
+    compute_node_loads,
+    plan_agent_moves,
 )
 from garrison.cluster.balance.state import (
     COOLDOWN_S,
     MAX_PAUSE_S,
-    MOVED_WITHIN_S,
+    MOVE_TIMEOUT_S,
     AgentPlacement,
     BalanceState,
     Health,
-    evaluate_batch,
-    find_move_blocker,
-    is_batch_over,
-    may_move,
-    start_batch,
-    track_batch,
+    can_move_agent,
+    close_and_evaluate_move_batch,
+    find_reason_not_to_move_agents,
+    is_move_batch_finished,
+    start_move_batch,
+    update_move_batch_progress,
 )
 from garrison.coordination.identity.node_info import NodeInfo
 
@@ -54,7 +54,7 @@ def everybody(nodes: Sequence[NodeInfo]) -> dict[str, list[str]]:
 
 def planned(nodes: Sequence[NodeInfo], **how: float) -> dict[str, int]:
     """Return the number of agents that each node gives."""
-    found = plan_moves(nodes, everybody(nodes), BalanceSettings(**{"batch": 1000, **how}))  # type: ignore[arg-type]
+    found = plan_agent_moves(nodes, everybody(nodes), BalanceSettings(**{"batch": 1000, **how}))  # type: ignore[arg-type]
     counts: dict[str, int] = {}
     for move in found.moves:
         counts[move.node] = counts.get(move.node, 0) + 1
@@ -76,45 +76,45 @@ def planned(nodes: Sequence[NodeInfo], **how: float) -> dict[str, int]:
         ((105, 105, 105, 85), {"n0": 4, "n1": 3, "n2": 3}),
     ],
 )
-def test_the_plan_moves_the_expected_number_of_agents_from_each_node(
+def test_the_rebalance_plan_moves_the_surplus_agents_off_each_overloaded_node(
     agents: tuple[int, ...], expected: dict[str, int]
 ) -> None:
     assert planned(nodes_of(*agents)) == expected
 
 
-def test_load_is_mostly_agent_count_and_one_third_event_rate() -> None:
+def test_node_load_is_weighted_two_thirds_by_agent_count_and_one_third_by_event_rate() -> None:
     quiet, busy = (
         loaded(name="a", agents=50, events_per_s=0),
         loaded(name="b", agents=50, events_per_s=100),
     )
-    assert loads([quiet, busy]) == pytest.approx({"a": 33.33, "b": 66.67}, abs=0.01)
+    assert compute_node_loads([quiet, busy]) == pytest.approx({"a": 33.33, "b": 66.67}, abs=0.01)
     assert planned([quiet, busy]) == {"b": 11}
     few = loaded(name="b", agents=50, events_per_s=9)
     assert planned([quiet, few]) == {}, "a handful of lines says nothing"
 
 
 @pytest.mark.parametrize("events", [(0, 0, 0), (10, 10, 10), (10, 5, 1), (1, 30, 0)])
-def test_few_agents_are_spread_by_their_number_alone(events: tuple[int, ...]) -> None:
+def test_plan_ignores_event_rates_when_there_are_only_a_few_agents(events: tuple[int, ...]) -> None:
     nodes = [
         loaded(name=f"n{place}", agents=2 - place, events_per_s=rate) for place, rate in enumerate(events)
     ]
     assert planned(nodes) == {"n0": 1}
 
 
-def test_capacity_batch_size_and_candidates_limit_a_plan() -> None:
+def test_planned_moves_are_limited_by_free_capacity_batch_size_and_movable_agents() -> None:
     nodes = [loaded(name="a", agents=100), loaded(name="b", agents=0, room=3)]
     assert planned(nodes) == {"a": 3}
     assert planned(nodes_of(100, 0), batch=7) == {"n0": 7}
-    found = plan_moves(nodes_of(100, 0), {"n0": ["x", "y"]}, BalanceSettings(batch=50))
+    found = plan_agent_moves(nodes_of(100, 0), {"n0": ["x", "y"]}, BalanceSettings(batch=50))
     assert found.moves == (Move("x", "n0"), Move("y", "n0"))
 
 
-def test_no_agent_is_moved_without_a_benefit() -> None:
+def test_no_agent_is_moved_unless_the_move_improves_the_balance() -> None:
     full = loaded(name="c", agents=0, room=0)
     assert planned([loaded(name="a", agents=10), loaded(name="b", agents=9), full]) == {}
-    found = plan_moves(nodes_of(10, 9, 0), {"n1": ["x"]}, BalanceSettings())
+    found = plan_agent_moves(nodes_of(10, 9, 0), {"n1": ["x"]}, BalanceSettings())
     assert found.moves == (Move("x", "n1"),), "the next one gives where the heaviest has nobody to give"
-    assert plan_moves(nodes_of(10, 1, 0), {"n1": ["x"]}, BalanceSettings()).moves == ()
+    assert plan_agent_moves(nodes_of(10, 1, 0), {"n1": ["x"]}, BalanceSettings()).moves == ()
 
 
 counts = st.lists(st.integers(0, 500), min_size=1, max_size=7)
@@ -127,7 +127,7 @@ counts = st.lists(st.integers(0, 500), min_size=1, max_size=7)
     batch=st.integers(1, 100),
     rooms=st.lists(st.integers(0, 300), min_size=7, max_size=7),
 )
-def test_a_plan_keeps_its_bounds(
+def test_any_plan_respects_batch_and_capacity_limits_and_unloads_only_overloaded_nodes(
     agents: list[int], events: list[float], tolerance: float, batch: int, rooms: list[int]
 ) -> None:
     nodes = [
@@ -135,29 +135,31 @@ def test_a_plan_keeps_its_bounds(
         for place, count in enumerate(agents)
     ]
     candidates = everybody(nodes)
-    found: BalancePlan = plan_moves(nodes, candidates, BalanceSettings(tolerance=tolerance, batch=batch))
-    assert len(found.moves) <= min(batch, sum(node.room for node in nodes))
+    found: BalancePlan = plan_agent_moves(
+        nodes, candidates, BalanceSettings(tolerance=tolerance, batch=batch)
+    )
+    assert len(found.moves) <= min(batch, sum(node.free_agent_capacity for node in nodes))
     assert len({move.agent for move in found.moves}) == len(found.moves)
     assert all(move.agent in candidates[move.node] for move in found.moves)
     assert sum(found.loads.values()) == pytest.approx(sum(agents))
     if found.is_balanced:
-        assert found.moves == () and is_within_tolerance(found.loads, tolerance)
+        assert found.moves == () and are_loads_within_tolerance(found.loads, tolerance)
     mean = sum(agents) / len(agents)
     assert all(found.loads[move.node] > mean for move in found.moves), "only who has more than the mean gives"
 
 
 @settings(deadline=None)
 @given(agents=counts, tolerance=st.floats(0.01, 0.5), batch=st.integers(1, 60))
-def test_executed_plans_converge_and_never_reverse_a_move(
+def test_repeated_rebalancing_converges_and_no_node_both_loses_and_gains_agents(
     agents: list[int], tolerance: float, batch: int
 ) -> None:
     """Equal agents that always choose the node with the lowest load."""
     now = dict(enumerate(agents))
     gave: set[int] = set()
-    before = compute_unevenness({str(key): float(value) for key, value in now.items()})
+    before = compute_load_unevenness({str(key): float(value) for key, value in now.items()})
     for _ in range(sum(agents) + 1):
         nodes = nodes_of(*now.values())
-        found = plan_moves(nodes, everybody(nodes), BalanceSettings(tolerance=tolerance, batch=batch))
+        found = plan_agent_moves(nodes, everybody(nodes), BalanceSettings(tolerance=tolerance, batch=batch))
         if not found.moves:
             assert found.is_balanced, "it ends within the tolerance, or one agent apart"
             break
@@ -170,7 +172,7 @@ def test_executed_plans_converge_and_never_reverse_a_move(
             gave.add(giver)
             took.add(taker)
         assert not gave & took, "nobody both gives and takes, now or later"
-        after = compute_unevenness({str(key): float(value) for key, value in now.items()})
+        after = compute_load_unevenness({str(key): float(value) for key, value in now.items()})
         assert after < before, "each batch brings the nodes closer"
         before = after
     else:
@@ -180,7 +182,7 @@ def test_executed_plans_converge_and_never_reverse_a_move(
 
 def test_an_unhealthy_cluster_blocks_rebalancing_with_a_reason() -> None:
     well = Health(has_quorum=True, elected_for_s=61, takers=3)
-    assert find_move_blocker(well) is None
+    assert find_reason_not_to_move_agents(well) is None
     for sick, word in (
         (Health(has_quorum=False, elected_for_s=99, takers=3), "lost the majority"),
         (
@@ -196,55 +198,64 @@ def test_an_unhealthy_cluster_blocks_rebalancing_with_a_reason() -> None:
         (Health(has_quorum=True, elected_for_s=99, takers=1), "fewer than two"),
         (Health(has_quorum=True, elected_for_s=59.6, takers=3), "less than a minute ago: try again in 0 s"),
     ):
-        assert word in (find_move_blocker(sick) or "")
+        assert word in (find_reason_not_to_move_agents(sick) or "")
 
 
-def test_a_batch_is_tracked_to_completion_and_evaluated() -> None:
+def test_rebalance_batch_counts_moved_agents_and_marks_those_that_failed_to_move_as_unmovable() -> None:
     state = BalanceState(has_landed=True, pause_s=60)
     at = {agent: AgentPlacement("a", f"s{agent}") for agent in "1234"}
-    state = start_batch(state, [Move(agent, "a") for agent in "1234"], at, 10.0, 0)
-    assert not may_move(state, "1", 1) and may_move(state, "9", 1)
-    assert track_batch(state, at, 5) == state
+    state = start_move_batch(state, [Move(agent, "a") for agent in "1234"], at, 10.0, 0)
+    assert not can_move_agent(state, "1", 1) and can_move_agent(state, "9", 1)
+    assert update_move_batch_progress(state, at, 5) == state
     where: dict[str, AgentPlacement] = {
         **at,
         "1": AgentPlacement("b", "x"),
         "2": AgentPlacement("a", "later"),
     }
-    state = track_batch(state, where, 60)
-    assert state.moved == 1 and set(state.pinned) == {"2"} and not is_batch_over(state, 1000)
+    state = update_move_batch_progress(state, where, 60)
+    assert state.moved == 1 and set(state.pinned) == {"2"} and not is_move_batch_finished(state, 1000)
     del where["3"]
-    state = track_batch(state, where, MOVED_WITHIN_S)
+    state = update_move_batch_progress(state, where, MOVE_TIMEOUT_S)
     assert set(state.pinned) == {"2", "3", "4"}, "who is nowhere, or where it was, cannot be moved"
-    assert not is_batch_over(state, MOVED_WITHIN_S + 1) and is_batch_over(state, MOVED_WITHIN_S + 8)
-    better, same = evaluate_batch(state, 9.0, 60, 200), evaluate_batch(state, 10.0, 60, 200)
+    assert not is_move_batch_finished(state, MOVE_TIMEOUT_S + 1) and is_move_batch_finished(
+        state, MOVE_TIMEOUT_S + 8
+    )
+    better, same = (
+        close_and_evaluate_move_batch(state, 9.0, 60, 200),
+        close_and_evaluate_move_batch(state, 10.0, 60, 200),
+    )
     assert better.unhelpful == 0 and better.next_at == 205 and better.batch is None
     assert same.unhelpful == 1 and same.pause_s == 120 and same.next_at == 320
-    assert may_move(same, "1", COOLDOWN_S) and not may_move(same, "2", COOLDOWN_S)
-    assert evaluate_batch(start_batch(better, [], {}, 1, 0), 0, 60, 0).unhelpful == 1, "nobody landed"
+    assert can_move_agent(same, "1", COOLDOWN_S) and not can_move_agent(same, "2", COOLDOWN_S)
+    assert close_and_evaluate_move_batch(start_move_batch(better, [], {}, 1, 0), 0, 60, 0).unhelpful == 1, (
+        "nobody landed"
+    )
 
 
-def test_the_pause_doubles_up_to_an_hour_and_is_small_again_after_success() -> None:
+def test_backoff_doubles_up_to_an_hour_after_ineffective_batches_and_resets_on_success() -> None:
     state = BalanceState(pause_s=60)
     pauses = []
     for _ in range(8):
-        state = start_batch(state, [Move("1", "a")], {}, 5.0, 0)
-        state = evaluate_batch(state, 5.0, 60, 0)
+        state = start_move_batch(state, [Move("1", "a")], {}, 5.0, 0)
+        state = close_and_evaluate_move_batch(state, 5.0, 60, 0)
         pauses.append(state.pause_s)
     assert pauses == [120, 240, 480, 960, 1920, 3600, 3600, 3600] and pauses[-1] == MAX_PAUSE_S
-    state = track_batch(
-        start_batch(state, [Move("1", "a")], {"1": AgentPlacement("a", "s")}, 5.0, 0),
+    state = update_move_batch_progress(
+        start_move_batch(state, [Move("1", "a")], {"1": AgentPlacement("a", "s")}, 5.0, 0),
         {"1": AgentPlacement("b", "t")},
         1,
     )
-    assert evaluate_batch(state, 1.0, 60, 0).pause_s == 60
+    assert close_and_evaluate_move_batch(state, 1.0, 60, 0).pause_s == 60
 
 
-def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(balance_course, "MAX_REMEMBERED", 3)
+def test_lists_of_recently_moved_and_unmovable_agents_drop_the_oldest_entries_at_their_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(balance_course, "MAX_REMEMBERED_AGENTS", 3)
     state = BalanceState(pause_s=60)
     for number in range(5):
-        state = start_batch(state, [Move(str(number), "a")], {}, 5.0, number)
-        state = track_batch(state, {}, number + MOVED_WITHIN_S)
+        state = start_move_batch(state, [Move(str(number), "a")], {}, 5.0, number)
+        state = update_move_batch_progress(state, {}, number + MOVE_TIMEOUT_S)
     assert list(state.cooling) == list(state.pinned) == ["2", "3", "4"]
 
 
@@ -285,7 +296,9 @@ class Fleet:
 @pytest.mark.long
 @settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 1 << 30), size=st.integers(2, 5), agents=st.integers(0, 80))
-def test_rebalancing_settles_when_agents_choose_their_own_node(seed: int, size: int, agents: int) -> None:
+def test_rebalancing_backs_off_and_respects_cooldowns_when_agents_have_random_server_lists(
+    seed: int, size: int, agents: int
+) -> None:
     """Balancing ends with bounded moves and moves no agent twice in an hour, for any address lists and rates."""
     chance = random.Random(seed)
     names = [f"n{place}" for place in range(size)]
@@ -299,21 +312,25 @@ def test_rebalancing_settles_when_agents_choose_their_own_node(seed: int, size: 
     state, now = BalanceState(pause_s=60), 0.0
     batches: list[float] = []
     while now < 4 * COOLDOWN_S:
-        state = track_batch(state, fleet.places(), now)
-        found = loads(fleet.nodes(names))
-        if is_batch_over(state, now):
-            state = evaluate_batch(state, compute_unevenness(found), 60, now)
+        state = update_move_batch_progress(state, fleet.places(), now)
+        found = compute_node_loads(fleet.nodes(names))
+        if is_move_batch_finished(state, now):
+            state = close_and_evaluate_move_batch(state, compute_load_unevenness(found), 60, now)
         elif state.batch is None and now >= state.next_at:
             candidates = {
                 name: [
-                    agent for agent, node in fleet.at.items() if node == name and may_move(state, agent, now)
+                    agent
+                    for agent, node in fleet.at.items()
+                    if node == name and can_move_agent(state, agent, now)
                 ]
                 for name in names
             }
-            made = plan_moves(fleet.nodes(names), candidates, how)
+            made = plan_agent_moves(fleet.nodes(names), candidates, how)
             if made.moves:
                 assert len(made.moves) <= how.batch
-                state = start_batch(state, made.moves, fleet.places(), compute_unevenness(found), now)
+                state = start_move_batch(
+                    state, made.moves, fleet.places(), compute_load_unevenness(found), now
+                )
                 batches.append(now)
                 for move in made.moves:
                     fleet.move(move.agent, move.node, now)

@@ -31,7 +31,7 @@ NODES = [
 IPV6_NODES = [replace(NODES[0], address="::1"), replace(NODES[1], takes_udp=True)]
 
 
-def test_agents_go_to_all_nodes_and_enrollment_only_to_nodes_that_offer_it() -> None:
+def test_proxy_routes_agent_traffic_to_all_nodes_and_enrollment_only_to_enrolling_nodes() -> None:
     text = render_nginx_conf(NODES, BalancerOptions(bind="127.0.1.120"))
     assert text.count("server 127.0.1.210:1514 ") == 2 and text.count("server [2001:db8::2]:1514 ") == 1
     assert text.count("server 127.0.1.210:1515 ") == 1 and "[2001:db8::2]:1515" not in text
@@ -45,7 +45,7 @@ def test_agents_go_to_all_nodes_and_enrollment_only_to_nodes_that_offer_it() -> 
     assert "[2001:db8::2]:1515" not in text
 
 
-def test_the_workers_of_nginx_count_a_nodes_connections_together() -> None:
+def test_nginx_upstreams_declare_shared_memory_zones() -> None:
     """Without a zone, each worker process counts the connections alone and chooses another emptiest node."""
     text = render_nginx_conf(NODES, BalancerOptions())
     assert "zone garrison_agents" in text and "zone garrison_enrollment" in text
@@ -80,19 +80,19 @@ def test_values_that_would_inject_configuration_are_refused(
 
 
 @pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
-def test_two_nodes_of_one_name_are_refused(make: Make) -> None:
+def test_generating_a_load_balancer_config_fails_if_two_nodes_have_the_same_name(make: Make) -> None:
     with pytest.raises(Refused, match="two nodes have the same name"):
         make([NODES[0], NODES[0]], BalancerOptions())
 
 
 @pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
-def test_a_cluster_where_none_can_enroll_has_no_empty_group(make: Make) -> None:
+def test_enrollment_backend_is_omitted_when_no_node_offers_enrollment(make: Make) -> None:
     text = make(NODES[1:], BalancerOptions())
     assert "Enrollment: no node offers it" in text and "1515" not in text
 
 
 @pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
-def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
+def test_offline_node_remains_an_enabled_backend_unless_its_address_is_a_dns_name(make: Make) -> None:
     down = BalancedNode(name="m3", address="10.0.0.3", note="it does not run now", is_down=True)
     text = make([NODES[0], down, replace(down, name="m4", address="m4.example")], BalancerOptions())
     for port in (1514, 1515):
@@ -105,22 +105,22 @@ def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
         )
 
 
-def test_haproxy_starts_under_any_limit_on_open_files() -> None:
+def test_haproxy_config_sets_no_fixed_maxconn() -> None:
     """A fixed number above the limit would prevent a start by an ordinary user."""
     assert "maxconn" not in render_haproxy_conf(NODES, BalancerOptions())
 
 
-def test_nginx_takes_the_nodes_in_turn_because_a_broken_one_has_the_fewest_connections() -> None:
+def test_nginx_config_uses_round_robin_instead_of_least_conn() -> None:
     assert "least_conn;" not in render_nginx_conf(NODES, BalancerOptions())
 
 
-def test_nginx_listens_for_datagrams_only_where_a_node_takes_them() -> None:
+def test_nginx_config_proxies_udp_only_to_nodes_that_accept_udp() -> None:
     udp = render_nginx_conf(NODES, BalancerOptions()).split("upstream garrison_agents_udp")[1]
     assert "listen 0.0.0.0:1514 udp reuseport;" in udp and "[2001:db8::2]" not in udp
     assert "udp" not in render_nginx_conf(NODES[1:], BalancerOptions())
 
 
-def test_haproxy_closes_connections_only_if_its_check_survives_a_drain() -> None:
+def test_haproxy_closes_sessions_of_a_down_node_only_if_it_health_checks_the_enrollment_port() -> None:
     lines = render_haproxy_conf(NODES, BalancerOptions()).splitlines()
     ending, backup = [line for line in lines if "on-marked-down shutdown-sessions" in line]
     assert " backup track worker-1 " in backup and backup.endswith('agent-send "weight backup\\n"')
@@ -128,12 +128,12 @@ def test_haproxy_closes_connections_only_if_its_check_survives_a_drain() -> None
 
 
 @pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
-def test_the_text_does_not_depend_on_the_order_of_the_nodes(make: Make) -> None:
+def test_generated_config_does_not_depend_on_the_order_of_the_nodes(make: Make) -> None:
     how = BalancerOptions(hash_by_client=True)
     assert make(NODES, how) == make(NODES[::-1], how)
 
 
-def test_a_server_keeps_its_id_when_other_nodes_come_and_no_two_share_one() -> None:
+def test_haproxy_server_ids_are_unique_and_stable_when_nodes_are_added() -> None:
     def ids(names: list[str]) -> dict[str, str]:
         nodes = [BalancedNode(name=name, address="10.0.0.1") for name in names]
         return dict(re.findall(r"server (\S+) \S+ id (\d+)", render_haproxy_conf(nodes, BalancerOptions())))
@@ -142,7 +142,7 @@ def test_a_server_keeps_its_id_when_other_nodes_come_and_no_two_share_one() -> N
     assert len(set(ids([f"node{number}" for number in range(3000)]).values())) == 3000
 
 
-def test_the_balancer_uses_least_connections_or_a_client_hash() -> None:
+def test_haproxy_defaults_to_leastconn_and_hash_by_client_enables_source_ip_hashing() -> None:
     assert "hash $remote_addr consistent;" in render_nginx_conf(NODES, BalancerOptions(hash_by_client=True))
     assert "balance leastconn" in render_haproxy_conf(NODES, BalancerOptions())
     assert "balance source" in render_haproxy_conf(NODES, BalancerOptions(hash_by_client=True))
@@ -158,7 +158,7 @@ def test_no_node_name_can_inject_a_configuration_line(name: str, address: str, b
     assert text.count("\n") == plain and text.count("{") == text.count("}") == 6
 
 
-def test_an_empty_node_list_is_refused() -> None:
+def test_generating_an_nginx_config_fails_if_the_node_list_is_empty() -> None:
     with pytest.raises(Refused, match="no node is alive"):
         render_nginx_conf([], BalancerOptions())
 
@@ -205,7 +205,7 @@ def test_haproxy_accepts_the_configuration(how: BalancerOptions, tmp_path: Path)
 
 
 @pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
-def test_a_node_that_accepts_no_agents_is_listed_but_disabled(make: Make) -> None:
+def test_a_drained_node_appears_as_a_disabled_backend_in_the_load_balancer_config(make: Make) -> None:
     nodes = [NODES[0], replace(NODES[1], closed="drained\nlisten evil", can_enroll=True)]
     text = make(nodes, BalancerOptions())
     mark = " down;  # worker-2, drained" if make is render_nginx_conf else " disabled  # drained"

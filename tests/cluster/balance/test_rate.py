@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.cluster.balance.rate import Rate, round_rate
+from garrison.cluster.balance.rate import SmoothedEventRate, round_to_two_significant_digits
 
 
-def test_a_steady_rate_is_reported_exactly_and_a_burst_decays() -> None:
-    rate = Rate()
+def test_the_smoothed_event_rate_equals_a_constant_input_rate_and_decays_after_a_burst() -> None:
+    rate = SmoothedEventRate()
     assert rate.feed(1000, 0) == 0
     for second in range(1, 10):
         assert rate.feed(1000 + 50 * second, second) == pytest.approx(50)
@@ -20,15 +20,15 @@ def test_a_steady_rate_is_reported_exactly_and_a_burst_decays() -> None:
     assert burst < 0.1
 
 
-def test_the_rate_follows_the_agents_at_once() -> None:
-    rate = Rate()
+def test_smoothed_event_rate_scales_immediately_when_the_agent_count_changes() -> None:
+    rate = SmoothedEventRate()
     total = 0
     for second in range(300):
         total += 10 * 20
         found = rate.feed(total, second, 10)
     assert found == pytest.approx(200)
     assert rate.feed(total + 200, 300, 5) == pytest.approx(100, rel=0.05), "half of the agents have gone"
-    empty = Rate()
+    empty = SmoothedEventRate()
     for second in range(300):
         empty.feed(0, second)
     for second in range(300, 303):
@@ -40,4 +40,4 @@ def test_the_rate_follows_the_agents_at_once() -> None:
     ("rate", "shown"), [(0, 0), (0.09, 0), (0.123, 0.12), (9.96, 10), (12.34, 12), (1234.5, 1200)]
 )
 def test_the_rate_is_rounded_to_two_significant_digits(rate: float, shown: float) -> None:
-    assert round_rate(rate) == shown
+    assert round_to_two_significant_digits(rate) == shown

@@ -12,7 +12,7 @@ import pytest
 
 from garrison.cluster.balance.service import Balancer, BalancerDependencies
 from garrison.cluster.balance.state import (
-    EVALUATED_AFTER_S,
+    EVALUATION_DELAY_S,
     PASSED_ON_FOR_S,
     REFUSED_FOR_S,
     STEADY_AFTER_ELECTION_S,
@@ -48,9 +48,11 @@ class World:
                 self.place(f"{node}{number:02}", node, "first")
         deps = BalancerDependencies(
             lease=self,  # type: ignore[arg-type]
-            presence=SimpleNamespace(nodes=self.node_infos),  # type: ignore[arg-type]
-            marks=SimpleNamespace(all=lambda: self.marks),  # type: ignore[arg-type]
-            status_table=SimpleNamespace(all=lambda: list(self.status.values()), get=self.status.get),  # type: ignore[arg-type]
+            presence=SimpleNamespace(list_live_nodes=self.node_infos),  # type: ignore[arg-type]
+            marks=SimpleNamespace(get_marks_by_node=lambda: self.marks),  # type: ignore[arg-type]
+            status_table=SimpleNamespace(
+                list_statuses=lambda: list(self.status.values()), get=self.status.get
+            ),  # type: ignore[arg-type]
             members=lambda: ["10.0.0.1"],
             is_connected=lambda: self.connected,
             order=self.order,
@@ -65,7 +67,7 @@ class World:
     def is_held(self) -> bool:
         return self.held
 
-    def on_change(self, listener: Callable[[str | None], None]) -> None:
+    def add_holder_listener(self, listener: Callable[[str | None], None]) -> None:
         self.listener = listener
 
     def counts(self) -> dict[str, int]:
@@ -100,14 +102,14 @@ class World:
     async def live(self, seconds: float) -> None:
         """Run the check once a second for this time."""
         for _ in range(round(seconds)):
-            await self.balancer.check()
+            await self.balancer.run_balancing_step()
             await self.clock.advance(1.0)
 
     async def steady(self) -> None:
         await self.live(STEADY_AFTER_ELECTION_S + 1)
 
     def start(self, tolerance: int | None = None) -> None:
-        self.balancer.start(self.balancer.configured(tolerance))
+        self.balancer.start_requested_rebalance(self.balancer.build_settings(tolerance))
 
     @property
     def outcome(self) -> str:
@@ -124,16 +126,16 @@ def test_a_requested_rebalance_continues_until_the_nodes_are_balanced() -> None:
         world = World({"a": 60, "b": 0, "c": 0})
         await world.steady()
         assert world.orders == [], "off unless it is configured or asked for"
-        found = world.balancer.preview(world.balancer.configured())
+        found = world.balancer.preview_rebalance(world.balancer.build_settings())
         assert not found.balanced and [row.gives for row in found.nodes] == [20, 0, 0]
         world.start()
-        await world.live(4 * (EVALUATED_AFTER_S + 6) + 3)
+        await world.live(4 * (EVALUATION_DELAY_S + 6) + 3)
         assert world.outcome == "balanced" and set(world.counts().values()) <= {19, 20, 21, 22}
         assert [len(ids) for _, ids, _ in world.orders] == [1, 20, 18]
         assert {(node, pause) for node, _, pause in world.orders} == {("a", REFUSED_FOR_S)}
         progress = world.balancer.progress()
         assert progress.moved == 39 and progress.under_way == 0
-        assert world.balancer.preview(world.balancer.configured()).balanced
+        assert world.balancer.preview_rebalance(world.balancer.build_settings()).balanced
 
     play(scene())
 
@@ -173,7 +175,7 @@ def test_no_agent_is_moved_while_the_cluster_is_unhealthy(spoil: Callable[[World
         world = World({"a": 60, "b": 0, "c": 3})
         await world.steady()
         spoil(world)
-        found = world.balancer.preview(world.balancer.configured())
+        found = world.balancer.preview_rebalance(world.balancer.build_settings())
         assert word in str(found.why_not)
         world.start()
         await world.live(30)
@@ -182,7 +184,7 @@ def test_no_agent_is_moved_while_the_cluster_is_unhealthy(spoil: Callable[[World
     play(scene())
 
 
-def test_a_node_that_is_gone_for_long_counts_as_removed() -> None:
+def test_node_offline_for_over_ten_minutes_no_longer_blocks_rebalancing() -> None:
     async def scene() -> None:
         world = World({"a": 60, "b": 0, "c": 3})
         await world.steady()
@@ -195,7 +197,7 @@ def test_a_node_that_is_gone_for_long_counts_as_removed() -> None:
     play(scene())
 
 
-def test_with_a_hash_balancer_one_agent_is_moved_and_the_reason_is_named() -> None:
+def test_rebalance_aborts_and_reports_ip_hashing_if_the_first_moved_agent_returns_to_its_node() -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
@@ -215,7 +217,7 @@ def test_with_a_hash_balancer_one_agent_is_moved_and_the_reason_is_named() -> No
     play(scene())
 
 
-def test_a_batch_that_comes_back_is_followed_by_one_agent_only() -> None:
+def test_next_batch_has_one_agent_after_a_whole_batch_reconnected_to_the_same_node() -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
@@ -228,7 +230,7 @@ def test_a_batch_that_comes_back_is_followed_by_one_agent_only() -> None:
     play(scene())
 
 
-def test_source_nodes_redirect_the_agents_moved_from_each_other() -> None:
+def test_an_overloaded_node_is_instructed_to_reject_agents_moved_off_another_overloaded_node() -> None:
     async def scene() -> None:
         world = World({"a": 6, "b": 6, "c": 0})
         await world.steady()
@@ -240,7 +242,7 @@ def test_source_nodes_redirect_the_agents_moved_from_each_other() -> None:
     play(scene())
 
 
-def test_ineffective_moves_are_retried_with_backoff() -> None:
+def test_rebalancing_backs_off_and_tries_other_agents_if_moved_agents_do_not_reconnect() -> None:
     async def scene() -> None:
         world = World({"a": 200, "b": 0}, BalanceConfig(enabled=True, interval_s=10, batch_size=5))
         await world.steady()
@@ -270,7 +272,7 @@ def test_a_node_that_fails_to_move_agents_is_logged(caplog: pytest.LogCaptureFix
     play(scene())
 
 
-def test_a_master_that_loses_its_lease_stops() -> None:
+def test_rebalancing_stops_when_the_master_loses_its_lease() -> None:
     async def scene() -> None:
         world = World({"a": 60, "b": 0})
         await world.steady()
@@ -283,7 +285,7 @@ def test_a_master_that_loses_its_lease_stops() -> None:
     play(scene())
 
 
-def test_agents_that_support_reconnect_move_first_and_newest_first() -> None:
+def test_rebalancing_first_moves_the_most_recently_connected_agents_that_support_reconnect() -> None:
     async def scene() -> None:
         world = World({"a": 0, "b": 0})
         for agent, version, since in (

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cluster.control.client import SOCKET, NotRunning, call_control_socket, exchange
+from garrison.cluster.control.client import SOCKET, NotRunning, call_control_socket, send_raw_command
 from garrison.cluster.rpc.status import ClusterStatus, ShowClusterStatus
 from garrison.cluster.status.report import NodeReport
 from garrison.core.rpc import to_json_values
@@ -19,17 +19,19 @@ from garrison.core.unix_path import short_socket_path
 from tests.support.questions import filled
 
 
-def test_a_wrong_home_and_a_stopped_node_give_clear_errors(tmp_path: Path) -> None:
+def test_the_control_client_raises_not_running_with_a_hint_for_a_wrong_home_or_stopped_node(
+    tmp_path: Path,
+) -> None:
     with pytest.raises(NotRunning, match="is not a home folder of a node: give --home, or set GARRISON_HOME"):
-        exchange(tmp_path, "status")
+        send_raw_command(tmp_path, "status")
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/ossec.conf").touch()
     with pytest.raises(NotRunning, match=f"does not run here: {tmp_path}/bin/garrison-control start"):
-        exchange(tmp_path, "status")
+        send_raw_command(tmp_path, "status")
 
 
 @pytest.mark.parametrize("words", [["restore", "x"], ["import-keys", "x"], ["import-home", "x"], ["cluster", "config", "push", "x"]])  # fmt: skip
-def test_a_missing_file_is_reported_in_one_sentence(
+def test_a_missing_input_file_exits_with_1_and_a_one_line_error_without_errno(
     words: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)

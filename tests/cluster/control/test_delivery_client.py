@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents
+from garrison.cluster.control.delivery_client import AgentMessageSender
+from garrison.cluster.rpc.agents import MAX_AGENTS_PER_CALL, SendToOwnAgents
 from garrison.core.batches import batched
 from garrison.core.errors import Refused
 from garrison.core.rpc import decode, encode
@@ -25,13 +25,13 @@ class Agents:
     def __init__(self) -> None:
         self.told: list[str] = []
 
-    async def order(self, identity: str, message: bytes) -> bool:
+    async def send_to_agent(self, identity: str, message: bytes) -> bool:
         await asyncio.sleep(0)
         self.told.append(identity)
         return int(identity) % 10 != 0
 
 
-def test_a_fleet_on_two_nodes_is_reached_by_a_few_calls() -> None:
+def test_message_to_many_agents_is_sent_in_batched_rpcs_and_delivered_once_per_agent() -> None:
     async def play() -> None:
         hub = Hub()
         here, there = Agents(), Agents()
@@ -40,21 +40,21 @@ def test_a_fleet_on_two_nodes_is_reached_by_a_few_calls() -> None:
             get=lambda identity: SimpleNamespace(is_live=True, node=places[identity])
         )
         own, other = hub.link("m1"), hub.link("m2")
-        far = Delivery(other, status_table, there)  # type: ignore[arg-type]
+        far = AgentMessageSender(other, status_table, there)  # type: ignore[arg-type]
         calls: list[int] = []
 
         async def answer(data: bytes) -> bytes:
             question = decode(data, SendToOwnAgents)
             calls.append(len(question.ids))
-            return encode(await far.send_controls(question))
+            return encode(await far.relay_to_local_agents(question))
 
-        other.serve("send_controls", answer)
-        reached = await Delivery(own, status_table, here).send(places, control.FORCE_RECONNECT)  # type: ignore[arg-type]
+        other.register_handler("send_controls", answer)
+        reached = await AgentMessageSender(own, status_table, here).send(places, control.FORCE_RECONNECT)  # type: ignore[arg-type]
         assert reached == {identity for identity in places if int(identity) % 10}
         assert sorted([*here.told, *there.told]) == sorted(places)
-        assert calls == [MAX_IN_A_CALL, MAX_IN_A_CALL, COUNT - 2 * MAX_IN_A_CALL]
+        assert calls == [MAX_AGENTS_PER_CALL, MAX_AGENTS_PER_CALL, COUNT - 2 * MAX_AGENTS_PER_CALL]
         with pytest.raises(Refused):
-            await far.send_controls(SendToOwnAgents(["001"], "an event"))
+            await far.relay_to_local_agents(SendToOwnAgents(["001"], "an event"))
 
     asyncio.run(play())
 

@@ -8,7 +8,7 @@ from garrison.filesync.merge import FileBundle
 BUNDLES = {("web",): FileBundle(data=b"", md5="aa"), ("web", "db"): FileBundle(data=b"", md5="bb")}
 
 
-def test_the_bundle_checksum_of_an_agent_identifies_its_former_groups() -> None:
+def test_an_agent_without_groups_gets_the_groups_that_match_its_merged_mg_checksum() -> None:
     known = [("gone",), ("web",), (), ("web", "db")]
     assert choose_initial_groups("aa", known, BUNDLES.get) == ("web",)
     assert choose_initial_groups("bb", known, BUNDLES.get) == ("web", "db")

@@ -27,14 +27,14 @@ def ask(line: bytes, error: Exception | None = None) -> Any:
         return question
 
     server = ControlServer(Path(), {"echo": AddAgent, "fail": ShowRole}, echo)
-    return json.loads(asyncio.run(server.answer(line, "ann")))
+    return json.loads(asyncio.run(server.handle_request_line(line, "ann")))
 
 
 def echoed(**arguments: Any) -> Any:
     return ask(json.dumps({"command": "echo", "arguments": arguments}).encode())
 
 
-def test_missing_members_have_defaults_and_unknown_ones_are_ignored() -> None:
+def test_missing_request_fields_get_defaults_and_unknown_fields_are_ignored() -> None:
     assert echoed(name="web", later=1) == {"data": to_json_values(AddAgent("web"))}
     assert ask(b'{"command":"fail"}') == {"data": {}}
 
@@ -48,18 +48,18 @@ def test_missing_members_have_defaults_and_unknown_ones_are_ignored() -> None:
         (StoreError("/x", "full"), 1000),
     ],
 )
-def test_errors_carry_their_number(error: Exception, code: int) -> None:
+def test_error_response_contains_the_code_of_the_raised_error(error: Exception, code: int) -> None:
     assert ask(b'{"command":"fail"}', error)["error"]["code"] == code
 
 
 @given(st.binary(max_size=200))
-def test_any_request_gets_a_response(question: bytes) -> None:
+def test_arbitrary_request_bytes_get_a_data_response_or_error_1000(question: bytes) -> None:
     found = ask(question)
     assert "data" in found or found["error"]["code"] == 1000
 
 
 @pytest.mark.parametrize("name", ["__class__", "answer", "", "../x", "echo\x00"])
-def test_only_declared_commands_exist(name: str) -> None:
+def test_undeclared_command_returns_an_unknown_command_error(name: str) -> None:
     found = ask(json.dumps({"command": name}).encode())
     assert found["error"]["message"].startswith("unknown command")
 
@@ -74,7 +74,7 @@ VALUES = st.recursive(
 
 
 @given(VALUES)
-def test_arguments_of_a_wrong_type_are_refused_by_name(value: Any) -> None:
+def test_argument_of_the_wrong_type_is_rejected_with_its_name_in_the_error(value: Any) -> None:
     found = echoed(name=value)
     if isinstance(value, str) and "\0" not in value:
         assert found["data"]["name"] == value
@@ -83,5 +83,5 @@ def test_arguments_of_a_wrong_type_are_refused_by_name(value: Any) -> None:
 
 
 @pytest.mark.parametrize("name", ["\ud800", "é\n"])
-def test_any_text_round_trips_through_the_control_socket(name: str) -> None:
+def test_an_arbitrary_string_argument_is_echoed_unchanged_over_the_control_socket(name: str) -> None:
     assert echoed(name=name)["data"]["name"] == name

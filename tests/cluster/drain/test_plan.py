@@ -14,21 +14,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.cluster.drain.plan import (
-    ARRIVES_WITHIN_S,
-    ASK_AGAIN_S,
-    BATCH_OF_NEIGHBOR,
+    ARRIVAL_TIMEOUT_S,
+    BATCH_SIZE_PER_NODE,
     MAX_PAUSE_S,
     MIN_PAUSE_S,
+    MOVE_RETRY_S,
     DrainState,
     DrainView,
     find_drain_blocker,
     plan_next_batch,
 )
-from garrison.cluster.drain.service import Draining
+from garrison.cluster.drain.service import NodeDrainer
 from garrison.cluster.drain.store import DrainMark, DrainMarks, decode_mark, encode_mark
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import PeerError
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub
 from tests.support.wait import until
@@ -60,7 +60,7 @@ def test_a_batch_is_limited_by_the_admission_rate_and_capacity_of_other_nodes() 
     batch, drain_state = plan_next_batch(
         DrainView(now=0, here=here, arrived=(), neighbors=[W2, W3]), DrainState()
     )
-    assert batch == tuple(here[: 2 * BATCH_OF_NEIGHBOR]) and drain_state.under_way == len(batch)
+    assert batch == tuple(here[: 2 * BATCH_SIZE_PER_NODE]) and drain_state.in_transit_count == len(batch)
     left = here[len(batch) :]
     assert plan_next_batch(DrainView(now=0.5, here=left, arrived=(), neighbors=[W2]), drain_state)[0] == (), (
         "at its pace"
@@ -74,47 +74,47 @@ def test_a_batch_is_limited_by_the_admission_rate_and_capacity_of_other_nodes() 
     batch, _ = plan_next_batch(
         DrainView(now=MIN_PAUSE_S, here=left, arrived=(), neighbors=[], is_forced=True), drain_state
     )
-    assert len(batch) == BATCH_OF_NEIGHBOR, "by force without anybody who takes them"
+    assert len(batch) == BATCH_SIZE_PER_NODE, "by force without anybody who takes them"
 
 
-def test_an_agent_that_stays_is_asked_again_later() -> None:
+def test_move_request_is_repeated_after_a_delay_if_the_agent_is_still_connected() -> None:
     _, drain_state = plan_next_batch(DrainView(now=0, here=["1"], arrived=(), neighbors=[W2]), DrainState())
     assert (
-        plan_next_batch(DrainView(now=ASK_AGAIN_S - 1, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
+        plan_next_batch(DrainView(now=MOVE_RETRY_S - 1, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
             0
         ]
         == ()
     )
-    assert plan_next_batch(DrainView(now=ASK_AGAIN_S, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
+    assert plan_next_batch(DrainView(now=MOVE_RETRY_S, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
         0
     ] == ("1",)
 
 
-def test_agents_that_arrive_nowhere_slow_the_rest_down() -> None:
+def test_drain_backs_off_when_moved_agents_do_not_reconnect_to_another_node() -> None:
     here = [str(number) for number in range(60)]
     batch, drain_state = plan_next_batch(
         DrainView(now=0, here=here, arrived=(), neighbors=[W2]), DrainState()
     )
     rest = here[len(batch) :]
-    now = ARRIVES_WITHIN_S
+    now = ARRIVAL_TIMEOUT_S
     batch, drain_state = plan_next_batch(
         DrainView(now=now, here=rest, arrived=(), neighbors=[W2]), drain_state
     )
     assert (
         batch == ()
         and drain_state.pause_s == 2 * MIN_PAUSE_S
-        and drain_state.strayed_count == BATCH_OF_NEIGHBOR
+        and drain_state.strayed_count == BATCH_SIZE_PER_NODE
     )
     batch, drain_state = plan_next_batch(
         DrainView(now=now + 2 * MIN_PAUSE_S, here=rest, arrived=(), neighbors=[W2]), drain_state
     )
-    assert len(batch) == BATCH_OF_NEIGHBOR
+    assert len(batch) == BATCH_SIZE_PER_NODE
     _, drain_state = plan_next_batch(
         DrainView(now=now + 10, here=[], arrived=here, neighbors=[W2]), drain_state
     )
     assert (
         drain_state.strayed_count == 0
-        and drain_state.moved == 2 * BATCH_OF_NEIGHBOR
+        and drain_state.moved == 2 * BATCH_SIZE_PER_NODE
         and drain_state.pause_s == MIN_PAUSE_S
     )
 
@@ -146,7 +146,7 @@ def test_a_drain_terminates_and_never_exceeds_the_capacity_of_other_nodes(
         batch, drain_state = plan_next_batch(
             DrainView(now=now, here=here, arrived=arrived, neighbors=neighbors), drain_state
         )
-        assert len(batch) <= BATCH_OF_NEIGHBOR * len(neighbors)
+        assert len(batch) <= BATCH_SIZE_PER_NODE * len(neighbors)
         longest = max(longest, len(batch))
         for agent in batch:
             need[agent] -= 1
@@ -158,18 +158,18 @@ def test_a_drain_terminates_and_never_exceeds_the_capacity_of_other_nodes(
         now += 1.0
     if agents <= total:
         assert here == [] and len(arrived) == agents and drain_state.moved == agents
-        assert drain_state.under_way == drain_state.strayed_count == 0
+        assert drain_state.in_transit_count == drain_state.strayed_count == 0
 
 
 @pytest.mark.parametrize(
     "text", [b"", b"[]", b"{}", b'{"at":"x"}', b'{"at":true}', b'{"at":1,"forced":1}', b"\xff"]
 )
-def test_a_malformed_drain_mark_is_refused(text: bytes) -> None:
+def test_decoding_a_malformed_drain_record_raises_peer_error(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode_mark(text)
 
 
-def test_a_drain_mark_round_trips_and_ignores_unknown_fields() -> None:
+def test_an_encoded_drain_record_decodes_unchanged_and_unknown_fields_are_ignored() -> None:
     mark = DrainMark(at=1.5, forced=True)
     assert decode_mark(encode_mark(mark)) == mark
     assert decode_mark(b'{"at":3,"later":"member"}') == DrainMark(at=3)
@@ -181,15 +181,15 @@ class Agents:
         self.moved: list[str] = []
         self.under_way = 0
 
-    def departing(self) -> int:
+    def count_draining_connections(self) -> int:
         return self.under_way
 
-    def connected_ids(self) -> list[str]:
+    def list_connected_agent_ids(self) -> list[str]:
         return list(self.here)
 
-    def move(self, identity: str, refused_for_s: float) -> bool:
-        self.moved.append(identity)
-        self.here.remove(identity)
+    def move_agent(self, agent_id: str, refused_for_s: float) -> bool:
+        self.moved.append(agent_id)
+        self.here.remove(agent_id)
         return True
 
 
@@ -202,12 +202,12 @@ class One:
         self.elsewhere: set[str] = set()
         self.set_draining: list[bool] = []
         self.flushed = True
-        self.draining = Draining(
+        self.draining = NodeDrainer(
             self.marks,
             agents,
             clock,
-            node_of=lambda identity: "w2" if identity in self.elsewhere else None,
-            neighbors=lambda: [W2],
+            find_agent_node=lambda identity: "w2" if identity in self.elsewhere else None,
+            list_other_nodes=lambda: [W2],
             set_draining=self.set_draining.append,
             is_flushed=lambda: self.flushed,
         )
@@ -216,7 +216,7 @@ class One:
 @asynccontextmanager
 async def following(one: One) -> Any:
     stop = Stop()
-    task = start(one.marks.run(stop), name="marks")
+    task = start_task(one.marks.run(stop), name="marks")
     try:
         yield one
     finally:
@@ -228,7 +228,7 @@ def play(scene: Coroutine[Any, Any, None]) -> None:
     asyncio.run(scene)
 
 
-def test_a_drain_mark_empties_the_node_and_survives_a_restart(
+def test_a_node_marked_as_drained_moves_all_its_agents_and_stays_drained_after_a_restart(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -239,12 +239,12 @@ def test_a_drain_mark_empties_the_node_and_survives_a_restart(
         master = DrainMarks(hub.link("m1"), clock, tmp_path / "m1.json")
         async with following(One(hub, "w1", tmp_path, clock, Agents("001", "002"))) as node:
             await until(node.marks.settled.is_set)
-            await node.draining.check()
+            await node.draining.move_next_batch()
             assert node.draining.progress().state == "open" and node.set_draining == []
-            await master.mark("w1", DrainMark(at=7))
+            await master.mark_drained("w1", DrainMark(at=7))
             await until(lambda: node.set_draining == [True])
             assert node.draining.progress().state == "draining"
-            await node.draining.check()
+            await node.draining.move_next_batch()
             assert node.agents.moved == ["001", "002"]
             node.agents.under_way = 1
             assert node.draining.progress().state == "draining", "a connection is still read"
@@ -253,7 +253,7 @@ def test_a_drain_mark_empties_the_node_and_survives_a_restart(
             assert node.draining.progress().state == "draining", "alerts are not on the disk yet"
             node.flushed = True
             node.elsewhere.add("001")
-            await node.draining.check()
+            await node.draining.move_next_batch()
             found = node.draining.progress()
             assert (found.state, found.agents, found.moved, found.under_way) == ("drained", 0, 1, 1)
             assert caplog.text.count("it may be stopped without losing an event") == 1
@@ -263,7 +263,7 @@ def test_a_drain_mark_empties_the_node_and_survives_a_restart(
             await until(lambda: again.set_draining == [True])
             assert again.draining.progress().state == "drained", "its own copy tells, without the engine"
             assert not again.marks.settled.is_set()
-            assert await master.unmark("w1") and not await master.unmark("w1")
+            assert await master.unmark_drained("w1") and not await master.unmark_drained("w1")
             hub.heal("w1")
             await clock.advance(1.5)
             await until(lambda: again.set_draining == [True, False])
@@ -272,12 +272,14 @@ def test_a_drain_mark_empties_the_node_and_survives_a_restart(
     play(scene())
 
 
-def test_a_damaged_mark_or_copy_is_ignored(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_corrupt_drain_marker_in_nats_or_on_disk_is_ignored(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def scene() -> None:
         clock = FakeClock()
         hub = Hub(clock)
         (tmp_path / "w1.json").write_text("nonsense")
-        bucket = await hub.link("m1").bucket("drains")
+        bucket = await hub.link("m1").open_bucket("drains")
         await bucket.put("w1", b"nonsense")
         async with following(One(hub, "w1", tmp_path, clock, Agents("001"))) as node:
             await until(node.marks.settled.is_set)
@@ -290,12 +292,14 @@ def test_a_damaged_mark_or_copy_is_ignored(tmp_path: Path, caplog: pytest.LogCap
     play(scene())
 
 
-def test_a_copy_that_cannot_be_written_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_failure_to_save_the_drain_marker_to_disk_is_logged_and_the_drain_starts(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def scene() -> None:
         clock = FakeClock()
         hub = Hub(clock)
         async with following(One(hub, "w1", tmp_path / "absent", clock, Agents())) as node:
-            await node.marks.mark("w1", DrainMark(at=1))
+            await node.marks.mark_drained("w1", DrainMark(at=1))
             assert node.set_draining == [True] and "cannot be written" in caplog.text
 
     play(scene())

@@ -12,18 +12,18 @@ from garrison.cli.cluster.drift import format_drift
 from garrison.cluster.drift.commands import DriftCommands
 from garrison.cluster.drift.compare import Drift, NodeSettings, compute_drift, mask_secret_settings
 from garrison.cluster.rpc.configuration import ShowDrift
-from garrison.cluster.settings.versions import NOTHING
+from garrison.cluster.settings.versions import EMPTY_VERSION
 from garrison.config.settings import (
     MAX_SETTINGS,
-    MAX_VALUE,
+    MAX_VALUE_CHARS,
     Setting,
     is_secret,
-    is_value_visible,
+    is_setting_safe_to_display,
     parse_internal_settings,
-    settings_of_xml,
+    parse_xml_settings,
 )
 from garrison.core.errors import PeerError
-from garrison.core.rpc import convert, encode, to_json_values
+from garrison.core.rpc import encode, to_json_values, validate_and_convert
 from tests.support.clock import SeededEntropy
 from tests.support.memory_coordination import Hub
 from tests.support.played import played
@@ -54,9 +54,9 @@ KEY = "0123456789abcdef0123456789abcdef"
 def node(
     name: str, text: str = CONF, key: str = KEY, nonce: bytes = b"n" * 32, pushed: str = ""
 ) -> NodeSettings:
-    files = [("etc/ossec.conf", settings_of_xml(text % (name, key), "etc/ossec.conf"))]
+    files = [("etc/ossec.conf", parse_xml_settings(text % (name, key), "etc/ossec.conf"))]
     if pushed:
-        files.append(("pushed v3", settings_of_xml(pushed, "")))
+        files.append(("pushed v3", parse_xml_settings(pushed, "")))
     return NodeSettings(
         node=name, files=tuple((file, mask_secret_settings(settings, nonce)) for file, settings in files)
     )
@@ -68,10 +68,10 @@ def shown(drift: Drift, *, shows_all: bool = False) -> str:
 
 
 def paths_of(text: str) -> dict[str, tuple[str, int]]:
-    return {each.path: (each.value, each.line) for each in settings_of_xml(text, "x")}
+    return {each.path: (each.value, each.line) for each in parse_xml_settings(text, "x")}
 
 
-def test_settings_have_paths_and_lines() -> None:
+def test_parsed_settings_have_a_path_a_value_and_a_line_number() -> None:
     found = paths_of(CONF % ("n1", KEY))
     assert found["global/logall"] == ("yes", 3)
     assert found["cluster/nodes/node[b]"] == ("b", 11)
@@ -80,7 +80,7 @@ def test_settings_have_paths_and_lines() -> None:
     assert options == [Setting(path="internal/monitord.sign", value="1", line=2)]
 
 
-def test_settings_are_identified_as_the_configuration_parser_reads_them() -> None:
+def test_repeated_xml_sections_are_merged_or_indexed_as_in_the_config_parser() -> None:
     two = "<ossec_config><global><logall>no</logall></global></ossec_config>\n" * 2
     assert list(paths_of(two)) == ["global/logall"] and paths_of(two)["global/logall"] == ("no", 2)
     files = "<ossec_config><localfile><location>%s</location></localfile></ossec_config>"
@@ -91,17 +91,17 @@ def test_settings_are_identified_as_the_configuration_parser_reads_them() -> Non
     assert paths_of(auths) == {"auth/port": ("2", 1)}, "only the last one is used"
 
 
-def test_truncated_values_are_still_compared_in_full() -> None:
-    long = f"<ossec_config><global><x>{'a' * MAX_VALUE}%s</x></global></ossec_config>"
+def test_long_setting_values_that_differ_only_after_the_truncation_point_compare_unequal() -> None:
+    long = f"<ossec_config><global><x>{'a' * MAX_VALUE_CHARS}%s</x></global></ossec_config>"
     values = {paths_of(long % end)["global/x"][0] for end in "bc"}
-    assert len(values) == 2 and max(map(len, values)) < MAX_VALUE
+    assert len(values) == 2 and max(map(len, values)) < MAX_VALUE_CHARS
     many = "".join(f"<o{number}>1</o{number}>" for number in range(MAX_SETTINGS)) + "<last>%s</last>"
-    texts = [settings_of_xml(f"<ossec_config><sca>{many % end}</sca></ossec_config>", "") for end in "bc"]
+    texts = [parse_xml_settings(f"<ossec_config><sca>{many % end}</sca></ossec_config>", "") for end in "bc"]
     assert [len(found) for found in texts] == [MAX_SETTINGS, MAX_SETTINGS]
     assert texts[0][-1].path == "(the rest)" and texts[0][-1].value != texts[1][-1].value
 
 
-def test_an_allowed_difference_is_no_drift() -> None:
+def test_differing_node_names_are_reported_as_allowed_and_not_as_drift() -> None:
     drift = compute_drift([node("n1"), node("n2")])
     assert [each.path for each in drift.settings] == ["cluster/node_name"] and drift.clean
     text = shown(drift)
@@ -122,7 +122,9 @@ def test_an_allowed_difference_is_no_drift() -> None:
         ("integration/api_key", True), ("localfile/location", True), ("labels/label[2]@key", True),
     ],
 )  # fmt: skip
-def test_each_difference_is_either_allowed_or_has_a_remedy(path: str, may: bool) -> None:
+def test_a_setting_that_differs_between_nodes_is_marked_as_allowed_or_gets_a_suggested_fix(
+    path: str, may: bool
+) -> None:
     nodes = [
         NodeSettings(node=name, files=(("f", (Setting(path=path, value=name, line=1),)),))
         for name in ("a", "b")
@@ -131,7 +133,7 @@ def test_each_difference_is_either_allowed_or_has_a_remedy(path: str, may: bool)
     assert bool(difference.may) is may and bool(difference.do) is not may
 
 
-def test_a_forbidden_difference_is_reported_with_lines_and_a_remedy() -> None:
+def test_drifted_setting_is_reported_with_line_numbers_and_a_suggested_fix() -> None:
     odd = node("n2", CONF.replace("<logall>yes</logall>", ""))
     drift = compute_drift([node("n1"), odd, node("n3")], {"n4": "no answer"})
     assert not drift.clean
@@ -147,7 +149,7 @@ def test_a_forbidden_difference_is_reported_with_lines_and_a_remedy() -> None:
     assert "one node or the other" in between_two["global/logall"]
 
 
-def test_a_setting_overridden_by_pushed_configuration_is_marked_and_no_drift() -> None:
+def test_local_difference_overridden_by_pushed_config_is_not_reported_as_drift() -> None:
     pushed = "<global>\n<logall>yes</logall></global>"
     other = CONF.replace("<logall>yes", "<logall>no")
     drift = compute_drift([node("n1", pushed=pushed), node("n2", other, pushed=pushed)])
@@ -158,10 +160,10 @@ def test_a_setting_overridden_by_pushed_configuration_is_marked_and_no_drift() -
     assert not drift.clean and "pushed v3:2" in shown(drift)
 
 
-def test_outdated_and_rejected_configuration_versions_are_reported() -> None:
+def test_drift_report_lists_nodes_that_run_an_old_config_version_or_rejected_the_newest() -> None:
     behind = replace(node("n1"), version=2)
     refused = replace(node("n3"), version=2, refused="version 3 does not go here")
-    drift = compute_drift([behind, replace(node("n2"), version=3), refused], newest=3)
+    drift = compute_drift([behind, replace(node("n2"), version=3), refused], newest_version=3)
     text = shown(drift)
     assert not drift.clean and "on n1: it uses version 2, the newest is 3" in text
     assert "on n3: version 3 does not go here" in text and "configuration on n2" not in text
@@ -169,11 +171,11 @@ def test_outdated_and_rejected_configuration_versions_are_reported() -> None:
     assert not drift.clean and "<auth> needs a restart" in shown(drift)
 
 
-def test_shared_files_are_compared_with_each_other_and_the_cluster() -> None:
+def test_shared_file_that_differs_between_nodes_or_from_the_cluster_copy_is_drift() -> None:
     one = replace(node("n1"), shared={"etc/rules/a.xml": "a" * 16, "etc/authd.pass": "1" * 64})
     two = replace(node("n2"), shared={"etc/rules/a.xml": "b" * 16, "etc/authd.pass": "2" * 64})
     truth = {"etc/rules/a.xml": "a" * 16, "etc/authd.pass": "1" * 64, "etc/lists/l": "c" * 16}
-    drift = compute_drift([one, two], truth=truth)
+    drift = compute_drift([one, two], cluster_digests=truth)
     text = shown(drift)
     assert not drift.clean and [each.path for each in drift.files] == [
         "etc/authd.pass", "etc/lists/l", "etc/rules/a.xml",
@@ -185,7 +187,7 @@ def test_shared_files_are_compared_with_each_other_and_the_cluster() -> None:
     assert compute_drift(own).clean and compute_drift(own).files[0].may
 
 
-def test_secrets_are_compared_and_never_shown() -> None:
+def test_drift_report_detects_a_differing_cluster_key_without_revealing_its_value() -> None:
     other = "f" * 32
     drift = compute_drift([node("n1"), node("n2", key=other), node("n3")])
     key = next(each for each in drift.settings if each.path == "cluster/key")
@@ -207,21 +209,21 @@ def test_secrets_are_compared_and_never_shown() -> None:
     ],
 )  # fmt: skip
 def test_setting_paths_are_classified_as_secret_or_visible(path: str, secret: bool, visible: bool) -> None:
-    assert (is_secret(path), is_value_visible(path)) == (secret, visible)
+    assert (is_secret(path), is_setting_safe_to_display(path)) == (secret, visible)
 
 
-def test_values_of_unknown_sections_do_not_leak_through_their_paths() -> None:
+def test_masked_settings_do_not_leak_values_of_unknown_xml_sections_in_their_setting_paths() -> None:
     text = "<ossec_config><wodle><list>hunter2</list><node>hunter3</node></wodle></ossec_config>"
-    sent = mask_secret_settings(settings_of_xml(text, ""), b"n" * 32)
+    sent = mask_secret_settings(parse_xml_settings(text, ""), b"n" * 32)
     assert "hunter" not in repr(sent)
 
 
-def test_node_settings_round_trip_and_invalid_data_is_refused() -> None:
+def test_serialized_node_settings_decode_unchanged_and_invalid_data_raises_peer_error() -> None:
     sent = replace(
         node("n1"), shared={"a": "b"}, own={"k": "h"}, unapplied=("x",), version=3, refused="because"
     )
     values = to_json_values(sent)
-    assert convert(values, NodeSettings) == sent
+    assert validate_and_convert(values, NodeSettings) == sent
     for wrong in (
         [],
         {**values, "files": 7},
@@ -230,7 +232,7 @@ def test_node_settings_round_trip_and_invalid_data_is_refused() -> None:
         {**values, "files": [["x", [["path", "value"]]]]},
         {**values, "files": [["x", [["path", 7, 1]]]]},
         {**values, "files": [["x", [["p" * 999, "v", 1]]]]},
-        {**values, "files": [["x", [["p", "v" * (MAX_VALUE + 1), 1]]]]},
+        {**values, "files": [["x", [["p", "v" * (MAX_VALUE_CHARS + 1), 1]]]]},
         {**values, "files": [["x", [["p", "v", True]]]]},
         {**values, "files": [["x", [["p", "v", 1]] * (MAX_SETTINGS + 1)]]},
         {**values, "unapplied": "x"},
@@ -244,7 +246,7 @@ def test_node_settings_round_trip_and_invalid_data_is_refused() -> None:
         {**values, "refused": 1},
     ):
         with pytest.raises(PeerError):
-            convert(wrong, NodeSettings)
+            validate_and_convert(wrong, NodeSettings)
 
 
 def test_control_characters_from_a_peer_are_escaped() -> None:
@@ -256,13 +258,20 @@ def test_control_characters_from_a_peer_are_escaped() -> None:
 
 
 @played
-async def test_a_node_cannot_send_settings_in_the_name_of_another() -> None:
+async def test_a_node_cannot_report_its_settings_under_the_name_of_another_node() -> None:
     async def forged(data: bytes) -> bytes:
         return encode(node("n1"))
 
     hub = Hub()
-    hub.link("n2").serve("own_settings", forged)
-    live, shared = SimpleNamespace(nodes=lambda: [SimpleNamespace(name="n2")]), SimpleNamespace(truth=dict)
+    hub.link("n2").register_handler("own_settings", forged)
+    live, shared = (
+        SimpleNamespace(list_live_nodes=lambda: [SimpleNamespace(name="n2")]),
+        SimpleNamespace(get_cluster_digests=dict),
+    )
     deps = dependencies(hub.link("n1"), presence=live, shared=shared)
-    deps.dispatcher.add(DriftCommands(deps, SimpleNamespace(newest=lambda: NOTHING), SeededEntropy(), None))
-    assert (await deps.dispatcher.run(ShowDrift())).silent == {"n2": "settings without their node"}
+    deps.dispatcher.add(
+        DriftCommands(deps, SimpleNamespace(newest_version=lambda: EMPTY_VERSION), SeededEntropy(), None)
+    )
+    assert (await deps.dispatcher.execute_command(ShowDrift())).silent == {
+        "n2": "settings without their node"
+    }

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from garrison.cluster.drift.file_commands import MAX_LINES, FileCommands
+from garrison.cluster.drift.file_commands import MAX_LINES, FileDiffCommands
 from garrison.cluster.rpc.configuration import CompareFile
 from garrison.config.home import Home
 from garrison.coordination.dispatcher import Dispatcher
@@ -42,14 +42,18 @@ def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = 
     deps = dependencies(
         link=hub.link(name),
         home=home,
-        shared=SimpleNamespace(on_disk=on_disk, changes=SimpleNamespace(content_of=content_of), truth=known),
-        lease=SimpleNamespace(holder=lambda: "m1"),
+        shared=SimpleNamespace(
+            scan_local_digests=on_disk,
+            changes=SimpleNamespace(download_file_content=content_of),
+            get_cluster_digests=known,
+        ),
+        lease=SimpleNamespace(get_holder=lambda: "m1"),
         presence=SimpleNamespace(
-            nodes=lambda: [SimpleNamespace(name=each) for each in ("m1", "m2")],
+            list_live_nodes=lambda: [SimpleNamespace(name=each) for each in ("m1", "m2")],
             is_live=lambda each: each in ("m1", "m2"),
         ),
     )
-    deps.dispatcher.add(FileCommands(deps))
+    deps.dispatcher.add(FileDiffCommands(deps))
     return deps.dispatcher
 
 
@@ -58,16 +62,20 @@ async def test_a_file_diff_masks_the_cluster_key(tmp_path: Path) -> None:
     hub = Hub()
     node_of(hub, tmp_path, "m2")
     asked = node_of(hub, tmp_path, "m1", {SHARED: b"<agent_config>right</agent_config>\n"})
-    found = await asked.run(CompareFile("m2", "etc/ossec.conf"))
+    found = await asked.execute_command(CompareFile("m2", "etc/ossec.conf"))
     assert found.against == "m1" and "-<ossec_config><global><logall>no<" in found.diff
     assert "m1m1" not in found.diff and "m2m2" not in found.diff
-    assert (await asked.run(CompareFile("m1", "etc/ossec.conf"))).against == "m2"
-    shared = await asked.run(CompareFile("m2", SHARED))
+    assert (await asked.execute_command(CompareFile("m1", "etc/ossec.conf"))).against == "m2"
+    shared = await asked.execute_command(CompareFile("m2", SHARED))
     assert shared.against == "(cluster)" and "+<agent_config>right<" in shared.diff
+    with pytest.raises(Refused, match="is there neither on m2 nor on"):
+        await asked.execute_command(CompareFile("m2", "etc/rules/absent.xml"))
 
 
 @played
-async def test_a_forbidden_file_is_refused_without_showing_its_content(tmp_path: Path) -> None:
+async def test_a_diff_request_for_a_non_allowlisted_file_is_rejected_without_leaking_content(
+    tmp_path: Path,
+) -> None:
     hub = Hub()
     node_of(hub, tmp_path, "m2")
     asked = node_of(hub, tmp_path, "m1")
@@ -79,19 +87,21 @@ async def test_a_forbidden_file_is_refused_without_showing_its_content(tmp_path:
         "/etc/passwd",
     ):
         with pytest.raises(Refused):
-            await asked.run(CompareFile("m2", path))
+            await asked.execute_command(CompareFile("m2", path))
     with pytest.raises(Refused, match="engine is away"):
-        await asked.run(CompareFile("m2", SHARED))
+        await asked.execute_command(CompareFile("m2", SHARED))
     (tmp_path / "m2/etc/ossec.conf").write_text("<ossec_config><cluster><key>secret")
     with pytest.raises(Refused, match="has faults") as error:
-        await asked.run(CompareFile("m2", "etc/ossec.conf"))
+        await asked.execute_command(CompareFile("m2", "etc/ossec.conf"))
     assert "secret" not in str(error.value)
 
 
 @pytest.mark.parametrize(
     "answer", [b"[]", b"{}", b"nonsense", b'{"text": "' + b"\\n" * (MAX_LINES + 1) + b'"}']
 )
-def test_an_invalid_response_of_a_node_raises_an_error(tmp_path: Path, answer: bytes) -> None:
+def test_a_file_diff_fails_if_the_other_node_returns_a_malformed_response(
+    tmp_path: Path, answer: bytes
+) -> None:
     @played
     async def scene() -> None:
         hub = Hub()
@@ -100,8 +110,8 @@ def test_an_invalid_response_of_a_node_raises_an_error(tmp_path: Path, answer: b
         async def own_file(data: bytes) -> bytes:
             return answer
 
-        hub.link("m2").serve("own_file", own_file)
+        hub.link("m2").register_handler("own_file", own_file)
         with pytest.raises((CoordinationError, Refused)):
-            await asked.run(CompareFile("m2", "etc/ossec.conf"))
+            await asked.execute_command(CompareFile("m2", "etc/ossec.conf"))
 
     scene()

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from garrison.cluster.joining.origin_store import (
-    choose_engine_data,
-    list_former_cluster_notices,
+    list_former_cluster_warnings,
     load_origin,
     move_former_cluster_data,
+    prepare_engine_data_folder,
     save_origin,
 )
 from garrison.cluster.joining.plan import Origin, Place
@@ -44,7 +44,7 @@ def leaving_home(root: Path) -> Home:
     return Home(root)
 
 
-def test_cluster_data_is_moved_and_node_data_stays_even_after_a_failed_attempt(
+def test_leaving_a_cluster_archives_shared_data_and_keeps_node_local_files_even_if_retried(
     tmp_path: Path,
 ) -> None:
     home = leaving_home(tmp_path)
@@ -61,12 +61,12 @@ def test_cluster_data_is_moved_and_node_data_stays_even_after_a_failed_attempt(
     assert all((tmp_path / path).read_text() == path for path in OF_THE_NODE)
     assert [path.name for path in home.shared.iterdir()] == ["default"]
     assert load_origin(home) is None
-    assert f"garrison import-keys {folder}/etc/client.keys" in list_former_cluster_notices(home)[folder]
+    assert f"garrison import-keys {folder}/etc/client.keys" in list_former_cluster_warnings(home)[folder]
 
 
 @pytest.mark.parametrize("has_worker", [False, True])
 @played
-async def test_the_origin_of_a_home_without_a_record_is_derived_from_its_files(
+async def test_previous_cluster_membership_is_inferred_from_data_files_if_it_was_never_recorded(
     tmp_path: Path, has_worker: bool
 ) -> None:
     node = idle_node(tmp_path)
@@ -83,7 +83,7 @@ async def test_the_origin_of_a_home_without_a_record_is_derived_from_its_files(
 
 
 @pytest.mark.parametrize("has_joined", [False, True])
-def test_a_single_member_gets_its_engine_data_back_unless_it_has_joined_the_others(
+def test_node_back_in_standalone_mode_restores_its_old_nats_data_if_it_never_joined_a_cluster(
     tmp_path: Path, has_joined: bool
 ) -> None:
     home = Home(tmp_path)
@@ -94,5 +94,5 @@ def test_a_single_member_gets_its_engine_data_back_unless_it_has_joined_the_othe
     alone = Place(node_name="m", members=("a",), own="a", authorities=frozenset())
     former = replace(alone, members=("a", "b", "c")) if has_joined else alone
     for _ in range(2):
-        choose_engine_data(home, Origin(place=former), alone)
+        prepare_engine_data_folder(home, Origin(place=former), alone)
         assert (home.engine / "data/content").read_text() == ("data" if has_joined else "data.alone")

@@ -15,7 +15,7 @@ from garrison.cluster.joining.plan import (
     Verdict,
     decide_join_action,
     has_foreign_engine_data,
-    may_have_moved,
+    may_have_changed_cluster,
 )
 from garrison.coordination.identity.node_info import NodeInfo
 
@@ -73,19 +73,19 @@ FOUNDED_BY_A = Founder(address="a", lineage=THEIRS, is_done=True)
         ),
     ],
 )
-def test_the_decision_follows_from_the_former_placement_and_the_nats_state(
+def test_join_action_is_keep_archive_or_bootstrap_depending_on_the_old_and_new_cluster(
     origin: Origin, present: Place, facts: EngineFacts, verdict: Verdict
 ) -> None:
-    assert may_have_moved(origin.place, present)
+    assert may_have_changed_cluster(origin.place, present)
     assert decide_join_action(origin, OURS, present, facts, is_candidate=True) is verdict
 
 
-def test_a_new_key_alone_or_its_own_nats_server_is_never_a_cluster_change() -> None:
-    assert not may_have_moved(place("x"), place("x", key="new"))
-    assert not may_have_moved(place("xyz", "x"), place("x", "x", key="new"))
+def test_key_change_or_switch_to_standalone_nats_is_not_treated_as_a_cluster_change() -> None:
+    assert not may_have_changed_cluster(place("x"), place("x", key="new"))
+    assert not may_have_changed_cluster(place("xyz", "x"), place("x", "x", key="new"))
 
 
-def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
+def test_second_listed_node_archives_its_data_after_the_first_node_bootstraps_the_cluster() -> None:
     def verdict(founder: Founder | None) -> Verdict | Undecided:
         return decide_join_action(
             ALONE, OURS, place("abc", "b"), EngineFacts(founder=founder), is_candidate=True
@@ -97,7 +97,7 @@ def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
     assert verdict(Founder(address="b", lineage=OURS)) is Verdict.FOUND, "a founder goes on after a restart"
 
 
-def test_a_member_of_type_worker_founds_nothing_and_keeps_its_data_until_there_is_a_master() -> None:
+def test_worker_never_bootstraps_a_cluster_and_keeps_its_data_until_a_master_exists() -> None:
     present = place("bcd", "b")
     assert "waits for the first master" in str(
         decide_join_action(ALONE, OURS, present, EngineFacts(), is_candidate=False)
@@ -105,31 +105,31 @@ def test_a_member_of_type_worker_founds_nothing_and_keeps_its_data_until_there_i
     assert decide_join_action(ALONE, OURS, present, engine("c"), is_candidate=False) is Verdict.SET_ASIDE
 
 
-def test_engine_data_is_foreign_only_with_another_key_and_other_companions() -> None:
+def test_nats_data_belongs_to_another_cluster_only_if_both_key_and_peers_changed() -> None:
     assert has_foreign_engine_data(place("abc", "c"), place("cde", "c", key="new"))
     assert not has_foreign_engine_data(place("abc", "c"), place("def", "f"))
     assert not has_foreign_engine_data(place("abc", "c"), place("abc", "c", key="new"))
 
 
-def test_a_founder_that_crashed_after_its_last_write_keeps_its_data() -> None:
+def test_node_that_crashed_after_completing_cluster_bootstrap_keeps_its_data() -> None:
     facts = replace(engine("abc"), founder=Founder(address="b", lineage=OURS, is_done=True))
     assert decide_join_action(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.KEEP
 
 
-def test_a_manager_that_replaces_a_dismissed_member_does_not_found_the_cluster_again() -> None:
+def test_node_replacing_a_removed_member_does_not_bootstrap_the_cluster_again() -> None:
     facts = replace(engine("cd"), is_formed=True)
     assert decide_join_action(ALONE, OURS, place("bcd", "b"), facts, is_candidate=True) is Verdict.SET_ASIDE
 
 
 @pytest.mark.parametrize(("has_agents", "verdict"), [(False, Verdict.FOUND), (True, Verdict.SET_ASIDE)])
-def test_the_last_of_five_members_founds_the_cluster_unless_that_has_agents(
+def test_last_of_five_nodes_to_join_bootstraps_the_cluster_unless_it_already_has_agents(
     has_agents: bool, verdict: Verdict
 ) -> None:
     facts = replace(engine("cdef"), has_agents=has_agents)
     assert decide_join_action(ALONE, OURS, place("bcdef", "b"), facts, is_candidate=True) is verdict
 
 
-def test_a_worker_keeps_its_data_if_an_empty_master_overlapped_with_the_former_one() -> None:
+def test_worker_keeps_its_data_on_joining_an_empty_master_started_before_the_old_one_stopped() -> None:
     assert (
         decide_join_action(WORKER, OURS, place("y"), engine("y", since=50.0), is_candidate=False)
         is Verdict.KEEP
@@ -137,7 +137,9 @@ def test_a_worker_keeps_its_data_if_an_empty_master_overlapped_with_the_former_o
 
 
 @pytest.mark.parametrize("own", ["w", None])
-def test_a_worker_waits_until_its_master_has_filled_the_new_engine_or_has_declined(own: str | None) -> None:
+def test_worker_waits_to_join_until_its_old_master_has_bootstrapped_or_joined_the_new_cluster(
+    own: str | None,
+) -> None:
     def verdict(facts: EngineFacts) -> Verdict | Undecided:
         return decide_join_action(WORKER, OURS, place("wxz", own), facts, is_candidate=False)
 
@@ -146,6 +148,6 @@ def test_a_worker_waits_until_its_master_has_filled_the_new_engine_or_has_declin
     assert verdict(engine("wxz")) is Verdict.KEEP, "its master returned with an empty disk"
 
 
-def test_a_founder_does_not_wait_for_a_member_that_waits_for_it() -> None:
+def test_second_listed_node_bootstraps_the_cluster_if_the_first_declined_to_bootstrap_it() -> None:
     facts = EngineFacts(declined=frozenset("a"))
     assert decide_join_action(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.FOUND

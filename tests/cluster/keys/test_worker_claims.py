@@ -9,12 +9,12 @@ from contextlib import asynccontextmanager
 import pytest
 from msgspec.structs import replace
 
-from garrison.cluster.keys.worker_claims import WorkerClaims, may_claim_agent
+from garrison.cluster.keys.worker_claims import WorkerClaimValidator, may_claim_agent
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.restricted_nodes import RestrictedNode
 from garrison.core.errors import Refused
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.statuses.model import AgentStatus, decode_status, encode_status
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
@@ -41,10 +41,14 @@ class Cluster:
         async def release(identity: str) -> bool:
             return identity not in self.connected["m1"]
 
-        claims = WorkerClaims(
-            link, self.clock, self.restricted_nodes, is_live=lambda node: node in NODES, release=release
+        claims = WorkerClaimValidator(
+            link,
+            self.clock,
+            self.restricted_nodes,
+            is_node_live=lambda node: node in NODES,
+            release_local_agent=release,
         )
-        self.gateway = Gateway(link, self.clock, SeededEntropy(1), claims.checked)
+        self.gateway = Gateway(link, self.clock, SeededEntropy(1), claims.validate_status)
         self.links = {
             "m1": link,
             "m2": self.hub.link("m2"),
@@ -63,7 +67,7 @@ class Cluster:
         async def release(data: bytes) -> bytes:
             return json.dumps({"free": json.loads(data)["id"] not in self.connected[node]}).encode()
 
-        self.links[node].serve("release", release)
+        self.links[node].register_handler("release", release)
 
     def connect(self, identity: str, node: str, session: str) -> None:
         self.connected[node].add(identity)
@@ -72,7 +76,7 @@ class Cluster:
 
     async def say(self, node: str, status: AgentStatus) -> None:
         """Return the status that a program with the identity of `node` writes."""
-        bucket = await self.links[node].bucket("status")
+        bucket = await self.links[node].open_bucket("status")
         entry = await bucket.get(status.id)
         if entry is None:
             await bucket.create(status.id, encode_status(status))
@@ -104,7 +108,7 @@ class Cluster:
 async def cluster() -> AsyncIterator[Cluster]:
     lab, stop = Cluster(), Stop()
     tasks = [
-        start(each.run(stop), name="part")
+        start_task(each.run(stop), name="part")
         for each in (lab.restricted_nodes, lab.gateway, *lab.boards.values())
     ]
     for number, node in enumerate(("w1", "w2")):
@@ -125,7 +129,7 @@ def claim(node: str, epoch: int, **more: object) -> AgentStatus:
 
 
 @played
-async def test_an_agent_moves_between_nodes_of_both_kinds() -> None:
+async def test_agent_can_reconnect_between_master_and_worker_nodes() -> None:
     async with cluster() as lab:
         for number, node in enumerate(("w1", "m1", "w2", "w1", "m2")):
             for others in lab.connected.values():
@@ -133,11 +137,11 @@ async def test_an_agent_moves_between_nodes_of_both_kinds() -> None:
             assert await lab.may_take("001", node)
             lab.connect("001", node, f"s{number}")
             await lab.agreed("001", node)
-        assert lab.there("001").epoch == 5 and lab.gateway.refused == 0
+        assert lab.there("001").epoch == 5 and lab.gateway.refused_count == 0
 
 
 @pytest.mark.parametrize("holder", ["m1", "m2"])
-def test_agents_of_a_trusted_node_cannot_be_taken(holder: str) -> None:
+def test_a_restricted_worker_cannot_claim_ownership_of_an_agent_connected_to_a_master(holder: str) -> None:
     @played
     async def scene() -> None:
         async with cluster() as lab:
@@ -152,7 +156,7 @@ def test_agents_of_a_trusted_node_cannot_be_taken(holder: str) -> None:
 
 
 @played
-async def test_an_agent_claimed_while_offline_can_connect_to_any_node() -> None:
+async def test_an_offline_agent_falsely_claimed_by_a_worker_can_still_connect_to_any_node() -> None:
     """The worker claims the agent and refuses to release it, but no node asks it."""
     async with cluster() as lab:
         await lab.say("w1", claim("w1", 1))
@@ -176,7 +180,7 @@ async def test_a_worker_keeps_its_connected_agents_despite_claims_of_another_wor
 
 
 @played
-async def test_a_worker_whose_claim_is_refused_adopts_the_cluster_state() -> None:
+async def test_worker_and_master_agree_on_the_agent_owner_after_the_worker_claim_is_rejected() -> None:
     """Two hosts have one key: the agent stays at its node, and the other node knows that."""
     async with cluster() as lab:
         lab.connect("001", "m1", "s1")
@@ -186,14 +190,14 @@ async def test_a_worker_whose_claim_is_refused_adopts_the_cluster_state() -> Non
 
 
 @played
-async def test_claims_of_a_revoked_worker_are_discarded() -> None:
+async def test_agent_ownership_claims_are_discarded_when_the_workers_certificate_is_revoked() -> None:
     """The highest epoch is no exception, although a gateway of a former version accepted it."""
     async with cluster() as lab:
-        bucket = await lab.links["m1"].bucket("status")
+        bucket = await lab.links["m1"].open_bucket("status")
         await bucket.create("001", encode_status(claim("w1", (1 << 53) - 1)))
         await lab.agreed("001", "w1")
         await lab.restricted_nodes.revoke(f"{0:016x}")
-        await lab.boards["m1"].marks.void("w1")
+        await lab.boards["m1"].corrector.disconnect_agents_of_node("w1")
         await lab.agreed("001", "w1", "disconnected")
         with pytest.raises(Refused):
             await lab.say("w1", claim("w1", 2))
@@ -202,13 +206,13 @@ async def test_claims_of_a_revoked_worker_are_discarded() -> None:
 
 
 @played
-async def test_a_report_that_races_with_the_revocation_is_ignored() -> None:
+async def test_agent_status_written_by_a_worker_during_its_revocation_is_ignored() -> None:
     async with cluster() as lab:
-        bucket = await lab.links["m1"].bucket("status")
+        bucket = await lab.links["m1"].open_bucket("status")
         seen = await bucket.create("001", encode_status(claim("w1", 1)))
         last = await bucket.update("001", encode_status(claim("w1", 2)), seen)
         await lab.agreed("001", "w1")
         assert lab.boards["m1"].revisions["001"] == last
         lab.boards["m1"].revisions["001"] = seen  # the last report has not reached this node yet
-        await lab.boards["m1"].marks.void("w1")
+        await lab.boards["m1"].corrector.disconnect_agents_of_node("w1")
         await lab.agreed("001", "w1", "disconnected")

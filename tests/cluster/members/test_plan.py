@@ -16,10 +16,10 @@ from garrison.cluster.members.plan import (
     RemoveMember,
     Replicate,
     Wait,
-    plan_change,
-    plan_next_step,
+    plan_member_change,
+    plan_next_reconcile_step,
 )
-from garrison.coordination.nats.conf import check_members, replicas
+from garrison.coordination.nats.conf import choose_replica_count, validate_member_list
 from garrison.core.errors import ConfigError, PeerError, Refused
 
 A, B, C, D, E = (f"10.0.0.{number}" for number in range(1, 6))
@@ -67,8 +67,8 @@ addresses = st.lists(st.sampled_from(FIVE), min_size=3, max_size=5, unique=True)
 
 
 @given(st.builds(MemberList, members=addresses, former=st.lists(addresses, max_size=5).map(tuple)))
-def test_the_member_list_round_trips(given_list: MemberList) -> None:
-    assert members.decode_list(members.encode_list(given_list)) == given_list
+def test_an_encoded_nats_member_list_decodes_unchanged(given_list: MemberList) -> None:
+    assert members.decode_member_list(members.encode_member_list(given_list)) == given_list
 
 
 @pytest.mark.parametrize(
@@ -81,44 +81,48 @@ def test_the_member_list_round_trips(given_list: MemberList) -> None:
         json.dumps({"members": ["a"], "former": [["a"]] * 51}).encode(),
     ],
 )  # fmt: skip
-def test_a_damaged_list_is_refused(values: bytes) -> None:
+def test_corrupt_member_list_is_rejected(values: bytes) -> None:
     with pytest.raises(PeerError):
-        members.decode_list(values)
+        members.decode_member_list(values)
 
 
-def test_a_node_that_was_offline_follows_the_list_but_a_hand_edited_one_does_not() -> None:
+def test_node_adopts_the_new_member_list_only_if_its_own_list_is_a_known_earlier_version() -> None:
     first = members.build_next_member_list(None, THREE, FIVE, "root", 1.0)
     assert first.members == FIVE and first.former == (THREE,)
     second = members.build_next_member_list(first, FIVE, (A, B, D), "root", 2.0)
     assert second.former == (FIVE, THREE)
     for own in (THREE, FIVE, (C, B, A)):
-        assert members.choose_list_to_follow(own, second) == (A, B, D) and not members.is_unknown_member_list(
-            own, second
-        )
-    assert members.choose_list_to_follow((D, B, A), second) is None and not members.is_unknown_member_list(
+        assert members.find_newer_member_list_to_adopt(own, second) == (
+            A,
+            B,
+            D,
+        ) and not members.is_unknown_member_list(own, second)
+    assert members.find_newer_member_list_to_adopt(
         (D, B, A), second
-    )
-    assert members.choose_list_to_follow((A, B, E), second) is None and members.is_unknown_member_list(
+    ) is None and not members.is_unknown_member_list((D, B, A), second)
+    assert members.find_newer_member_list_to_adopt(
         (A, B, E), second
-    )
-    assert members.choose_list_to_follow(THREE, None) is None and not members.is_unknown_member_list(
+    ) is None and members.is_unknown_member_list((A, B, E), second)
+    assert members.find_newer_member_list_to_adopt(
         THREE, None
-    )
+    ) is None and not members.is_unknown_member_list(THREE, None)
     back = members.build_next_member_list(second, FIVE, THREE, "root", 3.0)
     assert THREE not in back.former and back.former[0] == (A, B, D), "nobody follows away from what holds"
 
 
-def test_a_requested_change_gives_joining_leaving_and_missing_members() -> None:
-    plan = plan_change(MemberChange(join=(D, E, D)), THREE, node_infos(*THREE, D), "m1")
+def test_membership_change_plan_lists_joining_leaving_and_missing_members() -> None:
+    plan = plan_member_change(MemberChange(join=(D, E, D)), THREE, node_infos(*THREE, D), "m1")
     assert plan.after == FIVE and plan.joining == (D, E) and plan.missing == (E,)
-    plan = plan_change(MemberChange(join=(D,), leave=(C,)), THREE, node_infos(A, B, D), "m1")
+    plan = plan_member_change(MemberChange(join=(D,), leave=(C,)), THREE, node_infos(A, B, D), "m1")
     assert plan.after == (A, B, D) and plan.leaving == (C,) and not plan.missing
-    assert plan_change(MemberChange(leave=("m5", D)), FIVE, node_infos(*FIVE), "m1").after == THREE
-    assert plan_change(MemberChange(join=THREE), THREE, node_infos(*THREE), "m1").after == THREE, (
+    assert plan_member_change(MemberChange(leave=("m5", D)), FIVE, node_infos(*FIVE), "m1").after == THREE
+    assert plan_member_change(MemberChange(join=THREE), THREE, node_infos(*THREE), "m1").after == THREE, (
         "asked again"
     )
     worker = replace(node_infos(D)[0], is_member=False)
-    assert plan_change(MemberChange(join=(D,)), THREE, [*node_infos(*THREE), worker], "m1").missing == (D,)
+    assert plan_member_change(
+        MemberChange(join=(D,)), THREE, [*node_infos(*THREE), worker], "m1"
+    ).missing == (D,)
 
 
 @pytest.mark.parametrize(
@@ -133,10 +137,12 @@ def test_a_requested_change_gives_joining_leaving_and_missing_members() -> None:
         (MemberChange(join=tuple(f"10.0.1.{n}" for n in range(5))), THREE, "more than 7 members"),
     ],
 )
-def test_a_refused_change_names_a_remedy(change: MemberChange, present: tuple[str, ...], words: str) -> None:
+def test_invalid_membership_change_is_rejected_with_a_suggested_fix(
+    change: MemberChange, present: tuple[str, ...], words: str
+) -> None:
     worker = FakeNodeInfo(name="w9", address="10.0.0.99", is_member=False)
     with pytest.raises(Refused, match=words):
-        plan_change(change, present, [*node_infos(*FIVE), worker], "m1")
+        plan_member_change(change, present, [*node_infos(*FIVE), worker], "m1")
 
 
 NAMES = ("m1", "m2", "m3")
@@ -161,29 +167,31 @@ NAMES = ("m1", "m2", "m3")
         (THREE, THREE, [kept("s", *NAMES), kept("t", "m1", "m2")], peers(*NAMES), Wait("1 of 2 tables are being copied")),
     ],
 )  # fmt: skip
-def test_the_next_step_of_the_master_follows_from_the_member_state(
+def test_the_next_step_of_a_nats_membership_change_depends_on_live_nodes_and_replica_state(
     wanted: tuple[str, ...],
     alive: tuple[str, ...],
     streams: list[Stream],
     counted: list[Peer] | None,
     step: members.Step | None,
 ) -> None:
-    assert plan_next_step(wanted, node_infos(*alive), streams, counted) == step
+    assert plan_next_reconcile_step(wanted, node_infos(*alive), streams, counted) == step
 
 
-def test_departed_members_are_removed_one_by_one() -> None:
+def test_departed_nats_members_are_removed_from_the_cluster_one_per_step() -> None:
     gone = peers(*NAMES, off=("m4", "m5"))
     streams = [Stream(name="s", keepers={"m1": True, "m4": False, "m5": False})]
-    step = plan_next_step(THREE, node_infos(*THREE), streams, gone)
+    step = plan_next_reconcile_step(THREE, node_infos(*THREE), streams, gone)
     assert isinstance(step, RemoveMember) and step.peer.node == "m4"
     unknown = [*peers(*NAMES), Peer(node="", is_online=False)]
-    step = plan_next_step(THREE, node_infos(*THREE), [kept("s", *NAMES)], unknown)
+    step = plan_next_reconcile_step(THREE, node_infos(*THREE), [kept("s", *NAMES)], unknown)
     assert isinstance(step, RemoveMember) and step.peer.node == "", "one that was never seen since a restart"
 
 
-def test_the_replica_count_follows_the_number_of_members() -> None:
-    found = [replicas(tuple(str(number) for number in range(count))) for count in (1, 3, 4, 5, 6, 7)]
+def test_the_replica_count_is_1_3_or_5_depending_on_the_number_of_nats_members() -> None:
+    found = [
+        choose_replica_count(tuple(str(number) for number in range(count))) for count in (1, 3, 4, 5, 6, 7)
+    ]
     assert found == [1, 3, 3, 5, 5, 5]
     for count in (2, 8):
         with pytest.raises(ConfigError):
-            check_members(tuple(str(number) for number in range(count)))
+            validate_member_list(tuple(str(number) for number in range(count)))

@@ -29,36 +29,36 @@ def path(address: str, reach: Reach = Reach.ANSWERS, round_trip_s: float = 0.001
     return Path("m2.example.org", PortUse.NODES, probe)
 
 
-def test_equal_nodes_give_no_finding() -> None:
+def test_no_problem_is_reported_for_nodes_with_matching_versions_and_clocks() -> None:
     assert texts(offset_s=0.2) == []
 
 
-def test_a_wrong_clock_is_named() -> None:
+def test_clock_skew_between_nodes_is_reported_as_a_warning() -> None:
     assert texts(offset_s=-90) == ["WARNING m2: its clock is 90.0 s behind the asked node's"]
 
 
-def test_another_version_is_critical_only_when_the_nodes_cannot_talk() -> None:
+def test_version_mismatch_is_critical_only_if_the_protocols_are_incompatible() -> None:
     what = "m2: it runs version 0.1.0, and m1 has 0.4.0"
     assert texts(other=replace(OTHER, version="0.1.0", protocol=4)) == [f"WARNING {what}"]
     assert texts(other=replace(OTHER, version="0.1.0", protocol=1)) == [f"CRITICAL {what}"]
 
 
-def test_a_distant_member_is_named() -> None:
+def test_high_round_trip_time_to_a_member_is_reported_as_a_warning() -> None:
     own = replace(OWN, paths=[path("192.0.2.2", round_trip_s=0.4)])
     assert texts(own) == ["WARNING m1: a round trip to the member m2.example.org takes 400 ms"]
 
 
-def test_a_silent_address_of_a_working_name_is_only_a_warning() -> None:
+def test_unreachable_ip_is_only_a_warning_if_another_ip_of_the_hostname_responds() -> None:
     own = replace(OWN, paths=[path("192.0.2.9", Reach.SILENT), path("192.0.2.2")])
     assert texts(own) == ["WARNING m1: packets to m2.example.org (192.0.2.9) port 1516 get no answer"]
 
 
-def test_two_members_with_one_name_are_named() -> None:
+def test_two_member_addresses_answering_with_the_same_node_name_are_reported_as_critical() -> None:
     own = replace(OWN, paths=[path("192.0.2.2", node="m1")])
     assert "CRITICAL m1: 192.0.2.1 and m2.example.org under <nodes> all answer as m1" in texts(own)
 
 
-def test_ports_that_no_probe_tried_are_named() -> None:
+def test_ports_that_were_not_probed_are_reported_as_notices() -> None:
     drained = NodeInfo(name="w1", address="192.0.2.4", closed="it is drained")
     with_udp = NodeInfo(name="w2", address="192.0.2.5", takes_udp=True)
     assert texts(other=replace(OTHER, live=[drained, with_udp])) == [
@@ -67,13 +67,13 @@ def test_ports_that_no_probe_tried_are_named() -> None:
     ]
 
 
-def test_an_unreachable_worker_gets_the_remedies_for_a_firewall_and_for_nat() -> None:
+def test_report_of_an_unreachable_worker_suggests_firewall_and_nat_fixes() -> None:
     probe = PortProbe(address="10.0.0.4", port=1514, reach=Reach.NO_ROUTE)
     own = replace(OWN, paths=[Path("10.0.0.4", PortUse.AGENTS, probe)])
     (problem,) = find_network_problems(Examination(own=own, surveys=(OWN,)))
     assert "open TCP port 1514" in problem.do and "<advertised_addr>" in problem.do
 
 
-def test_a_name_that_leads_to_the_wrong_member_on_one_host_is_named() -> None:
+def test_hostname_resolving_to_the_wrong_member_is_reported_as_critical() -> None:
     own = replace(OWN, paths=[path("192.0.2.3", node="m3")])
     assert texts(own) == ["CRITICAL m1: m2.example.org (192.0.2.3) leads to m3 here, but it is m2"]

@@ -9,12 +9,12 @@ import pytest
 
 from garrison.cluster.network import host_addresses
 from garrison.cluster.network import placement as placement_load
-from garrison.cluster.network.own_entry import announced_address
+from garrison.cluster.network.own_entry import choose_announced_address
 from garrison.cluster.network.placement import Placement, resolve_placement_locally
 from garrison.config.home import Home
 from garrison.config.model import AuthConfig, ManagerConfig
-from garrison.config.parse import parse_manager
-from garrison.config.sections.checks import is_address
+from garrison.config.parse import parse_manager_config
+from garrison.config.sections.checks import is_ip_address
 from garrison.core.errors import ConfigError
 
 NAMES = {"own": ("127.0.1.1",), "a.example.org": ("192.0.2.1",), "public.example.org": ("203.0.113.1",)}
@@ -24,18 +24,22 @@ Place = Callable[..., Placement]
 @pytest.fixture
 def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
     monkeypatch.setattr(
-        host_addresses, "interface_addresses", lambda: ("127.0.0.1", "192.0.2.1", "2001:db8::1")
+        host_addresses, "list_interface_addresses", lambda: ("127.0.0.1", "192.0.2.1", "2001:db8::1")
     )
     monkeypatch.setattr(
-        host_addresses, "resolve_blocking", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
+        host_addresses,
+        "resolve_blocking",
+        lambda host: (host,) if is_ip_address(host) else NAMES.get(host, ()),
     )
-    monkeypatch.setattr(placement_load, "outward_address", lambda towards: "192.0.2.1")
+    monkeypatch.setattr(placement_load, "find_outbound_source_address", lambda towards: "192.0.2.1")
 
     def placed(nodes: str, **options: str) -> Placement:
         lines = "".join(f"<{name}>{value}</{name}>" for name, value in options.items())
         entries = "".join(f"<node>{node}</node>" for node in nodes.split())
         text = f"<ossec_config><cluster><key>{'k' * 32}</key>\n{lines}\n<nodes>{entries}</nodes></cluster></ossec_config>"
-        return resolve_placement_locally(parse_manager(text, "ossec.conf").config.cluster, Home(tmp_path))
+        return resolve_placement_locally(
+            parse_manager_config(text, "ossec.conf").config.cluster, Home(tmp_path)
+        )
 
     return placed
 
@@ -54,14 +58,14 @@ def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
         ("127.0.0.2 127.0.0.3 127.0.0.4", {"bind_addr": "127.0.0.3"}, "127.0.0.3"),
     ],
 )
-def test_a_member_finds_and_announces_its_entry(
+def test_member_finds_its_address_in_the_nodes_list_and_advertises_it(
     place: Place, nodes: str, options: dict[str, str], own: str
 ) -> None:
     placement = place(nodes, **options)
-    assert (placement.own, placement.address, placement.doubt) == (own, own, "")
+    assert (placement.own, placement.address, placement.membership_problem) == (own, own, "")
 
 
-def test_a_member_behind_nat_reaches_its_engine_inside_the_host(place: Place) -> None:
+def test_member_behind_nat_connects_to_its_local_nats_server_over_loopback(place: Place) -> None:
     placement = place("203.0.113.1 203.0.113.2 203.0.113.3", advertised_addr="203.0.113.2")
     assert placement.engine_addresses(placement.members) == (
         ("203.0.113.1", "127.0.0.1", "203.0.113.3"),
@@ -69,13 +73,15 @@ def test_a_member_behind_nat_reaches_its_engine_inside_the_host(place: Place) ->
     )
 
 
-def test_a_worker_with_the_bind_address_of_its_master_is_no_member(place: Place) -> None:
+def test_worker_whose_bind_addr_is_the_master_address_is_not_treated_as_a_nats_member(place: Place) -> None:
     placement = place("192.0.2.9", node_type="worker", bind_addr="192.0.2.9")
-    assert (placement.own, placement.address, placement.doubt) == (None, "192.0.2.1", "")
+    assert (placement.own, placement.address, placement.membership_problem) == (None, "192.0.2.1", "")
 
 
-def test_a_candidate_without_an_entry_names_the_line(place: Place) -> None:
-    assert "correct line 3 of" in place("192.0.2.9").doubt
+def test_a_master_missing_from_the_nodes_list_gets_a_warning_with_the_config_line_number(
+    place: Place,
+) -> None:
+    assert "correct line 3 of" in place("192.0.2.9").membership_problem
 
 
 @pytest.mark.parametrize(
@@ -103,7 +109,7 @@ def test_a_candidate_without_an_entry_names_the_line(place: Place) -> None:
         ),
     ],
 )
-def test_a_contradiction_names_its_line(
+def test_contradictory_address_settings_raise_config_error_with_the_line_number(
     place: Place, nodes: str, options: dict[str, str], message: str
 ) -> None:
     with pytest.raises(ConfigError, match=message):
@@ -118,16 +124,18 @@ def test_a_contradiction_names_its_line(
         (False, "127.0.0.1", "2001:db8::2"),
     ],
 )
-def test_a_worker_that_connects_over_ipv6_announces_an_address_at_which_it_takes_agents(
+def test_worker_connected_over_ipv6_advertises_an_address_that_accepts_agents(
     takes_ipv6: bool, guessed: str, announced: str
 ) -> None:
     config = ManagerConfig(auth=AuthConfig(disabled=False, ipv6=takes_ipv6))
-    assert announced_address(config, guessed, "2001:db8::2") == announced
+    assert choose_announced_address(config, guessed, "2001:db8::2") == announced
 
 
-def test_a_worker_that_was_a_member_and_finds_no_entry_names_the_line(place: Place, tmp_path: Path) -> None:
+def test_a_former_nats_member_missing_from_the_nodes_list_gets_a_warning_with_the_line_number(
+    place: Place, tmp_path: Path
+) -> None:
     members, engine = "192.0.2.7 192.0.2.8 192.0.2.9", Home(tmp_path).engine
-    assert not place(members, node_type="worker").doubt
+    assert not place(members, node_type="worker").membership_problem
     (engine / "data").mkdir(parents=True)
     (engine / "layout").write_text("replicated")
-    assert "correct line 3 of" in place(members, node_type="worker").doubt
+    assert "correct line 3 of" in place(members, node_type="worker").membership_problem

@@ -16,7 +16,7 @@ from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.plan import PushedCopy
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.core.clock import SystemClock
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.filesync.sync import SharedFiles
 from tests.filesync import test_sync as files
 from tests.registry import test_store as agents
@@ -52,12 +52,15 @@ class World:
             shared=self.files[name].files,
             lease=SimpleNamespace(is_held=lambda: name == self.master),
             presence=SimpleNamespace(
-                nodes=lambda: [SimpleNamespace(name=each) for each in self.agents if each not in self.stopped]
+                list_live_nodes=lambda: [
+                    SimpleNamespace(name=each) for each in self.agents if each not in self.stopped
+                ]
             ),
         )
-        issued: Any = SimpleNamespace(of_node=lambda node: node in self.issued)
+        issued: Any = SimpleNamespace(list_node_identities=lambda node: node in self.issued)
         pushed: Any = SimpleNamespace(
-            is_lost=lambda: False, copy=lambda: PushedCopy(node=name, number=1, text="", own="")
+            is_lost_by_engine=lambda: False,
+            read_local_copy=lambda: PushedCopy(node=name, number=1, text="", own=""),
         )
         commands = RecoveryCommands(
             deps, pushed, issued, SystemClock(), SeededEntropy(5), lambda: None, may_write=True
@@ -67,7 +70,7 @@ class World:
 
     async def recover(self, **given: bool) -> Any:
         """Return the answer of `w2` while the clocks of all nodes advance."""
-        recovering = start(command(self.commands["w2"], "recover", given), name="recover")
+        recovering = start_task(command(self.commands["w2"], "recover", given), name="recover")
         while not recovering.done():
             for node in (*self.agents.values(), *self.files.values()):
                 await node.clock.advance(1)
@@ -112,12 +115,12 @@ def rules(node: files.Node) -> int:
     return len(list((node.root / "etc/rules").glob("*.xml")))  # a file that is still written has another name
 
 
-def test_all_data_is_restored_from_the_best_copy(tmp_path: Path) -> None:
+def test_recover_restores_all_agents_from_a_local_node_copy_after_nats_data_loss(tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(tmp_path) as world:
             assert (await world.recover())["agents_from"] == "", "nothing is missing"
             world.hub.lose_data()
-            await until(lambda: all(node.registry.alarm() for node in world.agents.values()))
+            await until(lambda: all(node.registry.data_loss_alarm() for node in world.agents.values()))
             tried = await world.recover(is_tried=True)
             assert tried["agents"]["restored"] == 12 and all(
                 each["agents_alarm"] for each in tried["snapshots"]
@@ -133,11 +136,11 @@ def test_all_data_is_restored_from_the_best_copy(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_an_accepted_loss_holds_on_every_node(tmp_path: Path) -> None:
+def test_recover_with_accept_loss_drops_the_lost_agents_on_every_node(tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(tmp_path) as world:
             world.hub.lose_data()
-            await until(lambda: all(node.registry.alarm() for node in world.agents.values()))
+            await until(lambda: all(node.registry.data_loss_alarm() for node in world.agents.values()))
             done = await world.recover(accept_loss=True)
             assert done["agents"] is None and done["late"] == []
             assert world.counts() == [0, 0, 0]
@@ -145,7 +148,9 @@ def test_an_accepted_loss_holds_on_every_node(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_files_missing_on_the_master_are_restored_or_dropped_as_the_operator_chooses(tmp_path: Path) -> None:
+def test_recover_restores_files_lost_on_the_master_or_drops_them_if_accept_loss_is_set(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         async with running(tmp_path) as world:
             master = world.files["m"]
@@ -153,8 +158,8 @@ def test_files_missing_on_the_master_are_restored_or_dropped_as_the_operator_cho
                 await until(lambda: all(rules(node) == 20 for node in world.files.values()))
                 shutil.rmtree(master.root / "etc/rules")
                 (master.root / "etc/rules").mkdir()
-                await master.files.round()
-                assert master.files.alarm()
+                await master.files.run_sync_round()
+                assert master.files.data_loss_alarm()
                 assert (await world.recover(accept_loss=is_accepted))["late"] == []
                 await until(lambda left=left: all(rules(node) == left for node in world.files.values()))
 
@@ -183,20 +188,20 @@ async def lose_engine_while_stale(world: World, stale: list[str], *, only_delete
             await registry.enroll(order("removed"))
             master.write("etc/rules/changed.xml", "new")
         await files.at_rest(master)
-        last = await world.hub.link("m").bucket("manifest")
-        revision = max(entry.revision for entry in await last.entries())
+        last = await world.hub.link("m").open_bucket("manifest")
+        revision = max(entry.revision for entry in await last.list_entries())
         await until(lambda: master.files.planner.copy.position == revision)
     world.hub.lose_data()
 
 
 def data_of(world: World, name: str) -> object:
-    records = sorted(world.agents[name].registry.records(), key=lambda agent: agent.id)
+    records = sorted(world.agents[name].registry.list_including_removed(), key=lambda agent: agent.id)
     return records, {path.name: path.read_text() for path in (world.files[name].root / "etc/rules").iterdir()}
 
 
 @pytest.mark.parametrize("only_deletes", [False, True])
 @pytest.mark.parametrize("first_master", ["m", "w1"])
-def test_the_newest_copy_wins_whichever_node_starts_first(
+def test_recover_uses_the_newest_local_copy_regardless_of_node_start_order(
     tmp_path: Path, first_master: str, only_deletes: bool
 ) -> None:
     async def scene() -> None:
@@ -210,7 +215,9 @@ def test_the_newest_copy_wins_whichever_node_starts_first(
     asyncio.run(scene())
 
 
-def test_a_newer_copy_that_returns_after_a_recovery_wins_and_later_changes_stay(tmp_path: Path) -> None:
+def test_second_recovery_applies_newer_data_of_a_rejoined_node_and_keeps_later_changes(
+    tmp_path: Path,
+) -> None:
     async def scene() -> None:
         world = World(tmp_path)
         await lose_engine_while_stale(world, ["w1", "w2"], only_deletes=False)
@@ -220,7 +227,9 @@ def test_a_newer_copy_that_returns_after_a_recovery_wins_and_later_changes_stay(
             world.files["w1"].write("etc/rules/later.xml", "later")
             await files.at_rest(world.files["w1"])
             async with world.started("m"):
-                assert world.agents["m"].registry.alarm() and world.files["m"].files.alarm()
+                assert (
+                    world.agents["m"].registry.data_loss_alarm() and world.files["m"].files.data_loss_alarm()
+                )
                 done = await world.recover()
                 assert (done["agents_from"], done["files_from"], done["agents"]["removed"]) == ("m", "m", 2)
                 await until(lambda: data_of(world, "w1") == data_of(world, "w2") == data_of(world, "m"))

@@ -24,20 +24,20 @@ ADD_IT = "add it to src/garrison/cluster/recovery/stores.py"
 
 
 def opened_buckets() -> set[str]:
-    """Return the names in calls of `bucket` and `files`, and the values of the constants for them."""
+    """Return the names in calls of `open_bucket` and `open_file_store`, and the values of the constants for them."""
     names = set()
     for text in TEXTS:
-        names |= set(re.findall(r'link\.(?:bucket|files)\(\s*"(\w+)"', text))
+        names |= set(re.findall(r'link\.(?:open_bucket|open_file_store)\(\s*"(\w+)"', text))
         names |= set(re.findall(r'^\w*BUCKET(?:, \w+)* = "(\w+)"', text, re.MULTILINE))
     return names
 
 
-def test_the_list_has_exactly_the_buckets_of_the_code() -> None:
+def test_store_registry_lists_exactly_the_nats_buckets_opened_in_the_source_code() -> None:
     listed = [bucket for store in STORES for bucket in store.buckets]
     assert sorted(listed) == sorted(opened_buckets()), ADD_IT
 
 
-def test_every_path_in_a_home_belongs_to_a_store() -> None:
+def test_every_data_path_used_in_the_source_code_is_listed_in_the_store_registry() -> None:
     paths = {*NODE_FOLDERS, *FILES, *FOLDERS}
     for text in TEXTS:
         paths |= set(re.findall(r'_HomePath\("(.+?)"\)', text)) | set(re.findall(r'"(queue/[\w./-]+)"', text))
@@ -49,7 +49,9 @@ def test_every_path_in_a_home_belongs_to_a_store() -> None:
 
 
 @played
-async def test_each_store_has_the_steps_that_the_list_promises(tmp_path: Path) -> None:
+async def test_each_store_has_the_backup_restore_and_recovery_handlers_that_it_declares(
+    tmp_path: Path,
+) -> None:
     node = idle_node(tmp_path)
     assert set(SAVERS) == set(RESTORERS) == {store for store in STORES if store.is_saved}
     assert set(node.recovery.steps) == {store for store in STORES if store.is_recovered}

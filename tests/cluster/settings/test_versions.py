@@ -11,27 +11,27 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.cluster.settings.versions import (
-    MAX_KEPT,
-    MAX_KEPT_BYTES,
-    NOTHING,
+    EMPTY_VERSION,
+    MAX_STORED_BYTES,
+    MAX_STORED_VERSIONS,
     ConfigCheckResult,
     ConfigVersion,
     UsedVersion,
     decode_version,
     diff_versions,
     encode_version,
-    has_same_texts,
-    layers_for,
-    rollback_target,
-    versions_to_prune,
-    with_text,
+    find_rollback_target,
+    find_versions_to_prune,
+    have_same_config_content,
+    list_node_config_layers,
+    replace_config_text,
 )
 from garrison.config.pushed import MAX_BYTES
 from garrison.core.errors import PeerError
 from garrison.core.rpc import decode
 
-decode_checked = partial(decode, kind=ConfigCheckResult)
-decode_taken = partial(decode, kind=UsedVersion)
+decode_checked = partial(decode, target_type=ConfigCheckResult)
+decode_taken = partial(decode, target_type=UsedVersion)
 
 
 def version(number: int, text: str = "", back_to: int | None = None, **nodes: str) -> ConfigVersion:
@@ -49,7 +49,9 @@ texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=30)
     nodes=st.dictionaries(texts, texts, max_size=3),
     back_to=st.none() | st.integers(0, 10**9 - 1),
 )
-def test_versions_round_trip(number: int, text: str, nodes: dict[str, str], back_to: int | None) -> None:
+def test_config_version_round_trips_through_encode_and_decode(
+    number: int, text: str, nodes: dict[str, str], back_to: int | None
+) -> None:
     sent = ConfigVersion(
         number=number, text=text, nodes=nodes, who="a@b", at=2.0, message="m", back_to=back_to
     )
@@ -74,19 +76,19 @@ GOOD = json.loads(encode_version(version(1)))
         ),
     ],
 )  # fmt: skip
-def test_malformed_version_entries_are_refused(wrong: bytes) -> None:
+def test_decoding_a_malformed_config_version_raises_peer_error(wrong: bytes) -> None:
     with pytest.raises(PeerError):
         decode_version("000001", wrong)
 
 
 @pytest.mark.parametrize("key", ["", "x", "0", "-1", "1" * 10, "١"])
-def test_malformed_version_keys_are_refused(key: str) -> None:
+def test_decoding_a_config_version_stored_under_a_malformed_key_raises_peer_error(key: str) -> None:
     with pytest.raises(PeerError):
         decode_version(key, encode_version(version(1)))
 
 
 @given(st.binary(max_size=60))
-def test_any_answer_is_a_value_or_refused(data: bytes) -> None:
+def test_arbitrary_response_bytes_are_decoded_or_raise_peer_error(data: bytes) -> None:
     for read in (decode_checked, decode_taken):
         try:
             read(data)
@@ -94,7 +96,7 @@ def test_any_answer_is_a_value_or_refused(data: bytes) -> None:
             continue
 
 
-def test_a_response_is_decoded_into_its_type() -> None:
+def test_valid_node_response_is_decoded_and_wrong_field_types_are_rejected() -> None:
     assert decode_taken(b'{"number": 3}') == UsedVersion(number=3)
     for wrong in (b'{"number": true}', b'{"number": -1}', b'{"number": 1, "refused": 1}', b"{}"):
         with pytest.raises(PeerError):
@@ -106,38 +108,38 @@ def test_a_response_is_decoded_into_its_type() -> None:
         decode_checked(json.dumps({"faults": ["x"] * 51, "needs_restart": []}).encode())
 
 
-def test_a_version_can_have_separate_texts_for_single_nodes() -> None:
-    base = with_text(version(1, "<all/>"), "<own/>", ["w1", "w2"])
+def test_config_version_layers_per_node_overrides_on_top_of_the_shared_config() -> None:
+    base = replace_config_text(version(1, "<all/>"), "<own/>", ["w1", "w2"])
     assert base.text == "<all/>" and dict(base.nodes) == {"w1": "<own/>", "w2": "<own/>"}
-    assert [layer.text for layer in layers_for(base, "w1")] == ["<all/>", "<own/>"]
-    assert [layer.text for layer in layers_for(base, "m1")] == ["<all/>"]
-    assert layers_for(replace(base, number=4), "w1")[1].origin == "pushed v4 for w1"
-    left = with_text(base, "", ["w1"])
+    assert [layer.text for layer in list_node_config_layers(base, "w1")] == ["<all/>", "<own/>"]
+    assert [layer.text for layer in list_node_config_layers(base, "m1")] == ["<all/>"]
+    assert list_node_config_layers(replace(base, number=4), "w1")[1].origin == "pushed v4 for w1"
+    left = replace_config_text(base, "", ["w1"])
     assert dict(left.nodes) == {"w2": "<own/>"}
-    assert with_text(left, "<new/>", []).nodes == left.nodes
+    assert replace_config_text(left, "<new/>", []).nodes == left.nodes
 
 
-def test_a_repeated_rollback_selects_the_same_version() -> None:
+def test_a_second_config_rollback_targets_the_same_version_as_the_first() -> None:
     versions = [version(2, "<b/>"), version(1, "<a/>")]
-    assert rollback_target(versions) == 1
+    assert find_rollback_target(versions) == 1
     versions = [version(3, "<a/>", back_to=1), *versions]
-    assert rollback_target(versions) == 1 and has_same_texts(versions[0], versions[2])
-    assert rollback_target([version(4, "<c/>"), *versions]) == 3
-    assert rollback_target([version(1)]) == 0 and rollback_target([]) == 0
-    assert rollback_target([version(5, back_to=0), version(4)]) == 0
+    assert find_rollback_target(versions) == 1 and have_same_config_content(versions[0], versions[2])
+    assert find_rollback_target([version(4, "<c/>"), *versions]) == 3
+    assert find_rollback_target([version(1)]) == 0 and find_rollback_target([]) == 0
+    assert find_rollback_target([version(5, back_to=0), version(4)]) == 0
 
 
-def test_history_is_bounded_in_number_and_size() -> None:
-    many = [version(number) for number in range(MAX_KEPT + 5, 0, -1)]
-    assert [each.number for each in versions_to_prune(many)] == [5, 4, 3, 2, 1]
+def test_oldest_config_versions_are_pruned_beyond_the_count_or_total_size_limit() -> None:
+    many = [version(number) for number in range(MAX_STORED_VERSIONS + 5, 0, -1)]
+    assert [each.number for each in find_versions_to_prune(many)] == [5, 4, 3, 2, 1]
     large = [version(number, "x" * MAX_BYTES) for number in range(150, 0, -1)]
-    kept = len(large) - len(versions_to_prune(large))
-    assert 2 < kept <= MAX_KEPT_BYTES // MAX_BYTES
-    assert versions_to_prune(large[:2]) == []
+    kept = len(large) - len(find_versions_to_prune(large))
+    assert 2 < kept <= MAX_STORED_BYTES // MAX_BYTES
+    assert find_versions_to_prune(large[:2]) == []
 
 
-def test_a_diff_of_versions_has_a_section_for_each_node() -> None:
-    text = diff_versions(NOTHING, version(1, "<a/>", w1="<b/>"))
+def test_the_diff_of_two_config_versions_has_a_section_for_each_per_node_override() -> None:
+    text = diff_versions(EMPTY_VERSION, version(1, "<a/>", w1="<b/>"))
     assert "--- nothing\n+++ version 1\n" in text and "+<a/>" in text
     assert "+++ version 1 for w1" in text and "+<b/>" in text
     assert diff_versions(version(1, "<a/>"), version(2, "<a/>")) == ""

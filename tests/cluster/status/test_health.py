@@ -18,12 +18,12 @@ from garrison.cluster.status.health import (
     NodeView,
     Problem,
     Severity,
-    exit_status,
-    find_problems,
+    compute_exit_status,
+    find_cluster_problems,
 )
-from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, truncate_report
+from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, truncate_and_sanitize_node_report
 from garrison.core.errors import PeerError
-from garrison.core.rpc import convert, decode, to_json_values
+from garrison.core.rpc import decode, to_json_values, validate_and_convert
 
 GIB = 1 << 30
 WARNING, CRITICAL = Severity.WARNING, Severity.CRITICAL
@@ -76,8 +76,8 @@ def down(*numbers: int) -> tuple[MemberView, ...]:
     )
 
 
-def test_nothing_is_wrong_with_a_healthy_cluster() -> None:
-    assert find_problems(view()) == [] and exit_status([]) == 0
+def test_healthy_cluster_has_no_problems_and_exit_status_0() -> None:
+    assert find_cluster_problems(view()) == [] and compute_exit_status([]) == 0
 
 
 @pytest.mark.parametrize(
@@ -120,35 +120,35 @@ def test_nothing_is_wrong_with_a_healthy_cluster() -> None:
         (view(node("m1"), node("m2"), node("m3", rules=299)), WARNING, "m3", "299 rules"),
     ],
 )
-def test_each_problem_has_its_severity_a_remedy_and_an_exit_status(
+def test_each_cluster_problem_is_reported_with_its_severity_a_suggested_fix_and_exit_status(
     seen: ClusterView, severity: Severity, where: str, words: str
 ) -> None:
-    found = [each for each in find_problems(seen) if each.node == where and words in each.what]
+    found = [each for each in find_cluster_problems(seen) if each.node == where and words in each.what]
     assert found and found[0].severity is severity and found[0].do
-    assert exit_status(find_problems(seen)) >= severity
+    assert compute_exit_status(find_cluster_problems(seen)) >= severity
 
 
-def test_open_enrollment_is_reported_once_without_an_alarm() -> None:
-    found = find_problems(
+def test_passwordless_enrollment_is_reported_once_as_a_notice_with_exit_status_0() -> None:
+    found = find_cluster_problems(
         view(node("m1", open_enroll_port=1515), node("m2", open_enroll_port=1515), node("m3"))
     )
     assert [each.what for each in found] == ["everybody who reaches port 1515 of m1, m2 can enroll an agent"]
-    assert "use_password" in found[0].do and exit_status(found) == 0
+    assert "use_password" in found[0].do and compute_exit_status(found) == 0
     assert "NOTICE" in format_status(answer(view(), found))
 
 
-def test_a_nats_problem_is_not_repeated_for_each_node() -> None:
+def test_loss_of_nats_quorum_is_reported_once_for_the_cluster_instead_of_per_node() -> None:
     lone = view(
         node("m1", engine="no majority"), node("m2", answers=False), engine="no majority", members=down(2, 3)
     )
-    down_addresses = [(each.node, each.what.partition(":")[0]) for each in find_problems(lone)]
+    down_addresses = [(each.node, each.what.partition(":")[0]) for each in find_cluster_problems(lone)]
     assert ("", "the engine has no majority") in down_addresses and ("m1", "its engine") not in down_addresses
     assert [what for name, what in down_addresses if name == "m2"] == [
         "the engine member at 10.0.0.2 is down"
     ]
 
 
-def test_a_node_with_a_wrong_key_reports_only_the_root_cause() -> None:
+def test_a_wrong_cluster_key_is_reported_without_the_nats_errors_that_it_causes() -> None:
     refusal = "this node has another cluster key than the members: put the key of the cluster into <key>"
     down_addresses = (
         "the cluster engine is away: known agents are served, enrollment is not possible",
@@ -161,7 +161,7 @@ def test_a_node_with_a_wrong_key_reports_only_the_root_cause() -> None:
         members=down(2, 3),
         refusal=refusal,
     )
-    found = find_problems(alone)
+    found = find_cluster_problems(alone)
     assert [(each.severity, each.what) for each in found] == [
         (CRITICAL, "this node has another cluster key than the members"),
         (WARNING, "the disk under logs/ has 5% left"),
@@ -171,7 +171,7 @@ def test_a_node_with_a_wrong_key_reports_only_the_root_cause() -> None:
 
 def test_problems_are_sorted_by_severity_and_show_their_remedy() -> None:
     seen = view(node("m1"), node("m2", answers=False), node("m3", logs_free=1), members=down(2, 3))
-    found = find_problems(seen)
+    found = find_cluster_problems(seen)
     assert [each.severity for each in found] == sorted((each.severity for each in found), reverse=True)
     text = format_status(answer(seen, found))
     lines = text.splitlines()
@@ -192,16 +192,16 @@ def answer(seen: ClusterView, found: list[Problem]) -> ClusterStatus:
         "view": asdict(seen),
         "agents": {"known": 3, "by_node": {"m1": {"active": 2, "pending": 1}}},
         "problems": shown,
-        "exit_status": exit_status(found),
+        "exit_status": compute_exit_status(found),
     }
-    return convert(to_json_values(values), ClusterStatus)
+    return validate_and_convert(to_json_values(values), ClusterStatus)
 
 
 def decode_report(values: object) -> NodeReport:
-    return truncate_report(decode(json.dumps(values).encode(), NodeReport))
+    return truncate_and_sanitize_node_report(decode(json.dumps(values).encode(), NodeReport))
 
 
-def test_a_report_round_trips_and_its_problems_are_bounded() -> None:
+def test_a_node_health_report_decodes_unchanged_except_that_long_problem_lists_are_truncated() -> None:
     sent = report("m1", problems=("one", "two"), events=7, closed="x")
     assert decode_report(json.loads(json.dumps(to_json_values(sent)))) == sent
     assert decode_report({**to_json_values(sent), "of_a_newer_version": 1}) == sent
@@ -225,12 +225,12 @@ def test_a_report_round_trips_and_its_problems_are_bounded() -> None:
         {"problems": [1]},
     ],
 )
-def test_a_report_of_another_shape_is_refused(change: dict[str, object]) -> None:
+def test_node_report_with_invalid_fields_is_rejected(change: dict[str, object]) -> None:
     with pytest.raises(PeerError):
         decode_report({**to_json_values(report("m1")), **change})
 
 
 @given(st.binary(max_size=200))
-def test_arbitrary_bytes_are_not_accepted_as_a_report(text: bytes) -> None:
+def test_decoding_arbitrary_bytes_as_a_node_health_report_raises_peer_error(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode(text, NodeReport)

@@ -12,7 +12,7 @@ from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.failover_commands import FailoverCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.rpc.status import ListChanges
-from garrison.cluster.status.history import History, HistoryReading
+from garrison.cluster.status.history import HistoryReading, MinuteStatistics
 from garrison.cluster.status.history_commands import HistoryCommands
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
@@ -27,21 +27,25 @@ LEFT_AT = 1.7e9
 
 
 def parts_of(hub: Hub, name: str, *live: str) -> Any:
-    presence = SimpleNamespace(nodes=lambda: [SimpleNamespace(name=each) for each in live])
-    known_nodes = SimpleNamespace(absent=lambda: (NodeInfo(name="m4", address="10.0.0.4", left_at=LEFT_AT),))
+    presence = SimpleNamespace(list_live_nodes=lambda: [SimpleNamespace(name=each) for each in live])
+    known_nodes = SimpleNamespace(
+        list_absent=lambda: (NodeInfo(name="m4", address="10.0.0.4", left_at=LEFT_AT),)
+    )
     return dependencies(hub.link(name), presence=presence, known_nodes=known_nodes)
 
 
-def history_of(clock: FakeClock, events: int) -> History:
+def history_of(clock: FakeClock, events: int) -> MinuteStatistics:
     """Return the last complete minute."""
-    found, at = History(), clock.now().timestamp()
+    found, at = MinuteStatistics(), clock.now().timestamp()
     for count, when in ((0, at - 60), (events, at)):
-        found.note(HistoryReading(events=count, alerts=AlertCounts(), agents=1, states={"active": 2}), when)
+        found.finish_minute(
+            HistoryReading(events=count, alerts=AlertCounts(), agents=1, states={"active": 2}), when
+        )
     return found
 
 
 @played
-async def test_all_nodes_share_one_timeline_with_gaps_for_silent_ones() -> None:
+async def test_history_merges_all_nodes_on_one_timeline_with_gaps_for_unresponsive_nodes() -> None:
     hub, clock = Hub(), FakeClock()
     for name, events in (("m2", 7), ("m1", 5)):
         deps = parts_of(hub, name, "m1", "m2", "m3")
@@ -67,9 +71,11 @@ class JournalAway:
 
 
 @played
-async def test_a_partial_report_explains_its_missing_parts() -> None:
+async def test_failover_report_explains_missing_sections_when_master_and_nats_are_unavailable() -> None:
     deps = dependencies(
-        Hub().link("m1"), SimpleNamespace(holder=lambda: None), drains=SimpleNamespace(all=dict)
+        Hub().link("m1"),
+        SimpleNamespace(get_holder=lambda: None),
+        drains=SimpleNamespace(get_marks_by_node=dict),
     )
     deps.dispatcher.add(
         FailoverCommands(deps, FakeClock()), LeadershipCommands(deps, FakeClock()), JournalAway()

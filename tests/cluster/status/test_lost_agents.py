@@ -6,13 +6,13 @@ from dataclasses import replace
 
 from msgspec.structs import replace as with_values
 
-from garrison.cluster.status.health import ClusterView, Severity, find_problems
+from garrison.cluster.status.health import ClusterView, Severity, find_cluster_problems
 from garrison.cluster.status.lost_agents import (
-    FALL_KEPT_S,
-    FALL_WITHIN_S,
+    MASS_LOSS_RETENTION_S,
+    MASS_LOSS_WINDOW_S,
     AgentLosses,
-    find_agent_losses,
-    lost_since,
+    find_connection_loss_time,
+    summarize_lost_agent_connections,
 )
 from garrison.registry.statuses.model import (
     NO_KEEPALIVE,
@@ -35,40 +35,53 @@ def fleet(count: int, *gone: AgentStatus) -> list[AgentStatus]:
     return [*(active(number) for number in range(count)), *gone]
 
 
-def test_an_agent_counts_as_lost_when_its_node_is_gone() -> None:
-    assert lost_since(active(1), NODES, {}, AT) == 0
-    assert lost_since(status_after_connection_loss(active(1), AT - 12), NODES, {}, AT) == AT - 12
-    assert lost_since(active(1, "m3"), NODES, {"m3": AT - 30}, AT) == AT - 30
-    assert lost_since(active(1, "m3"), NODES, {}, AT) == AT, "the master has not noted the end of m3 yet"
-    assert lost_since(status_after_disconnect(active(1, "m3"), NO_KEEPALIVE, AT), NODES, {}, AT) == 0
+def test_an_active_agent_gets_a_connection_loss_time_when_its_node_leaves_the_cluster() -> None:
+    assert find_connection_loss_time(active(1), NODES, {}, AT) == 0
+    assert (
+        find_connection_loss_time(status_after_connection_loss(active(1), AT - 12), NODES, {}, AT) == AT - 12
+    )
+    assert find_connection_loss_time(active(1, "m3"), NODES, {"m3": AT - 30}, AT) == AT - 30
+    assert find_connection_loss_time(active(1, "m3"), NODES, {}, AT) == AT, (
+        "the master has not noted the end of m3 yet"
+    )
+    assert (
+        find_connection_loss_time(status_after_disconnect(active(1, "m3"), NO_KEEPALIVE, AT), NODES, {}, AT)
+        == 0
+    )
 
 
-def test_losses_far_apart_in_time_are_no_mass_disconnect() -> None:
+def test_agent_disconnects_spread_over_time_are_not_counted_as_a_mass_disconnect() -> None:
     slow = [
-        status_after_connection_loss(active(100 + number), AT - number * FALL_WITHIN_S * 0.6)
+        status_after_connection_loss(active(100 + number), AT - number * MASS_LOSS_WINDOW_S * 0.6)
         for number in range(10)
     ]
-    found = find_agent_losses(fleet(5, *slow), NODES, {}, AT)
+    found = summarize_lost_agent_connections(fleet(5, *slow), NODES, {}, AT)
     assert (found.connected, found.lost, found.last_at, found.fallen) == (5, 10, AT, 2)
 
 
-def test_a_mass_disconnect_is_still_reported_when_agents_become_disconnected() -> None:
+def test_mass_disconnect_is_still_reported_after_lost_agents_are_marked_disconnected() -> None:
     fallen = [status_after_connection_loss(active(100 + number), AT - 1000) for number in range(3)]
     later = [status_after_disconnect(each, NO_KEEPALIVE, AT) for each in fallen]
-    found = find_agent_losses(fleet(2, *later), NODES, {}, AT)
+    found = summarize_lost_agent_connections(fleet(2, *later), NODES, {}, AT)
     assert (found.lost, found.fallen, found.fallen_at, found.fallen_from) == (0, 3, AT - 1000, "m1")
-    assert find_agent_losses(fleet(2, *later), NODES, {}, AT + FALL_KEPT_S).fallen == 0
+    assert (
+        summarize_lost_agent_connections(fleet(2, *later), NODES, {}, AT + MASS_LOSS_RETENTION_S).fallen == 0
+    )
     ended = [status_after_disconnect(active(100 + number), SHUTDOWN_RECEIVED, AT) for number in range(3)]
-    assert find_agent_losses(fleet(2, *ended), NODES, {}, AT).fallen == 3, "somebody stopped them together"
+    assert summarize_lost_agent_connections(fleet(2, *ended), NODES, {}, AT).fallen == 3, (
+        "somebody stopped them together"
+    )
 
 
 def of(losses: AgentLosses, seen: ClusterView | None = None) -> list[tuple[Severity, str]]:
-    return [(each.severity, each.what) for each in find_problems(replace(seen or view(), losses=losses))]
+    return [
+        (each.severity, each.what) for each in find_cluster_problems(replace(seen or view(), losses=losses))
+    ]
 
 
-def test_losing_3000_of_3005_agents_is_the_first_and_critical_problem() -> None:
+def test_losing_3000_of_3005_agents_is_listed_first_as_a_critical_problem() -> None:
     gone = [with_values(active(100 + number), lost_at=AT - 12) for number in range(3000)]
-    losses = find_agent_losses(fleet(5, *gone), NODES, {}, AT)
+    losses = summarize_lost_agent_connections(fleet(5, *gone), NODES, {}, AT)
     found = of(losses, view(node("m1", engine="away"), node("m2", answers=False), master=None))
     assert found[0][0] is Severity.CRITICAL
     assert found[0][1].startswith("3000 of 3005 agents lost their connection at once")

@@ -15,7 +15,7 @@ def third(**more: object) -> ClusterView:
     return view(node("m1"), node("m2"), node("m3", **more))
 
 
-def test_workers_come_first_and_upgraded_nodes_are_left_out() -> None:
+def test_upgrade_plan_lists_workers_first_and_skips_upgraded_nodes() -> None:
     found = view(node("m1"), node("m2", version="0.2.0"), node("m3", offset_s=9.0), node("w4", kind="worker"))
     plan = plan_upgrade(found, "0.2.0")
     assert plan.is_safe and [each.node for each in plan.steps] == ["w4", "m3", "m1"]
@@ -39,6 +39,6 @@ def test_workers_come_first_and_upgraded_nodes_are_left_out() -> None:
         (view(members=(*MEMBERS[:2], MemberView(address="x", lag=5000))), "has not caught up"),
     ],
 )
-def test_an_obstacle_is_named(found: ClusterView, text: str) -> None:
+def test_upgrade_plan_is_marked_unsafe_and_lists_the_blocking_problem(found: ClusterView, text: str) -> None:
     plan = plan_upgrade(found, "0.2.0")
     assert not plan.is_safe and text in "\n".join(plan.obstacles)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.config.sections.checks import is_address, is_agent_name, is_host, is_network
+from garrison.config.sections.checks import is_agent_name, is_ip_address, is_ip_or_host_name, is_ip_or_network
 
 
 @pytest.mark.parametrize(
@@ -20,7 +20,7 @@ from garrison.config.sections.checks import is_address, is_agent_name, is_host, 
 def test_texts_are_classified_as_address_host_or_network(
     text: str, address: bool, host: bool, network: bool
 ) -> None:
-    assert (is_address(text), is_host(text), is_network(text)) == (address, host, network)
+    assert (is_ip_address(text), is_ip_or_host_name(text), is_ip_or_network(text)) == (address, host, network)
 
 
 @pytest.mark.parametrize(

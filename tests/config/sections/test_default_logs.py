@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.config.sections.default_logs import default_logs
+from garrison.config.sections.default_logs import choose_default_logs
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from garrison.config.sections.default_logs import default_logs
         ("journal syslog", "syslog"),
     ],
 )
-def test_each_default_log_is_followed_once_under_its_name_on_this_host(there: str, followed: str) -> None:
+def test_default_log_paths_are_chosen_by_the_files_that_exist_on_the_host(there: str, followed: str) -> None:
     files = {f"/var/log/{name}" for name in there.split()}
-    found = tuple(path.removeprefix("/var/log/") for path in default_logs(files.__contains__))
+    found = tuple(path.removeprefix("/var/log/") for path in choose_default_logs(files.__contains__))
     assert found == tuple(followed.split())

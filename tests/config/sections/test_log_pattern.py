@@ -7,7 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPattern, find_slow_line
+from garrison.config.sections.log_pattern import (
+    MAX_SLOW_SEARCHES,
+    BadPattern,
+    LogPattern,
+    find_backtracking_input,
+)
 
 
 @pytest.mark.parametrize(
@@ -28,12 +33,14 @@ from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPatter
         ("a++b", b"aaab", True),
     ],
 )
-def test_a_pattern_is_found_only_in_matching_lines(source: str, line: bytes, is_in: bool | None) -> None:
-    assert LogPattern(source).is_in(line) is is_in
+def test_a_log_filter_regex_returns_true_for_matching_lines_and_false_for_others(
+    source: str, line: bytes, is_in: bool | None
+) -> None:
+    assert LogPattern(source).matches(line) is is_in
 
 
 @pytest.mark.parametrize("source", ["(", "a)", "[a", "*a", "a\\", "((((a{100}){100}){100}){100})"])
-def test_an_invalid_expression_is_refused_with_its_text(source: str) -> None:
+def test_invalid_regex_raises_an_error_that_quotes_the_regex(source: str) -> None:
     with pytest.raises(BadPattern) as error:
         LogPattern(source)
     assert source in str(error.value)
@@ -43,34 +50,36 @@ parts = st.sampled_from(["a", "b", ".", "[ab]", "(?:ab)", "a+", "(?:a|b)*", "^",
 
 
 @given(st.lists(parts, min_size=1, max_size=5).map("".join), st.text("ab1 ", max_size=12))
-def test_the_match_result_equals_that_of_pcre2(source: str, line: str) -> None:
+def test_a_log_filter_regex_matches_the_same_lines_as_the_pcre2_library(source: str, line: str) -> None:
     expected = pcre2.compile(source.encode()).search(line.encode()) is not None
-    assert LogPattern(source).is_in(line.encode()) is expected
+    assert LogPattern(source).matches(line.encode()) is expected
 
 
 @pytest.mark.parametrize("source", ["(a+)+$", "(a|aa)+$", "(.*a){20}c", "([a-z]+)*1"])
-def test_nested_repetition_is_linear(source: str) -> None:
+def test_regex_with_nested_quantifiers_causes_no_catastrophic_backtracking(source: str) -> None:
     """An engine that backtracks would not finish within the time of this suite."""
     pattern = LogPattern(source)
-    for _ in range(MAX_SLOW + 1):
-        assert not pattern.is_in(b"a" * 10_000 + b"!")
-    assert not pattern.is_given_up
+    for _ in range(MAX_SLOW_SEARCHES + 1):
+        assert not pattern.matches(b"a" * 10_000 + b"!")
+    assert not pattern.is_disabled
 
 
-def test_slow_searches_end_and_are_counted() -> None:
+def test_pattern_is_disabled_after_repeated_search_timeouts() -> None:
     pattern = LogPattern("(?=a)(a+)+$")
-    for _ in range(MAX_SLOW):
-        assert pattern.is_in(b"a" * 10_000 + b"!") is None
-    assert pattern.is_given_up
+    for _ in range(MAX_SLOW_SEARCHES):
+        assert pattern.matches(b"a" * 10_000 + b"!") is None
+    assert pattern.is_disabled
 
 
 @pytest.mark.parametrize(
     "source",
     ["(a+)+$", "(a|aa)+$", "([a-z]+)*1", r"(\w+\s*)+$", "(?:foo|foofoo)+x", r"^(\d+)*:", "(.*a){20}c"],
 )
-def test_a_pattern_too_slow_for_stock_agents_gets_an_example_line(source: str) -> None:
-    assert find_slow_line(source)
-    assert find_slow_line(rf"^\(user\)={source}")
+def test_find_backtracking_input_returns_an_example_line_for_a_catastrophically_slow_regex(
+    source: str,
+) -> None:
+    assert find_backtracking_input(source)
+    assert find_backtracking_input(rf"^\(user\)={source}")
 
 
 @pytest.mark.parametrize(
@@ -86,11 +95,11 @@ def test_a_pattern_too_slow_for_stock_agents_gets_an_example_line(source: str) -
         r'"level":\s*"(?:info|debug)"',
     ],
 )
-def test_usual_patterns_are_not_reported_as_slow(source: str) -> None:
-    assert find_slow_line(source) == ""
+def test_common_regexes_are_not_flagged_for_catastrophic_backtracking(source: str) -> None:
+    assert find_backtracking_input(source) == ""
 
 
-def test_a_partly_searched_line_without_a_match_is_undecided() -> None:
+def test_match_result_is_unknown_for_an_overlong_line_unless_its_beginning_matches() -> None:
     pattern = LogPattern("(?<!not )wanted")
-    assert pattern.is_in(b"a " * 3000 + b"wanted") is None
-    assert pattern.is_in(b"wanted " + b"a " * 3000) is True and pattern.is_in(b"other") is False
+    assert pattern.matches(b"a " * 3000 + b"wanted") is None
+    assert pattern.matches(b"wanted " + b"a " * 3000) is True and pattern.matches(b"other") is False

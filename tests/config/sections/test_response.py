@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from garrison.analysis.patterns.languages import RegexPattern
 from garrison.config.model import AgentRespondingConfig, RespondingConfig, ResponseConfig
-from garrison.config.parse import parse_agent, parse_manager
-from garrison.config.sections.checks import check_regex
+from garrison.config.parse import parse_agent_config, parse_manager_config
+from garrison.config.sections.checks import find_os_regex_syntax_problem
 from garrison.core.errors import ConfigError
 from garrison.core.osregex import BadOsRegex
 
@@ -19,7 +19,9 @@ DROP = """<command><name>firewall-drop</name><executable>firewall-drop</executab
 
 
 def read(text: str, commands: str = DROP) -> RespondingConfig:
-    return parse_manager(f"<ossec_config>{commands}\n{text}\n</ossec_config>", "ossec.conf").config.responding
+    return parse_manager_config(
+        f"<ossec_config>{commands}\n{text}\n</ossec_config>", "ossec.conf"
+    ).config.responding
 
 
 def response(inside: str, place: str = "local") -> str:
@@ -29,13 +31,15 @@ def response(inside: str, place: str = "local") -> str:
 def told(text: str, commands: str = DROP) -> list[str]:
     """Warnings and errors, one on each line."""
     try:
-        found = parse_manager(f"<ossec_config>{commands}\n{text}\n</ossec_config>", "ossec.conf").warnings
+        found = parse_manager_config(
+            f"<ossec_config>{commands}\n{text}\n</ossec_config>", "ossec.conf"
+        ).warnings
     except ConfigError as error:
         found = tuple(error.faults)
     return [str(fault) for fault in found]
 
 
-def test_a_response_has_its_command_and_its_rules() -> None:
+def test_active_response_block_is_parsed_into_its_command_and_rule_filters() -> None:
     found = read(
         response(
             "<command>firewall-drop</command><rules_id>5712, 5720,</rules_id><level>10</level>"
@@ -77,7 +81,7 @@ def test_the_location_option_selects_where_a_response_runs(
     assert (one.on_manager, one.on_sender, one.on_all, one.agent_id) == expected
 
 
-def test_blocks_without_an_enabled_command_define_no_response() -> None:
+def test_an_active_response_block_that_is_disabled_or_has_no_command_defines_no_response() -> None:
     text = "<active-response><disabled>no</disabled><repeated_offenders>30, 60</repeated_offenders></active-response>"
     assert read(text) == RespondingConfig(repeated_offenders_min=(30, 60))
     off = "<command>plain</command><level>5</level><disabled>yes</disabled><ca_store>x</ca_store>"
@@ -96,7 +100,7 @@ def test_active_response_blocks_of_an_agent_are_parsed_without_warnings() -> Non
     text = """<ossec_config><client><server><address>10.0.0.1</address></server></client>
 <active-response><disabled>yes</disabled><ca_store>etc/x.pem</ca_store><ca_verification>yes</ca_verification>
 <repeated_offenders>30,60</repeated_offenders></active-response></ossec_config>"""
-    parsed = parse_agent(text)
+    parsed = parse_agent_config(text)
     assert parsed.config.responding == AgentRespondingConfig(disabled=True, repeated_offenders_min=(30, 60))
     assert parsed.warnings == ()
 
@@ -136,22 +140,24 @@ def test_invalid_response_options_are_reported(text: str, fault: str) -> None:
 @pytest.mark.parametrize(
     "name", ["../evil", "/bin/sh", "a b", "sh -c", "..", ".hidden", "a;b", "$(x)", "a/../b"]
 )
-def test_an_executable_outside_of_its_folder_or_with_odd_characters_never_runs(name: str) -> None:
+def test_an_executable_name_with_path_traversal_or_unsafe_characters_is_reported_as_unusable(
+    name: str,
+) -> None:
     lines = told("", f"<command><name>x</name><executable>{name}</executable></command>")
     expected = "error: invalid value" if ".." in name else "no response runs it"
     assert any(expected in line for line in lines)
 
 
-def test_a_command_needs_a_name_that_fits_into_a_line() -> None:
+def test_command_name_with_spaces_is_rejected() -> None:
     lines = told("", "<command><name>a - b - 0</name><executable>x</executable></command>")
     assert any("1 to 64 letters, digits, '.', '_' or '-'" in line for line in lines)
 
 
 @given(st.text(alphabet="ab\\(|)dwn$^+", max_size=12))
-def test_expressions_are_validated_as_in_the_analysis(text: str) -> None:
+def test_config_regex_check_accepts_the_same_patterns_as_the_rule_engine(text: str) -> None:
     try:
         RegexPattern(text.encode())
     except BadOsRegex:
-        assert check_regex(text) is not None
+        assert find_os_regex_syntax_problem(text) is not None
     else:
-        assert check_regex(text) is None
+        assert find_os_regex_syntax_problem(text) is None

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.agents.filter import NAMES, parse_agent_filter
+from garrison.console.agents.filter import API_FIELD_NAMES, parse_agent_filter
 from garrison.console.visit import FormFields
 from garrison.query import list_filter as api_query
 from garrison.query.syntax import DATABASE_LIST, iter_clauses
@@ -52,7 +52,7 @@ def seen(**given: str) -> tuple[dict[str, str], str, str]:
         ({"q": "name=[a;b];id>7"}, {}, "name=[a;b];id>7", "name=[a;b];id>7"),
     ],
 )
-def test_a_condition_moves_into_its_form_field_when_possible(
+def test_query_condition_is_shown_in_the_matching_form_field_if_one_exists(
     given: dict[str, str], fields: dict[str, str], rest: str, line: str
 ) -> None:
     assert seen(**given) == (fields, rest, line)
@@ -73,19 +73,21 @@ CLAUSES = st.sampled_from(
 
 
 @given(st.lists(CLAUSES, max_size=5), st.sampled_from([";", ","]))
-def test_form_fields_and_the_query_line_give_the_same_query(parts: list[str], sign: str) -> None:
+def test_converting_an_agent_query_to_form_fields_and_back_keeps_all_its_clauses(
+    parts: list[str], sign: str
+) -> None:
     text = sign.join(parts)
     found = parse_agent_filter(FormFields(urlencode({"q": text})))
     again = parse_agent_filter(FormFields(found.address))
     assert (again.fields, again.line) == (found.fields, found.line)
     if text:
-        both = [api_query.parse(each, DATABASE_LIST) for each in (text, found.line)]
+        both = [api_query.parse_q_parameter(each, DATABASE_LIST) for each in (text, found.line)]
         assert {repr(each) for each in iter_clauses(both[0])} == {
             repr(each) for each in iter_clauses(both[1])
         }
 
 
-@given(st.text(max_size=30), st.sampled_from(sorted(NAMES)))
-def test_any_url_gives_a_filter(text: str, name: str) -> None:
+@given(st.text(max_size=30), st.sampled_from(sorted(API_FIELD_NAMES)))
+def test_arbitrary_url_parameters_parse_into_a_filter_that_excludes_agent_000(text: str, name: str) -> None:
     found = parse_agent_filter(FormFields(urlencode({"q": text, name: text, "search": text})))
-    assert found.asked["q"].endswith("id!=000")
+    assert found.api_parameters["q"].endswith("id!=000")

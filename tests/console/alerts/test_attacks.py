@@ -12,7 +12,7 @@ from garrison.console.alerts.charts import build_stacked_chart
 from garrison.console.pages.cluster import overview
 from garrison.core.errors import NodeUnavailable
 from garrison.core.rpc import to_json_values
-from garrison.history.search.scan import search
+from garrison.history.search.scan import search_history
 from tests.console.foreign_data import fill
 from tests.console.pages.test_overview import chart, history
 from tests.history.search.written import alert, file_of, lines_of
@@ -22,7 +22,7 @@ from tests.support.played import played
 
 @pytest.mark.parametrize("max_groups", [1000, 9])
 @played
-async def test_a_flood_hides_no_rarer_and_more_severe_rule(
+async def test_overview_lists_a_rare_severe_rule_first_despite_a_flood_of_other_alerts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, max_groups: int
 ) -> None:
     monkeypatch.setattr(overview, "MAX_GROUPS", max_groups)
@@ -34,7 +34,7 @@ async def test_a_flood_hides_no_rarer_and_more_severe_rule(
         alerts += [alert(at + 400 + number, level=7, rule_id=9007) for number in range(6)]
         file_of(tmp_path / "searched", "2026-11-25").write_bytes(lines_of(alerts))
         lab.node.alerts.answer = lambda node, asked: (
-            search(tmp_path / "searched", asked) if node == "node01" else NodeUnavailable("gone")
+            search_history(tmp_path / "searched", asked) if node == "node01" else NodeUnavailable("gone")
         )
         page = await lab.get("/?only=attacks")
         assert re.findall(r"rule=(\d+)", page)[:2] == ["9014", "9012"]
@@ -44,7 +44,7 @@ async def test_a_flood_hides_no_rarer_and_more_severe_rule(
 
 
 @played
-async def test_a_day_without_alerts_says_so(tmp_path: Path) -> None:
+async def test_overview_shows_an_empty_state_message_if_there_are_no_severe_alerts(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         assert "No alert of level 12 or higher." in await lab.get("/?only=attacks")
         part = await lab.get("/?only=cluster")
@@ -53,7 +53,7 @@ async def test_a_day_without_alerts_says_so(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("high", "total"), [([5.0, 0.0], "7"), ([5.0, None], "≥ 7")])
 @played
-async def test_the_legend_of_the_last_hour_shows_totals_of_the_whole_hour(
+async def test_overview_chart_legends_show_the_alert_total_and_mean_event_rate_of_the_last_hour(
     tmp_path: Path, high: list[float | None], total: str
 ) -> None:
     async with console(tmp_path) as lab:
@@ -68,13 +68,13 @@ async def test_the_legend_of_the_last_hour_shows_totals_of_the_whole_hour(
 # -- what is not known is a gap ---------------------------------------------------------------------------------------
 
 
-def test_one_unknown_series_makes_a_gap_in_all_stacked_layers() -> None:
+def test_missing_value_in_one_series_leaves_a_gap_in_all_stacked_chart_layers() -> None:
     found = build_stacked_chart({"high": [1.0, None, 1.0], "low": [2.0, 2.0, 2.0]})
     assert all(layer.line.count("M") == 2 for layer in found.layers), "the line is parted in two"
 
 
 @played
-async def test_events_of_a_node_that_restarted_are_a_gap_and_no_zero(tmp_path: Path) -> None:
+async def test_event_rate_chart_shows_a_gap_instead_of_zero_for_a_restarted_node(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = fill(lab, "word")
         known = history([None, 1.0])
@@ -86,6 +86,6 @@ async def test_events_of_a_node_that_restarted_are_a_gap_and_no_zero(tmp_path: P
         assert numbers[1] == "2.0" and numbers[3] == "–"
 
 
-def test_a_node_that_is_down_has_its_place_in_the_history() -> None:
+def test_merged_metrics_history_includes_a_down_node_with_null_values() -> None:
     found = to_json_values(merge_node_series(100, 2, {"m1": None, "m3": None}, {"m3": 6060.0}))
     assert found["nodes"]["m3"]["events"] == [None, None] and found["left"] == {"m3": 6060.0}

@@ -16,7 +16,7 @@ async def custom(lab: Lab, kind: str) -> list[dict]:
 
 
 @played
-async def test_a_new_user_sees_only_the_group_of_the_new_role(tmp_path: Path) -> None:
+async def test_user_with_a_group_scoped_role_sees_only_the_agents_of_that_group(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node)
         assert await lab.post("/roles", name="blue_team") == "/roles/100"
@@ -34,7 +34,7 @@ async def test_a_new_user_sees_only_the_group_of_the_new_role(tmp_path: Path) ->
 
 
 @played
-async def test_users_and_roles_are_changed_and_deleted(tmp_path: Path) -> None:
+async def test_console_forms_update_and_delete_users_and_roles(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         await lab.post("/roles", name="team")
         await lab.post("/roles/100/grant", action="logtest:run", effect="allow")
@@ -51,10 +51,10 @@ async def test_users_and_roles_are_changed_and_deleted(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_refusal_is_explained_in_chinese_and_changes_nothing(tmp_path: Path) -> None:
+async def test_invalid_password_shows_a_chinese_error_and_creates_no_user(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         lab.language = "zh"
-        form = {"proof": next(iter(lab.console.sessions._all.values())).proof, "name": "analyst"}
+        form = {"proof": next(iter(lab.console.sessions._sessions_by_id.values())).proof, "name": "analyst"}
         for new, again, reason in ((PASSWORD, "x", "密码不一致"), ("weakweak", "weakweak", "密码必须包含")):
             await lab.ask(
                 "POST", "/users", {**form, "new": new, "again": again}, {"referer": "https://c/users"}
@@ -65,11 +65,11 @@ async def test_a_refusal_is_explained_in_chinese_and_changes_nothing(tmp_path: P
 
 
 @played
-async def test_no_form_grants_more_rights_than_intended(tmp_path: Path) -> None:
+async def test_user_and_role_forms_reject_privilege_escalation(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
 
         async def attempt(path: str, **form: str) -> str:
-            proof = list(lab.console.sessions._all.values())[-1].proof
+            proof = list(lab.console.sessions._sessions_by_id.values())[-1].proof
             await lab.ask("POST", path, {"proof": proof, **form}, {"referer": "https://c/roles"})
             return await lab.get("/roles")
 

@@ -36,7 +36,7 @@ def rows(page: str) -> list[str]:
 
 
 @played
-async def test_form_fields_the_query_line_and_links_find_the_same_agents(tmp_path: Path) -> None:
+async def test_filtering_by_form_fields_query_text_or_link_returns_the_same_agents(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         assert len(rows(await lab.get("/agents"))) == 12
         for address in (
@@ -52,7 +52,7 @@ async def test_form_fields_the_query_line_and_links_find_the_same_agents(tmp_pat
 
 
 @played
-async def test_the_list_is_sorted_and_paged_by_the_api(tmp_path: Path) -> None:
+async def test_the_agent_list_page_applies_the_sort_limit_and_offset_parameters(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         page = await lab.get("/agents?sort=-id&limit=5&offset=5&group=default")
         assert rows(page) == ["004", "003", "002", "001"]
@@ -61,7 +61,9 @@ async def test_the_list_is_sorted_and_paged_by_the_api(tmp_path: Path) -> None:
 
 
 @played
-async def test_an_invalid_query_is_reported_beside_its_fields(tmp_path: Path) -> None:
+async def test_an_invalid_agent_filter_shows_an_escaped_error_and_keeps_the_form_values(
+    tmp_path: Path,
+) -> None:
     async with agents(tmp_path) as (lab, _):
         page = await lab.get("/agents?group=blue&q=<script>")
         assert "The filter was refused:" in page and 'name="group" value="blue"' in page
@@ -72,7 +74,7 @@ async def test_an_invalid_query_is_reported_beside_its_fields(tmp_path: Path) ->
 async def test_the_csv_export_has_all_agents_of_the_filter(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("garrison.console.pages.agents.ROWS_AT_ONCE", 3)
+    monkeypatch.setattr("garrison.console.pages.agents.CSV_BATCH_ROWS", 3)
     async with agents(tmp_path) as (lab, api):
         for language, mark in (("en", b""), ("zh-CN", b"\xef\xbb\xbf")):
             lab.language = language
@@ -87,7 +89,7 @@ async def test_the_csv_export_has_all_agents_of_the_filter(
 
 
 @played
-async def test_deleting_lists_the_affected_agents_and_keeps_active_ones(tmp_path: Path) -> None:
+async def test_bulk_delete_previews_the_affected_agents_and_skips_active_agents(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         lab.node.cluster.answers["remove_agent"] = {}
         page = await lab.get("/agents/selected?act=delete&id=001&id=009&id=011&list=group%3Ddefault")
@@ -117,7 +119,9 @@ async def test_a_bulk_command_can_target_all_search_results(tmp_path: Path) -> N
 
 
 @played
-async def test_a_command_to_a_fleet_reaches_every_agent_and_shows_its_progress(tmp_path: Path) -> None:
+async def test_a_bulk_restart_of_3000_agents_is_sent_to_all_of_them_and_shows_a_progress_page(
+    tmp_path: Path,
+) -> None:
     async with agents(tmp_path) as (lab, _):
         table, statuses = lab.node.agents.table, lab.node.agents.statuses
         for number in range(100, 3100):
@@ -137,7 +141,7 @@ async def test_a_command_to_a_fleet_reaches_every_agent_and_shows_its_progress(t
         lab.node.cluster.answers["restart_agent"] = restart
         where = await lab.post("/agents/selected", act="restart", ids=ids, list="group=fleet")
         assert where == "/agents/progress"
-        (session,) = lab.console.sessions._all.values()
+        (session,) = lab.console.sessions._sessions_by_id.values()
         await until(lambda: session.progress is not None and session.progress.is_over)
         assert reached == ids.split(",") and len(reached) == 3000
         page = await lab.get(where)
@@ -146,7 +150,7 @@ async def test_a_command_to_a_fleet_reaches_every_agent_and_shows_its_progress(t
 
 
 @played
-async def test_groups_are_asked_for_where_none_was_named(tmp_path: Path) -> None:
+async def test_bulk_group_assignment_prompts_for_a_group_if_none_was_given(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         lab.node.cluster.answers["assign_group"] = {}
         assert "<option>green</option>" in await lab.get("/agents/selected?act=assign&id=001")
@@ -166,7 +170,9 @@ async def test_groups_are_asked_for_where_none_was_named(tmp_path: Path) -> None
     "query", ["act=restart", "act=explode&id=001", "act=delete&id=x", "act=delete&id=999"]
 )
 @played
-async def test_a_command_without_agents_redirects_to_the_list(tmp_path: Path, query: str) -> None:
+async def test_a_bulk_action_without_selected_agents_redirects_to_the_agent_list(
+    tmp_path: Path, query: str
+) -> None:
     async with agents(tmp_path) as (lab, _):
         response = await lab.ask("GET", f"/agents/selected?{query}&list=status%3Dactive%0d%0aX")
         assert response.status == 303
@@ -207,13 +213,13 @@ async def test_a_never_connected_agent_shows_missing_data_as_unavailable(tmp_pat
 
 @pytest.mark.parametrize("identity", ["999", "000", "x", "1", "001%2C002", "%00"])
 @played
-async def test_an_unknown_agent_is_not_found(tmp_path: Path, identity: str) -> None:
+async def test_the_agent_page_returns_404_for_an_unknown_agent_id(tmp_path: Path, identity: str) -> None:
     async with agents(tmp_path) as (lab, _):
         await lab.get(f"/agents/{identity}", 404)
 
 
 @played
-async def test_the_selected_section_is_requested_from_the_running_agent(tmp_path: Path) -> None:
+async def test_agent_page_fetches_the_selected_config_section_from_the_running_agent(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
         hostile = recorded["agent getconfig client"].replace("debian, debian12", "<i>")

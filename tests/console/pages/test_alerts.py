@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from garrison.console.alerts.bars import build_histogram_bars
-from garrison.console.alerts.rows import MODEL, to_alert_row, without_rule
+from garrison.console.alerts.rows import PLACEHOLDER_ROW, exclude_rule_from_query, to_alert_row
 from garrison.console.ports import ApiAnswer
 from tests.support.api.played import PlayedApi, answer_of, listed, played
 from tests.support.console.pages import Lab, console
@@ -92,7 +92,7 @@ def test_filters_are_sent_to_the_api_and_kept_in_the_form(tmp_path: Path) -> Non
     on_page(tmp_path, work)
 
 
-def test_a_row_shows_the_escaped_alert_with_its_links(tmp_path: Path) -> None:
+def test_an_alert_row_escapes_html_and_links_to_its_rule_agent_and_node(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/alerts?level=7")
         assert "sshd: many &lt;b&gt;failed&lt;/b&gt; logins" in page and "<b>failed" not in page
@@ -108,7 +108,7 @@ def test_a_row_shows_the_escaped_alert_with_its_links(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_bars_and_counts_narrow_the_search(tmp_path: Path) -> None:
+def test_histogram_bars_and_agent_counts_link_to_a_narrower_alert_search(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         there = links(await lab.get("/alerts?text=x&offset=100"))
         assert "/alerts?text=x&since=2026-12-17T08%3A11%3A00Z&until=2026-12-17T08%3A12%3A00Z" in there
@@ -131,7 +131,9 @@ def test_local_times_of_the_form_become_utc_timestamps_in_the_url(tmp_path: Path
     on_page(tmp_path, work)
 
 
-def test_missing_nodes_empty_results_and_errors_are_explained(tmp_path: Path) -> None:
+def test_alerts_page_shows_messages_for_unreachable_nodes_empty_results_and_api_errors(
+    tmp_path: Path,
+) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["GET /x/v1/alerts"] = listed(
             nodes={"node01": {"matched": 0, "fault": "the node did not answer"}, **FINE}
@@ -166,7 +168,7 @@ def test_non_utf8_bytes_show_as_replacement_characters(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_the_stream_is_proxied_with_the_token_of_the_user(tmp_path: Path) -> None:
+def test_the_console_proxies_the_live_alert_stream_using_the_api_token_of_the_user(tmp_path: Path) -> None:
     async def events() -> AsyncIterator[bytes]:
         yield b"event: alert\ndata: {}\n\n"
 
@@ -188,7 +190,9 @@ def test_the_stream_is_proxied_with_the_token_of_the_user(tmp_path: Path) -> Non
     on_page(tmp_path, work)
 
 
-def test_live_pages_contain_a_row_template(tmp_path: Path) -> None:
+def test_the_live_alerts_page_contains_the_stream_url_and_an_html_template_for_new_rows(
+    tmp_path: Path,
+) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/alerts?live=yes&level=7&since=7d")
         assert api.asked("GET /x/v1/alerts")[0]["since"] == "15m"
@@ -209,8 +213,10 @@ def test_live_pages_contain_a_row_template(tmp_path: Path) -> None:
         ("a=1,b=2", "(a=1,b=2);rule.id!=7"),
     ],
 )
-def test_hiding_a_rule_keeps_the_other_conditions(condition: str, expected: str) -> None:
-    assert without_rule(condition, "7") == expected
+def test_excluding_a_rule_from_the_query_preserves_the_other_conditions(
+    condition: str, expected: str
+) -> None:
+    assert exclude_rule_from_query(condition, "7") == expected
 
 
 @pytest.mark.parametrize(
@@ -223,11 +229,11 @@ def test_hiding_a_rule_keeps_the_other_conditions(condition: str, expected: str)
         {"data": {"a": {"b": {"c": {"d": {"e": {"f": 1}}}}}, "": "x", "list": [{"x": 1}, 2]}},
     ],
 )
-def test_an_alert_of_any_shape_is_a_row(alert: dict[str, Any]) -> None:
+def test_alert_with_arbitrary_json_structure_converts_to_a_table_row(alert: dict[str, Any]) -> None:
     assert to_alert_row(alert).json.startswith("{")
 
 
-def test_long_texts_are_cut() -> None:
+def test_long_log_and_field_values_are_truncated_in_an_alert_row() -> None:
     row = to_alert_row({"full_log": "x" * 70_000, "data": {str(number): "y" * 999 for number in range(99)}})
     assert len(row.log) < 17_000 and len(row.json) < 17_000
     assert len(row.facts) == 40 and len(row.facts[0].value) == 300 + len(" …")
@@ -242,7 +248,7 @@ def test_histogram_bars_are_stacked_by_level() -> None:
     assert found.bars[2].pieces == () and found.bars[2].count == 0
 
 
-def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
+def test_histogram_marks_the_time_range_that_was_not_searched(tmp_path: Path) -> None:
     assert build_histogram_bars(COUNTED).unsearched == 0
     late = {**COUNTED, "searched_from": COUNTED["from"] + 90.0}
     assert build_histogram_bars(late).unsearched == 500, "half of three minutes"
@@ -257,11 +263,15 @@ def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_the_row_template_has_placeholders_for_links() -> None:
-    assert (MODEL.rule, MODEL.agent, MODEL.node) == ("{rule}", "{agent}", "{node}")
+def test_the_live_alert_row_template_has_placeholders_for_rule_agent_and_node() -> None:
+    assert (PLACEHOLDER_ROW.rule, PLACEHOLDER_ROW.agent, PLACEHOLDER_ROW.node) == (
+        "{rule}",
+        "{agent}",
+        "{node}",
+    )
 
 
-def test_links_lead_from_brute_force_to_the_export_of_an_address(tmp_path: Path) -> None:
+def test_user_can_drill_down_from_brute_force_alerts_to_an_event_export_for_one_ip(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         async def link(path: str, word: str) -> str:
             return next(each for each in links(await lab.get(path)) if word in each)
@@ -282,5 +292,5 @@ def test_links_lead_from_brute_force_to_the_export_of_an_address(tmp_path: Path)
 
 
 @pytest.mark.parametrize(("count", "shown"), [("17", "17"), ("many", ""), ({"a": 1}, "")])
-def test_a_row_has_the_count_of_its_series(count: object, shown: str) -> None:
+def test_alert_row_shows_the_repeat_count_of_a_throttled_alert(count: object, shown: str) -> None:
     assert to_alert_row({"data": {"throttle": {"count": count}}}).count == shown

@@ -45,7 +45,7 @@ async def test_install_commands_are_generated_from_the_form(tmp_path: Path) -> N
 
 
 @played
-async def test_a_system_is_chosen_by_a_button_that_makes_its_commands(tmp_path: Path) -> None:
+async def test_each_os_button_generates_the_install_commands_for_that_os(tmp_path: Path) -> None:
     """Without a script too: no commands of one system stand below the name of another."""
     async with console(tmp_path) as lab:
         api = api_of(lab)
@@ -64,7 +64,9 @@ async def test_a_system_is_chosen_by_a_button_that_makes_its_commands(tmp_path: 
 
 
 @played
-async def test_an_entered_address_is_checked_for_reachable_ports(tmp_path: Path) -> None:
+async def test_the_enrollment_page_shows_which_ports_of_the_entered_manager_address_are_reachable(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = STEPS
@@ -82,7 +84,9 @@ async def test_an_entered_address_is_checked_for_reachable_ports(tmp_path: Path)
 
 
 @played
-async def test_the_other_nodes_are_offered_as_fallbacks(tmp_path: Path) -> None:
+async def test_fallback_servers_option_is_offered_only_if_the_cluster_has_several_nodes(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = {**STEPS, "left_out": ["node<3>"]}
@@ -104,7 +108,9 @@ async def test_the_other_nodes_are_offered_as_fallbacks(tmp_path: Path) -> None:
 
 
 @played
-async def test_manager_verification_is_offered_only_where_it_works(tmp_path: Path) -> None:
+async def test_verify_manager_option_is_disabled_unless_node_certificates_cover_the_address(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = STEPS
@@ -139,14 +145,14 @@ def orders(api: PlayedApi) -> list[dict[str, Any]]:
 
 
 async def answer_to(lab: Lab, path: str, **form: str) -> str:
-    session = next(iter(lab.console.sessions._all.values()))
+    session = next(iter(lab.console.sessions._sessions_by_id.values()))
     response = await lab.ask("POST", path, {"proof": session.proof, **form})
     assert response.status == 200 and isinstance(response.body.content, bytes)
     return response.body.content.decode()
 
 
 @played
-async def test_the_password_is_shown_only_after_a_form_request(tmp_path: Path) -> None:
+async def test_enrollment_password_is_revealed_only_after_a_form_post(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = {**STEPS, "hidden": []}
@@ -167,7 +173,7 @@ async def test_the_password_is_shown_only_after_a_form_request(tmp_path: Path) -
 
 
 @played
-async def test_a_key_is_shown_once(tmp_path: Path) -> None:
+async def test_new_agent_key_is_shown_only_once_after_creation(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = STEPS
@@ -185,7 +191,9 @@ async def test_a_key_is_shown_once(tmp_path: Path) -> None:
 
 
 @played
-async def test_the_list_of_new_agents_is_a_separate_page_fragment(tmp_path: Path) -> None:
+async def test_recently_enrolled_agents_are_served_as_an_html_fragment_with_one_api_call(
+    tmp_path: Path,
+) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         one = {

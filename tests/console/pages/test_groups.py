@@ -9,9 +9,9 @@ from html import unescape
 from pathlib import Path
 
 from garrison.console.application import Response
-from garrison.console.visit import content_digest
+from garrison.console.visit import content_sha256_hex
 from garrison.core.errors import Refused
-from garrison.filesync.precondition import CHANGED, is_met
+from garrison.filesync.precondition import PRECONDITION_FAILED, is_precondition_met
 from tests.api.lab import furnish
 from tests.support.api.played import PlayedApi
 from tests.support.api.played import played as api_of
@@ -56,7 +56,7 @@ def page_of(response: Response) -> str:
 
 
 @played
-async def test_groups_are_listed_made_and_deleted(tmp_path: Path) -> None:
+async def test_groups_can_be_listed_created_and_deleted(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         lab.node.cluster.answers |= {"add_group": {}, "remove_group": {}}
         page = await lab.get("/groups?sort=-count")
@@ -73,7 +73,9 @@ async def test_groups_are_listed_made_and_deleted(tmp_path: Path) -> None:
 
 
 @played
-async def test_the_editor_shows_diagnostics_affected_agents_and_files(tmp_path: Path) -> None:
+async def test_the_group_page_shows_agent_conf_with_its_errors_the_agent_count_and_group_files(
+    tmp_path: Path,
+) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/blue")
         assert text_of(page) == CONF.decode() and "unknown &lt;a&gt;" in page and 'data-go="2"' in page
@@ -83,7 +85,9 @@ async def test_the_editor_shows_diagnostics_affected_agents_and_files(tmp_path: 
 
 
 @played
-async def test_checking_saves_nothing_and_makes_few_api_calls(tmp_path: Path) -> None:
+async def test_validating_agent_conf_shows_a_diff_without_saving_and_with_few_api_calls(
+    tmp_path: Path,
+) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/blue")
         api.calls.clear()
@@ -101,7 +105,7 @@ async def test_checking_saves_nothing_and_makes_few_api_calls(tmp_path: Path) ->
 
 
 @played
-async def test_saving_writes_the_bytes_with_plain_line_ends(tmp_path: Path) -> None:
+async def test_saving_agent_conf_writes_utf8_with_lf_line_endings(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         page = await lab.get("/groups/blue")
         text = "<agent_config>\n  <!-- 中 -->\n</agent_config>\n"
@@ -111,7 +115,7 @@ async def test_saving_writes_the_bytes_with_plain_line_ends(tmp_path: Path) -> N
 
 
 @played
-async def test_a_refused_text_stays_in_the_editor_with_the_reason(tmp_path: Path) -> None:
+async def test_rejected_save_shows_the_error_and_preserves_the_editor_text(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         page = await lab.get("/groups/blue")
         response = await send(lab, "/groups/blue", page, "<agent_config><oops>")
@@ -142,10 +146,12 @@ async def test_a_concurrent_edit_is_merged_and_never_overwritten(tmp_path: Path)
 
 
 @played
-async def test_an_edit_that_races_with_the_save_is_not_overwritten(tmp_path: Path) -> None:
+async def test_a_concurrent_edit_between_the_conflict_check_and_the_save_is_not_overwritten(
+    tmp_path: Path,
+) -> None:
     async with groups(tmp_path) as (lab, _):
         start = b"<agent_config>\n<!-- a -->\n<!-- b -->\n<!-- c -->\n</agent_config>\n"
-        folder, real, seen = lab.node.groups.folders["blue"], lab.node.cluster.change_file, []
+        folder, real, seen = lab.node.groups.folders["blue"], lab.node.cluster.change_shared_file, []
         folder["agent.conf"] = start
         page = await lab.get("/groups/blue")
 
@@ -153,13 +159,15 @@ async def test_an_edit_that_races_with_the_save_is_not_overwritten(tmp_path: Pat
             """Somebody else's text comes between the console's look and this."""
             folder["agent.conf"] = start.replace(b"<!-- c", b"<!-- theirs")
             seen.append(tuple(wanted))
-            if not is_met(wanted, content_digest(folder["agent.conf"])):
-                raise Refused("changed", CHANGED)
+            if not is_precondition_met(wanted, content_sha256_hex(folder["agent.conf"])):
+                raise Refused("changed", PRECONDITION_FAILED)
             await real(path, content, who, wanted)
 
-        lab.node.cluster.change_file = late  # type: ignore[method-assign]
+        lab.node.cluster.change_shared_file = late  # type: ignore[method-assign]
         response = await send(lab, "/groups/blue", page, start.decode().replace("<!-- a", "<!-- mine"))
-        assert response.status == 409 and seen == [(content_digest(start),)] and not lab.node.cluster.files
+        assert (
+            response.status == 409 and seen == [(content_sha256_hex(start),)] and not lab.node.cluster.files
+        )
         both = text_of(page_of(response))
         assert "<!-- mine -->" in both and "<!-- theirs -->" in both
         assert (await send(lab, "/groups/blue", page_of(response), both)).status == 303
@@ -178,7 +186,7 @@ async def test_text_files_are_shown_and_binary_files_are_downloaded(tmp_path: Pa
 
 
 @played
-async def test_a_file_that_an_editor_would_destroy_is_not_edited(tmp_path: Path) -> None:
+async def test_non_utf8_agent_conf_is_not_opened_in_the_editor(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         lab.node.groups.folders["blue"]["agent.conf"] = b"<agent_config>\xd6\xd0</agent_config>"
         page = await lab.get("/groups/blue")
@@ -186,7 +194,9 @@ async def test_a_file_that_an_editor_would_destroy_is_not_edited(tmp_path: Path)
 
 
 @played
-async def test_the_count_of_synced_agents_is_a_separate_page_fragment(tmp_path: Path) -> None:
+async def test_the_synced_agent_count_of_a_group_is_served_as_a_self_refreshing_html_fragment(
+    tmp_path: Path,
+) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/red?only=step")
         assert "<html" not in page and len(api.calls) == 1
@@ -195,7 +205,7 @@ async def test_the_count_of_synced_agents_is_a_separate_page_fragment(tmp_path: 
 
 
 @played
-async def test_a_request_in_the_background_leaves_the_message_for_the_next_page(tmp_path: Path) -> None:
+async def test_background_htmx_request_does_not_consume_the_flash_message(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         await send(lab, "/groups/blue", await lab.get("/groups/blue"), "<agent_config></agent_config>")
         await lab.ask("GET", "/groups", headers={"hx-request": "true"})

@@ -48,14 +48,14 @@ async def text(lab: Lab, path: str) -> str:
     )
 
 
-def test_each_column_is_a_field_of_the_api() -> None:
+def test_every_inventory_table_column_maps_to_an_api_field() -> None:
     for name, kind in KINDS.items():
         assert kind.columns.keys() <= kinds.KINDS[name].fields.keys(), name
         assert kind.key == kinds.KINDS[name].identity[0] and kind.variant in ("", *kind.columns)
 
 
 @played
-async def test_the_fleet_shows_rare_values_first_and_finds_versions(tmp_path: Path) -> None:
+async def test_fleet_inventory_lists_rare_items_first_and_filters_by_package_version(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         assert re.search("nc 1 of 3 hosts.*nginx 3 of 3 hosts", await text(lab, "/hosts?kind=processes"))
         assert "4444" not in await text(lab, "/hosts?kind=ports"), "nobody listens there any more"
@@ -68,7 +68,7 @@ async def test_the_fleet_shows_rare_values_first_and_finds_versions(tmp_path: Pa
 
 
 @played
-async def test_a_host_shows_its_changes_differences_and_remedies(tmp_path: Path) -> None:
+async def test_host_pages_show_inventory_changes_comparisons_and_remediation_advice(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         for tab in ("", "/timeline", "/compare?from=2025-03-02"):
             assert "changed openssl Version 3.0.9-1 Version 3.0.17-1" in await text(
@@ -85,7 +85,7 @@ async def test_a_host_shows_its_changes_differences_and_remedies(tmp_path: Path)
 
 
 @played
-async def test_one_click_leads_from_an_alert_to_the_host_as_it_was(tmp_path: Path) -> None:
+async def test_alert_links_to_the_host_inventory_at_the_time_of_the_alert(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         alert = {**ALERT, "agent": {"id": "001"}, "timestamp": "2025-03-05T15:59:59.990+0800"}
         api_of(lab).answers |= {"GET /x/v1/alerts": listed(alert), "GET /x/v1/alerts/histogram": COUNTED}
@@ -95,7 +95,7 @@ async def test_one_click_leads_from_an_alert_to_the_host_as_it_was(tmp_path: Pat
 
 
 @played
-async def test_wrong_input_is_explained_on_the_page(tmp_path: Path) -> None:
+async def test_host_pages_show_a_message_for_an_unknown_agent_or_invalid_input(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         assert "there is no agent nobody" in await text(lab, "/hosts/001/compare?other=nobody")
         assert "is no agent" in await lab.get("/hosts/999/files", 404)
@@ -106,7 +106,7 @@ async def test_wrong_input_is_explained_on_the_page(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_comparison_names_missing_data_and_claims_no_equality(tmp_path: Path) -> None:
+async def test_host_comparison_reports_missing_data_instead_of_no_differences(tmp_path: Path) -> None:
     async with fleet(tmp_path) as lab:
         page = await text(lab, "/hosts/001/compare?kind=groups")
         assert "There is no data of host-1 for: User groups." in page and "There is no difference" not in page

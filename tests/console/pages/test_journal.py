@@ -6,5 +6,5 @@ from garrison.cluster.audit import changes
 from garrison.console.pages.cluster import journal
 
 
-def test_the_page_names_the_number_of_changes_that_the_cluster_keeps() -> None:
-    assert journal.MAX_KEPT == changes.MAX_KEPT
+def test_the_audit_log_size_limit_stated_by_the_console_equals_the_limit_of_the_cluster() -> None:
+    assert journal.MAX_RETAINED_ENTRIES == changes.MAX_JOURNAL_ENTRIES

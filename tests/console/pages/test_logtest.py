@@ -63,13 +63,13 @@ def on_page(folder: Path, work: Callable[[Lab, PlayedApi], Awaitable[None]]) -> 
 
 
 async def tried(lab: Lab, **form: str) -> str:
-    proof = next(iter(lab.console.sessions._all.values())).proof
+    proof = next(iter(lab.console.sessions._sessions_by_id.values())).proof
     response = await lab.ask("POST", "/logtest", {"proof": proof, **form})
     assert response.status == 200 and isinstance(response.body.content, bytes)
     return response.body.content.decode()
 
 
-def test_all_lines_share_a_session_that_the_next_run_reuses(tmp_path: Path) -> None:
+def test_logtest_session_token_is_reused_across_log_lines_and_submissions(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         bodies: list[dict[str, Any]] = []
 
@@ -94,7 +94,7 @@ def test_all_lines_share_a_session_that_the_next_run_reuses(tmp_path: Path) -> N
     on_page(tmp_path, work)
 
 
-def test_phases_and_reasons_are_shown(tmp_path: Path) -> None:
+def test_logtest_page_shows_each_analysis_phase_and_why_rules_did_not_match(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/logtest"] = ANSWER
         page = await tried(lab, logs=LOG)
@@ -114,7 +114,7 @@ def test_phases_and_reasons_are_shown(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_an_error_is_shown_with_its_log_and_ends_the_run(tmp_path: Path) -> None:
+def test_api_error_is_shown_with_its_log_line_and_the_remaining_lines_are_skipped(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/logtest"] = answer_of({"detail": "rules: line 3: no level"}, 400)
         page = await tried(lab, logs=f"{LOG}\n{LOG}")
@@ -134,7 +134,7 @@ def test_only_the_first_100_lines_are_tested(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_counting_rules_are_listed_separately_with_the_nearest_first() -> None:
+def test_frequency_rules_are_listed_separately_with_the_closest_to_firing_first() -> None:
     trial = parse_logtest_result(LOG, ANSWER)
     assert [each["id"] for each in trial.counting] == [5714, 5712]
     assert [each["id"] for each in trial.refused] == [5709]
@@ -143,7 +143,9 @@ def test_counting_rules_are_listed_separately_with_the_nearest_first() -> None:
 @pytest.mark.parametrize(
     "output", [{}, {"decoder": {}}, {"rule": {"id": "7", "level": 0}, "predecoder": None}]
 )
-def test_a_response_without_rule_or_decoder_gives_an_empty_result(output: dict[str, Any]) -> None:
+def test_a_logtest_response_without_rule_or_decoder_parses_to_no_decoder_and_no_alert(
+    output: dict[str, Any],
+) -> None:
     trial = parse_logtest_result("x", {"output": output})
     assert (trial.decoder, trial.refused, trial.is_alert) == ("", [], False)
 
@@ -160,7 +162,7 @@ def test_a_response_without_rule_or_decoder_gives_an_empty_result(output: dict[s
         ("value", True, "c", "<if_fts> excludes a&b; the event has c."),
     ],
 )
-def test_reasons_are_shown_in_the_language_of_the_user(
+def test_rule_mismatch_reasons_are_shown_in_the_language_of_the_user(
     tmp_path: Path, code: str, negated: bool, has: str | None, text: str
 ) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:

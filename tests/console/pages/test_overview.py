@@ -38,7 +38,7 @@ async def test_the_agent_state_chart_begins_at_the_first_known_value(tmp_path: P
 
 
 @played
-async def test_a_node_shows_how_long_alerts_take(tmp_path: Path) -> None:
+async def test_node_page_shows_a_chart_of_event_to_alert_latency(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = fill(lab, "word")
         api.answers["GET /x/v1/history"] = history([None, 12.5])

@@ -14,9 +14,14 @@ import pytest
 
 from garrison.config.model import FolderConfig, RulesetConfig
 from garrison.console.ports import ApiCall
-from garrison.console.texts.rule_items import children_of, conditions_of, find_effective_rule, parents_of
-from garrison.console.texts.rule_texts import find_rule_source, make_overwriting_copy, with_copy
-from garrison.console.visit import content_digest
+from garrison.console.texts.rule_items import (
+    find_effective_rule,
+    list_child_rules,
+    list_parent_ids,
+    list_rule_conditions,
+)
+from garrison.console.texts.rule_texts import append_rule_text, build_overwrite_rule_xml, find_rule_source
+from garrison.console.visit import content_sha256_hex
 from tests.sigma.lab import converted, rule, set_file, uuid_of
 from tests.support.api.played import PlayedApi, answer_of, played
 from tests.support.console.pages import Lab, console
@@ -129,13 +134,17 @@ def test_a_rule_page_links_its_parents_and_children(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_copy_of_a_shipped_rule_is_saved_into_the_local_file(tmp_path: Path) -> None:
+def test_copying_a_bundled_rule_appends_it_to_local_rules_xml_with_overwrite_yes(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get(f"{EDITOR}?folder=etc/rules&copy=5710&of=0095-sshd_rules.xml&in=ruleset/rules")
         text = text_in(page)
         assert text.startswith(LOCAL) and '<rule id="5710" level="5" overwrite="yes">' in text
         assert "<user>root|admin</user>" in text and "$(user)" in text  # variables stay behind, fields do not
-        form = {"text": text.replace("\n", "\r\n"), "base": LOCAL, "started": content_digest(LOCAL.encode())}
+        form = {
+            "text": text.replace("\n", "\r\n"),
+            "base": LOCAL,
+            "started": content_sha256_hex(LOCAL.encode()),
+        }
         assert await lab.post(f"{EDITOR}?folder=etc/rules", **form) == f"{EDITOR}?folder=etc%2Frules"
         assert lab.node.cluster.files == {"etc/rules/local_rules.xml": text.encode()}
         assert "local_rules.xml was saved." in await lab.get(EDITOR)
@@ -143,15 +152,15 @@ def test_a_copy_of_a_shipped_rule_is_saved_into_the_local_file(tmp_path: Path) -
     on_ruleset(tmp_path, work)
 
 
-def test_a_concurrent_edit_is_not_overwritten(tmp_path: Path) -> None:
+def test_saving_a_rule_file_that_another_user_changed_shows_a_merge_conflict_instead(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         base = LOCAL.replace("ours", "older")
         form = {
             "text": base.replace("level=", "frequency='3' level="),
             "base": base,
-            "started": content_digest(b"x"),
+            "started": content_sha256_hex(b"x"),
         }
-        form["proof"] = next(iter(lab.console.sessions._all.values())).proof
+        form["proof"] = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         response = await lab.ask("POST", f"{EDITOR}?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
         page = response.body.content.decode()
@@ -162,11 +171,11 @@ def test_a_concurrent_edit_is_not_overwritten(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_refused_text_comes_back_with_the_reason(tmp_path: Path) -> None:
+def test_rejected_rule_file_save_shows_the_error_and_preserves_the_editor_text(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["PUT /rules/files/local_rules.xml"] = answer_of({"detail": "rule 7 has no level"}, 400)
-        form = {"text": "<group>mine</group>", "base": LOCAL, "started": content_digest(LOCAL.encode())}
-        form["proof"] = next(iter(lab.console.sessions._all.values())).proof
+        form = {"text": "<group>mine</group>", "base": LOCAL, "started": content_sha256_hex(LOCAL.encode())}
+        form["proof"] = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         response = await lab.ask("POST", f"{EDITOR}?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
         page = response.body.content.decode()
@@ -175,7 +184,7 @@ def test_a_refused_text_comes_back_with_the_reason(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_checking_shows_diagnostics_and_the_diff(tmp_path: Path) -> None:
+def test_validating_a_rule_file_shows_its_errors_and_the_diff(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         asked: list[ApiCall] = []
 
@@ -187,8 +196,8 @@ def test_checking_shows_diagnostics_and_the_diff(tmp_path: Path) -> None:
             }
 
         api.answers["POST /x/v1/validate"] = validate
-        form = {"text": "a\r\nb\r\n", "base": "a\n", "started": content_digest(b"a\n")}
-        form["proof"] = next(iter(lab.console.sessions._all.values())).proof
+        form = {"text": "a\r\nb\r\n", "base": "a\n", "started": content_sha256_hex(b"a\n")}
+        form["proof"] = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         response = await lab.ask("POST", "/rules/files/decoders/new.xml/check?folder=etc/decoders", form)
         assert isinstance(response.body.content, bytes)
         page = response.body.content.decode()
@@ -202,7 +211,9 @@ def test_checking_shows_diagnostics_and_the_diff(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_sigma_rule_has_a_page_and_shows_in_the_log_test(tmp_path: Path) -> None:
+def test_a_sigma_rule_appears_in_the_rule_list_its_own_detail_page_and_logtest_results(
+    tmp_path: Path,
+) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         rules = set_file(converted(rule("[<i>knock]", "product: linux", "<b>odd")))
         (tmp_path / "etc/rules/local.sigma.jsonl").write_bytes(b"damaged\n" + rules.text)
@@ -219,14 +230,18 @@ def test_a_sigma_rule_has_a_page_and_shows_in_the_log_test(tmp_path: Path) -> No
         match = {"id": "300000", "level": 12, "description": "odd"}
         tried = {"output": {}, "sigma": {"alert": True, "output": {"rule": {"sigma": [match]}}}}
         api.answers["POST /x/v1/logtest/draft"] = {"faults": [], "trials": [tried]}
-        form = {"text": "a", "logs": "knock", "proof": next(iter(lab.console.sessions._all.values())).proof}
+        form = {
+            "text": "a",
+            "logs": "knock",
+            "proof": next(iter(lab.console.sessions._sessions_by_id.values())).proof,
+        }
         page = str((await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)).body.content)
         assert "/rules/300000" in links(page) and "raises an alert" in page and "No rule matches" not in page
 
     on_ruleset(tmp_path, work)
 
 
-def test_a_draft_is_tried_on_logs_without_being_saved(tmp_path: Path) -> None:
+def test_draft_rule_file_is_tested_against_sample_logs_without_being_saved(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         asked: list[dict[str, Any]] = []
         judged = {"output": {"rule": {"id": "7", "level": 3, "description": "new one"}}, "alert": True}
@@ -236,8 +251,8 @@ def test_a_draft_is_tried_on_logs_without_being_saved(tmp_path: Path) -> None:
             return {"faults": [], "trials": [judged] * len(asked[-1]["logs"])}
 
         api.answers["POST /x/v1/logtest/draft"] = trial
-        form = {"text": "a\r\n", "base": "", "started": content_digest(b""), "logs": "one\r\n\r\ntwo\r\n"}
-        form["proof"] = next(iter(lab.console.sessions._all.values())).proof
+        form = {"text": "a\r\n", "base": "", "started": content_sha256_hex(b""), "logs": "one\r\n\r\ntwo\r\n"}
+        form["proof"] = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         response = await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)
         assert isinstance(response.body.content, bytes)
         page = response.body.content.decode()
@@ -257,11 +272,11 @@ def test_a_draft_is_tried_on_logs_without_being_saved(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_text_stays_in_the_editor_when_the_check_fails_to_run(tmp_path: Path) -> None:
+def test_editor_text_is_preserved_when_the_validation_request_fails(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/validate"] = answer_of({"detail": "the call took too long"}, 500)
-        form = {"text": "a", "base": "", "started": content_digest(b"")}
-        form["proof"] = next(iter(lab.console.sessions._all.values())).proof
+        form = {"text": "a", "base": "", "started": content_sha256_hex(b"")}
+        form["proof"] = next(iter(lab.console.sessions._sessions_by_id.values())).proof
         response = await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
         page = response.body.content.decode()
@@ -270,7 +285,7 @@ def test_a_text_stays_in_the_editor_when_the_check_fails_to_run(tmp_path: Path) 
     on_ruleset(tmp_path, work)
 
 
-def test_shipped_files_are_shown_and_not_edited(tmp_path: Path) -> None:
+def test_a_bundled_rule_file_is_displayed_read_only_without_an_editor(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/rules/files/rules/0095-sshd_rules.xml?folder=ruleset/rules")
         assert "cannot be changed" in page and "<textarea" not in page
@@ -282,7 +297,7 @@ def test_shipped_files_are_shown_and_not_edited(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_files_decoders_and_lists_are_listed(tmp_path: Path) -> None:
+def test_ruleset_pages_list_rule_files_decoders_and_cdb_lists(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/rules/files")
         assert page.index("local_rules.xml") < page.index("0095-sshd_rules.xml") < page.index("0310-ssh.xml")
@@ -297,7 +312,7 @@ def test_files_decoders_and_lists_are_listed(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_files_are_deleted_and_nodes_reload(tmp_path: Path) -> None:
+def test_deleting_a_list_file_and_reloading_the_ruleset_show_result_messages(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         assert await lab.post("/rules/files/lists/scanners/delete?folder=etc/lists") == "/rules/lists"
         assert lab.node.cluster.files == {"etc/lists/scanners": None}
@@ -313,7 +328,7 @@ def test_files_are_deleted_and_nodes_reload(tmp_path: Path) -> None:
 # -- texts ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_rule_is_found_in_its_text() -> None:
+def test_find_rule_source_returns_the_xml_and_line_number_for_a_rule_id() -> None:
     found = find_rule_source(SHIPPED, 5710)
     assert found is not None and (found.line, found.groups) == (6, "syslog,sshd,")
     assert found.text.startswith('<rule id="5710" level="5">') and found.text.endswith("</rule>")
@@ -337,26 +352,29 @@ def test_a_rule_is_found_in_its_text() -> None:
         ),
     ],
 )
-def test_a_copy_overwrites_its_original_rule(rule: str, copy: str) -> None:
+def test_copied_rule_gets_the_overwrite_attribute(rule: str, copy: str) -> None:
     found = find_rule_source(f'<var name="X">1</var><group name="g,">{rule}</group>', 7)
     assert found is not None
-    assert make_overwriting_copy(found) == f'<group name="g,">\n  {copy}\n</group>\n'
+    assert build_overwrite_rule_xml(found) == f'<group name="g,">\n  {copy}\n</group>\n'
 
 
-def test_a_copy_is_appended_to_the_file() -> None:
-    assert with_copy("", "copy\n") == ("copy\n", 1)
-    assert with_copy("a\nb\n\n\n", "copy\n") == ("a\nb\n\ncopy\n", 4)
+def test_copied_rule_is_appended_to_the_end_of_the_file() -> None:
+    assert append_rule_text("", "copy\n") == ("copy\n", 1)
+    assert append_rule_text("a\nb\n\n\n", "copy\n") == ("a\nb\n\ncopy\n", 4)
 
 
-def test_parents_children_and_conditions_are_derived_from_a_rule() -> None:
+def test_parent_ids_child_rules_and_match_conditions_are_extracted_from_an_api_rule_item() -> None:
     def rule(**details: Any) -> dict[str, Any]:
         return {"id": 7, "status": "enabled", "details": details}
 
     both = rule(
         if_sid="5, 6", if_matched_sid="8", match=[{"pattern": "a"}, {"pattern": "b", "negate": "yes"}]
     )
-    assert parents_of(both) == [5, 6, 8] and children_of([both, rule()], 6) == [both]
-    assert [(each.text, each.more) for each in conditions_of(both)][-2:] == [("a", ""), ("b", 'negate="yes"')]
+    assert list_parent_ids(both) == [5, 6, 8] and list_child_rules([both, rule()], 6) == [both]
+    assert [(each.text, each.more) for each in list_rule_conditions(both)][-2:] == [
+        ("a", ""),
+        ("b", 'negate="yes"'),
+    ]
     other = rule(overwrite="yes")
     assert (
         find_effective_rule([both, other]) is other

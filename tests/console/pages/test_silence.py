@@ -21,7 +21,7 @@ EARLIER = '<group name="a,"><rule id="119000" level="1"><if_sid>5710</if_sid><de
 
 @pytest.mark.parametrize(("agent", "scope"), [("001", {"host": "web"}), ("000", {"location": "192.0.2.1"})])
 @played
-async def test_the_rehearsed_file_is_saved_only_on_request(
+async def test_a_silence_rule_is_saved_only_if_its_scope_is_unchanged_since_the_preview(
     tmp_path: Path, agent: str, scope: dict[str, str]
 ) -> None:
     async with console(tmp_path) as lab:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.pages.troubleshooting import find_likely_cause
+from garrison.console.pages.troubleshooting import diagnose_connection_problem
 
 WRONG_KEY = (
     "(1404): Authentication error. Wrong key or corrupt payload. Message received from agent '001' at 'any'."
@@ -23,8 +23,8 @@ BEFORE, REFUSED, AFTER = (f"2026-12-0{day}T08:00:00Z" for day in (1, 2, 3))
         ("active", 0, BEFORE, False, "active"),
     ],
 )
-def test_a_refusal_counts_only_after_the_last_contact(
+def test_a_rejected_connection_is_the_offline_cause_only_if_newer_than_the_last_keepalive(
     status: str, code: int, keepalive: str | None, is_lost: bool, cause: str
 ) -> None:
     agent = {"status": status, "status_code": code, "lastKeepAlive": keepalive}
-    assert find_likely_cause(agent, [(REFUSED, "m1", WRONG_KEY)], is_lost=is_lost) == cause
+    assert diagnose_connection_problem(agent, [(REFUSED, "m1", WRONG_KEY)], is_lost=is_lost) == cause

@@ -14,8 +14,8 @@ import pytest
 from msgspec.structs import asdict
 
 from garrison.console.texts.update_command import build_update_command
-from garrison.core.rpc import TABLE, convert, to_json_values
-from garrison.vulnerabilities.decisions import FindingDecision, stamp_decision
+from garrison.core.rpc import RPC_METHODS, to_json_values, validate_and_convert
+from garrison.vulnerabilities.decisions import FindingDecision, with_author_time_and_id
 from garrison.vulnerabilities.rpc import ChangeDecisions, FindingFilter, FindingQuery
 from tests.api.lab import answer_plainly, furnish
 from tests.support.console.pages import Lab, console
@@ -31,11 +31,13 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
     kept: list[FindingDecision] = []
 
     def answer(kind: type, given: dict[str, Any]) -> object:
-        return to_json_values(engine.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
+        return to_json_values(
+            engine.ask(kind, **asdict(validate_and_convert(given["wanted"], FindingFilter)))
+        )
 
     def decide(given: dict[str, Any]) -> object:
-        change = convert(given, ChangeDecisions)
-        added = [stamp_decision(each, "wazuh", day(1)) for each in change.add]
+        change = validate_and_convert(given, ChangeDecisions)
+        added = [with_author_time_and_id(each, "wazuh", day(1)) for each in change.add]
         kept[:] = [each for each in kept if each.id != change.remove] + added
         engine.decide(*kept)
         return {"added": to_json_values(added)}
@@ -49,7 +51,9 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
             furnish(lab.node)
             answer_plainly(lab.node)
             answers = lab.node.cluster.answers
-            answers |= {TABLE[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()}
+            answers |= {
+                RPC_METHODS[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()
+            }
             answers |= {"decide": decide, "decisions": lambda _: to_json_values(kept)}
             yield lab
 
@@ -59,7 +63,9 @@ async def rows(lab: Lab, path: str = "") -> list[str]:
 
 
 @played
-async def test_lists_are_ordered_and_filtered_and_every_link_leads_to_a_page(tmp_path: Path) -> None:
+async def test_vulnerability_lists_apply_sort_and_filter_parameters_and_have_no_broken_links(
+    tmp_path: Path,
+) -> None:
     async with fleet(tmp_path) as lab:
         assert await rows(lab) == [A, C, B]
         assert await rows(lab, "?sort=hosts") == [A, B, C]
@@ -81,7 +87,9 @@ async def test_lists_are_ordered_and_filtered_and_every_link_leads_to_a_page(tmp
 
 
 @played
-async def test_a_decision_closes_findings_of_its_hosts_until_it_is_withdrawn(tmp_path: Path) -> None:
+async def test_triage_decision_hides_findings_on_the_selected_hosts_until_it_is_withdrawn(
+    tmp_path: Path,
+) -> None:
     async with fleet(tmp_path) as lab:
         decide = partial(lab.post, f"{ROOT}/decisions", reason="firewalled", until="2099-01-01")
         assert await decide(cve=A, kind="accepted", scope="fleet", next=ROOT) == ROOT
@@ -99,7 +107,7 @@ async def test_a_decision_closes_findings_of_its_hosts_until_it_is_withdrawn(tmp
 
 
 @played
-async def test_a_cluster_without_a_feed_does_not_look_safe(tmp_path: Path) -> None:
+async def test_vulnerability_pages_prompt_for_a_feed_import_if_no_feed_is_loaded(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node)
         answer_plainly(lab.node)
@@ -107,7 +115,7 @@ async def test_a_cluster_without_a_feed_does_not_look_safe(tmp_path: Path) -> No
             assert "garrison feeds import" in await lab.get(ROOT + path)
 
 
-def test_an_agent_cannot_put_shell_text_or_options_into_a_command() -> None:
+def test_update_command_omits_package_names_that_could_inject_shell_code_or_options() -> None:
     assert (
         build_update_command("rocky:9", ["a;id", "$(id)", "-y", "ssh-", "a\n", "libstdc++"])
         == "sudo dnf upgrade libstdc++"

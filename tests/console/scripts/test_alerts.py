@@ -94,7 +94,7 @@ def page(chromium: Browser, place: tuple[ServedConsole, Tap], tap: Tap) -> Itera
         yield found
 
 
-def test_alerts_come_on_top_and_equal_ones_are_folded(page: Page, tap: Tap) -> None:
+def test_live_alerts_are_prepended_and_duplicates_are_collapsed_into_one_row(page: Page, tap: Tap) -> None:
     for rule in (1, 2, 2, 2, 3):
         tap.alert(rule)
     expect(page.locator(ROWS)).to_have_count(4)
@@ -144,7 +144,7 @@ def test_logs_are_decoded_with_the_selected_encoding(page: Page, tap: Tap) -> No
     expect(page.locator("#log-1")).to_be_visible()  # where such a link leads: its alert is open
 
 
-def test_new_alerts_do_not_move_the_list_while_the_user_reads(page: Page, tap: Tap) -> None:
+def test_the_live_alert_list_pauses_while_the_mouse_hovers_over_a_row(page: Page, tap: Tap) -> None:
     page.locator(ROWS).first.hover()
     tap.alert(1)
     expect(page.locator("#live-state")).to_contain_text("paused · 1 waiting")
@@ -161,7 +161,7 @@ def test_new_alerts_do_not_move_the_list_while_the_user_reads(page: Page, tap: T
     expect(page.locator("#live-state")).to_contain_text("paused · 1 waiting")
 
 
-def test_gaps_are_shown_with_a_link_to_the_missing_alerts(page: Page, tap: Tap) -> None:
+def test_alerts_missed_by_the_live_stream_are_shown_as_a_row_with_a_search_link(page: Page, tap: Tap) -> None:
     tap.send("gap", {"missed": 230})
     gap = page.locator(f"{ROWS}.gap")
     expect(gap).to_contain_text("230 alerts are not shown")
@@ -173,7 +173,7 @@ def test_gaps_are_shown_with_a_link_to_the_missing_alerts(page: Page, tap: Tap) 
     assert tap.streams == before + 1
 
 
-def test_the_list_stays_bounded_in_a_flood(page: Page, tap: Tap) -> None:
+def test_live_alert_list_is_capped_at_500_rows(page: Page, tap: Tap) -> None:
     page.keyboard.press("p")
     for rule in range(1, 702):
         tap.alert(rule)
@@ -183,7 +183,7 @@ def test_the_list_stays_bounded_in_a_flood(page: Page, tap: Tap) -> None:
     expect(page.locator(ROWS)).to_have_count(500)
 
 
-def test_nothing_is_watched_while_the_page_is_hidden(page: Page, tap: Tap) -> None:
+def test_live_alert_stream_is_closed_while_the_browser_tab_is_hidden(page: Page, tap: Tap) -> None:
     def show(word: str) -> None:
         page.evaluate(
             """word => {

@@ -76,7 +76,7 @@ def test_diagnostics_and_diff_update_while_the_user_types(chromium: Browser, pla
         assert not barriers(page)
 
 
-def test_logs_are_tried_when_asked_for_and_not_while_somebody_types(
+def test_editor_runs_the_log_test_only_on_request_and_not_while_typing(
     chromium: Browser, place: ServedConsole
 ) -> None:
     rule = {"rule": {"id": "7", "level": 3, "description": "new one"}}
@@ -93,7 +93,9 @@ def test_logs_are_tried_when_asked_for_and_not_while_somebody_types(
         assert len(place.api.asked("POST /x/v1/logtest/draft")) == 1
 
 
-def test_nothing_is_checked_while_an_input_method_composes(chromium: Browser, place: ServedConsole) -> None:
+def test_editor_sends_no_validation_request_during_ime_composition(
+    chromium: Browser, place: ServedConsole
+) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         before = checks(place)
@@ -115,7 +117,9 @@ def test_nothing_is_checked_while_an_input_method_composes(chromium: Browser, pl
         assert checks(place) == before + 1
 
 
-def test_an_unsaved_draft_is_restored(chromium: Browser, place: ServedConsole) -> None:
+def test_unsaved_editor_text_is_restored_after_leaving_and_reopening_the_page(
+    chromium: Browser, place: ServedConsole
+) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         page.locator("#text").fill("<agent_config>mine</agent_config>")
@@ -129,7 +133,9 @@ def test_an_unsaved_draft_is_restored(chromium: Browser, place: ServedConsole) -
         expect(page.locator("[data-restored]")).to_be_hidden()
 
 
-def test_a_draft_survives_a_logout(chromium: Browser, place: ServedConsole) -> None:
+def test_editor_text_is_kept_if_the_session_has_expired_when_the_form_is_submitted(
+    chromium: Browser, place: ServedConsole
+) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         page.context.clear_cookies()
@@ -139,7 +145,7 @@ def test_a_draft_survives_a_logout(chromium: Browser, place: ServedConsole) -> N
         expect(page.locator("#text")).to_have_value("bad")
 
 
-def test_a_refused_form_leads_back_to_its_page_with_the_reason(
+def test_rejected_form_returns_to_the_same_page_with_an_error_message(
     chromium: Browser, place: ServedConsole
 ) -> None:
     place.lab.node.cluster.answers["add_group"] = Refused("there is one already", 1711)

@@ -27,7 +27,7 @@ def look_away(page: Page, is_hidden: bool) -> None:
     )
 
 
-def test_a_hidden_page_sends_no_requests(tmp_path: Path) -> None:
+def test_a_page_in_a_hidden_browser_tab_sends_no_refresh_requests(tmp_path: Path) -> None:
     with (
         browser() as chromium,
         served_console(tmp_path, prepare) as place,

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.texts.differences import MAX_COMPARED, MAX_SHOWN, diff_texts, merge_texts
+from garrison.console.texts.differences import MAX_COMPARED_LINES, MAX_SHOWN_LINES, diff_texts, merge_texts
 
 TEXTS = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12).map("\n".join)
 
@@ -32,7 +32,7 @@ def test_changed_lines_are_shown_with_context(before: str, after: str, expected:
     assert shown(before, after) == expected
 
 
-def test_lines_carry_the_number_they_have_in_their_text() -> None:
+def test_diff_lines_have_the_line_numbers_of_their_source_text() -> None:
     found = diff_texts("a\nb\nc\n", "new\na\nc\n")
     assert [(line.kind, line.number) for line in found.lines] == [
         ("added", 1),
@@ -42,16 +42,18 @@ def test_lines_carry_the_number_they_have_in_their_text() -> None:
     ]
 
 
-def test_a_text_too_long_to_compare_counts_as_replaced() -> None:
-    before = "".join(f"old {number}\nboth\n" for number in range(MAX_COMPARED))
+def test_diff_of_oversized_texts_shows_the_changed_range_as_fully_replaced() -> None:
+    before = "".join(f"old {number}\nboth\n" for number in range(MAX_COMPARED_LINES))
     found = diff_texts(before, before.replace("old", "new"))
-    assert found.added == found.removed == 2 * MAX_COMPARED - 1
-    assert len(found.lines) == MAX_SHOWN
+    assert found.added == found.removed == 2 * MAX_COMPARED_LINES - 1
+    assert len(found.lines) == MAX_SHOWN_LINES
     assert found.left_out > 0
 
 
 @given(TEXTS, TEXTS)
-def test_the_counts_and_line_numbers_of_a_diff_match_its_texts(before: str, after: str) -> None:
+def test_a_diff_has_correct_added_and_removed_counts_and_line_numbers_for_arbitrary_texts(
+    before: str, after: str
+) -> None:
     found = diff_texts(before, after)
     kinds = [line.kind for line in found.lines]
     assert (kinds.count("added"), kinds.count("removed")) == (found.added, found.removed)

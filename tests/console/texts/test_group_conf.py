@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.texts.group_conf import OptionConflict, find_conflicts
+from garrison.console.texts.group_conf import OptionConflict, find_conflicting_group_options
 
 
 def conf(inner: str, conditions: str = "") -> str:
@@ -21,7 +21,9 @@ def test_an_option_with_different_values_in_two_groups_conflicts() -> None:
         "web": conf(SIZE.format(9000)),
         "db": conf(SIZE.format(9000)),
     }
-    assert find_conflicts(texts) == [OptionConflict("client_buffer/queue_size", ("default", "web", "db"))]
+    assert find_conflicting_group_options(texts) == [
+        OptionConflict("client_buffer/queue_size", ("default", "web", "db"))
+    ]
 
 
 @pytest.mark.parametrize(
@@ -36,5 +38,7 @@ def test_an_option_with_different_values_in_two_groups_conflicts() -> None:
         ('<!DOCTYPE x [<!ENTITY a "b">]>' + conf(SIZE.format("&a;")), conf(SIZE.format(2))),
     ],
 )
-def test_additive_options_and_invalid_xml_give_no_conflict(first: str, second: str) -> None:
-    assert find_conflicts({"default": first, "web": second}) == []
+def test_repeatable_options_and_invalid_xml_are_not_reported_as_conflicts_between_groups(
+    first: str, second: str
+) -> None:
+    assert find_conflicting_group_options({"default": first, "web": second}) == []

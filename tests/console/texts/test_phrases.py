@@ -17,7 +17,7 @@ from garrison import agent, ruleset
 from garrison.access.rights_table import ACTIONS
 from garrison.cluster.audit.changes import Kind
 from garrison.cluster.status import health
-from garrison.console.alerts.rows import with_translations
+from garrison.console.alerts.rows import add_rule_translations
 from garrison.console.languages import CHINESE
 from garrison.console.texts.phrases import PLACEHOLDER, Phrasebook
 from garrison.console.translations import load_phrasebook, read_phrases
@@ -36,28 +36,28 @@ BOOK = Phrasebook([("rule 7", "login of $(user) failed from $(ip).", "$(ip) 上�
         ("rule 8", "login of eve failed from ::1.", None),
     ],
 )
-def test_only_a_clear_sentence_of_the_topic_is_translated(
+def test_rule_description_is_translated_only_if_it_matches_its_template_unambiguously(
     topic: str, text: str, expected: str | None
 ) -> None:
     assert BOOK.translate(topic, text) == expected
 
 
-def test_a_sentence_within_a_sentence_is_translated() -> None:
+def test_message_nested_in_another_message_is_also_translated() -> None:
     found = load_phrasebook(CHINESE).translate("problem", "it takes no agents: this node is drained")
     assert found == "不接入代理：该节点已排空"
 
 
-def test_a_live_alert_keeps_its_members_and_gets_a_translation() -> None:
+def test_streamed_alert_gets_a_translation_field_and_its_other_fields_are_unchanged() -> None:
     alert = {"rule": {"id": "7", "description": "login of \udcff failed from x."}}
     gap = b'event: gap\ndata: {"missed":3}\n\n'
-    found = with_translations(gap + b"data: %s\n\n" % json.dumps(alert).encode(), BOOK)
+    found = add_rule_translations(gap + b"data: %s\n\n" % json.dumps(alert).encode(), BOOK)
     assert json.loads(found.removeprefix(gap + b"data: ")) == {
         **alert,
         "translation": "x 上的 \udcff 登录失败。",
     }
 
 
-def test_each_phrase_is_found_and_keeps_its_values() -> None:
+def test_every_phrasebook_entry_translates_to_chinese_with_the_same_placeholders() -> None:
     for topic, english, chinese in read_phrases(CHINESE):
         assert set(PLACEHOLDER.findall(english)) == set(PLACEHOLDER.findall(chinese)), english
         assert load_phrasebook(CHINESE).translate(topic, english) == chinese
@@ -96,7 +96,7 @@ def problems() -> Iterator[tuple[str, str]]:
                 )
 
 
-def test_list_the_sentences_without_a_translation() -> None:
+def test_over_600_rule_descriptions_and_api_messages_have_a_chinese_translation() -> None:
     """Authors of rules need not write Chinese, so gaps do not fail the suite. `pytest -rx` prints entries to fill in."""
     sentences = [
         *starter_rules(),

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.texts.silence_rule import IDS, SilenceScope, find_free_id, render_silence_rule
+from garrison.console.texts.silence_rule import (
+    SILENCE_RULE_IDS,
+    SilenceScope,
+    find_free_rule_id,
+    render_silence_rule,
+)
 from tests.analysis.lab import Lab, child
 
 SEVERE = f'<group name="g,">{child(101, "<match>severe</match>")}</group>'
@@ -17,14 +22,14 @@ def lab_with(reason: str = "", **scope: str) -> Lab:
     return lab
 
 
-def test_other_hosts_and_more_severe_rules_still_raise_alerts() -> None:
+def test_silencing_a_rule_for_one_host_keeps_alerts_of_other_hosts_and_higher_level_rules() -> None:
     lab = lab_with(host="agent001")
     assert not lab.analyze("noise", agent="001").is_alert
     assert lab.analyze("noise", agent="0011").is_alert
     assert lab.id("severe", agent="001") == 101
 
 
-def test_all_conditions_must_match() -> None:
+def test_silence_rule_applies_only_if_both_address_and_user_match() -> None:
     lab = lab_with(address="10.0.0.9/24", user="a.b")
     pairs = [("10.0.0.1", "a.b"), ("10.0.1.1", "a.b"), ("10.0.0.1", "axb")]
     assert lab.ids(*(f'{{"srcip":"{ip}","dstuser":"{user}"}}' for ip, user in pairs)) == [119000, 100, 100]
@@ -38,11 +43,11 @@ def test_special_characters_in_log_values_match_literally(text: str) -> None:
 
 
 @pytest.mark.parametrize("address", ["any", "!10.0.0.1", "10.0.0.1</srcip>"])
-def test_an_invalid_address_is_refused(address: str) -> None:
+def test_creating_a_silence_rule_for_an_invalid_ip_address_raises_value_error(address: str) -> None:
     with pytest.raises(ValueError, match="does not appear"):
         lab_with(address=address)
 
 
-def test_the_id_is_free_in_the_file_and_in_the_ruleset() -> None:
-    assert find_free_id('<rule id="119000" level="1">', [119001]) == 119002
-    assert find_free_id("", IDS) is None
+def test_new_silence_rule_gets_an_id_unused_in_both_the_file_and_the_ruleset() -> None:
+    assert find_free_rule_id('<rule id="119000" level="1">', [119001]) == 119002
+    assert find_free_rule_id("", SILENCE_RULE_IDS) is None

@@ -68,11 +68,11 @@ def gateway_of(hub: Hub) -> Gateway:
 
 
 async def asked(gateway: Gateway, what: str, **question: object) -> dict[str, object]:
-    return messages.decode_answer(await gateway.answer("w1", what, encode(question)), Document)
+    return messages.decode_response(await gateway.handle_request("w1", what, encode(question)), Document)
 
 
 @played
-async def test_a_worker_calls_what_is_in_the_table_and_nothing_else() -> None:
+async def test_worker_can_call_only_allowlisted_commands() -> None:
     hub, heard = Hub(FakeClock()), set()
     link, gateway = hub.link("m1"), gateway_of(hub)
     commands = known_names("cluster")  # where nodes declare what they answer
@@ -82,7 +82,7 @@ async def test_a_worker_calls_what_is_in_the_table_and_nothing_else() -> None:
             heard.add(name)
             return b"{}"
 
-        link.serve(name, answer)
+        link.register_handler(name, answer)
     for name in commands:
         question = {"node": "m1", "command": name, "data": b"{}", "within_s": 5.0}
         if name in CALLS:
@@ -90,15 +90,18 @@ async def test_a_worker_calls_what_is_in_the_table_and_nothing_else() -> None:
         else:
             with pytest.raises(Refused):
                 await asked(gateway, "call", **question)
-    assert heard == set(CALLS) == rights.CALLABLE
+    assert heard == set(CALLS) == rights.CALLABLE_COMMANDS
 
 
 def test_a_worker_can_access_only_the_allowed_buckets() -> None:
     node_info = json.dumps({"name": "w1", "node": "w1", "id": "w1"}).encode()
     names = known_names()
-    assert {name for name in names if rights.may_read(name)} == BUCKETS
-    assert {name for name in names if rights.may_write("w1", name, "w1", node_info)} == {"nodes", "status"}
-    assert {name for name in names if rights.may_delete("w1", name, "w1")} == {"nodes"}
+    assert {name for name in names if rights.may_read_bucket(name)} == BUCKETS
+    assert {name for name in names if rights.may_write_bucket_entry("w1", name, "w1", node_info)} == {
+        "nodes",
+        "status",
+    }
+    assert {name for name in names if rights.may_delete_bucket_entry("w1", name, "w1")} == {"nodes"}
     assert {name for name in names if rights.may_publish("w1", name, node_info)} == {"status.seen"}
     assert names & rights.READABLE_FILES == {"shared"} == rights.READABLE_FILES
 
@@ -117,11 +120,13 @@ def test_a_worker_can_access_only_the_allowed_buckets() -> None:
         ("status", "001", ["w1"]),
     ],
 )
-def test_a_legal_entry_in_another_name_is_refused(bucket: str, key: str, value: object) -> None:
-    assert not rights.may_write("w1", bucket, key, json.dumps(value).encode())
+def test_worker_cannot_write_a_bucket_entry_on_behalf_of_another_node(
+    bucket: str, key: str, value: object
+) -> None:
+    assert not rights.may_write_bucket_entry("w1", bucket, key, json.dumps(value).encode())
 
 
-def test_a_worker_publishes_keepalives_and_alerts_only_in_its_own_name() -> None:
+def test_a_worker_publishes_keepalives_and_alerts_only_under_its_own_node_name() -> None:
     mine, other = json.dumps({"node": "w1"}).encode(), json.dumps({"node": "m1"}).encode()
     assert rights.may_publish("w1", "status.seen", mine)
     assert not rights.may_publish("w1", "status.seen", other)
@@ -130,7 +135,7 @@ def test_a_worker_publishes_keepalives_and_alerts_only_in_its_own_name() -> None
 
 
 @played
-async def test_a_request_of_an_unknown_kind_is_refused_and_counted() -> None:
+async def test_the_gateway_rejects_and_counts_worker_requests_with_an_unknown_command() -> None:
     hub = Hub(FakeClock())
     gateway = gateway_of(hub)
     for command in ("__class__", "answer", "_write", "run", "eval", ""):
@@ -138,5 +143,5 @@ async def test_a_request_of_an_unknown_kind_is_refused_and_counted() -> None:
             await asked(gateway, command)
     for data in (b"", b"[]", b"[" * 5000, b"\xff", b'{"bucket": {"$type": "os.system"}}'):
         with pytest.raises(Refused):
-            messages.decode_answer(await gateway.answer("w1", "get", data), Document)
-    assert gateway.refused >= 5
+            messages.decode_response(await gateway.handle_request("w1", "get", data), Document)
+    assert gateway.refused_count >= 5

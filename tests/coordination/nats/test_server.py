@@ -17,13 +17,13 @@ from garrison.coordination.identity.certificates import derive_authority
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.lease import Lease
 from garrison.coordination.link import BucketEntry, CaughtUp
-from garrison.coordination.nats.conf import check_members
+from garrison.coordination.nats.conf import validate_member_list
 from garrison.coordination.nats.server import EngineState
 from garrison.coordination.presence import Presence
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ConfigError, CoordinationError
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from tests.support.clock import FakeClock
 from tests.support.engine import ENDS_WITHIN_S, KEY, Member, engines, identity, linked
 from tests.support.memory_coordination import Hub
@@ -32,24 +32,24 @@ from tests.support.wait import until
 pytestmark = pytest.mark.engine
 
 
-def test_every_node_computes_the_same_authority() -> None:
+def test_ca_certificate_is_derived_deterministically_from_cluster_key_and_name() -> None:
     first, again = derive_authority(KEY, "wazuh"), derive_authority(KEY, "wazuh")
-    assert first.pem() == again.pem()
-    assert derive_authority(KEY, "other").pem() != first.pem()
-    assert derive_authority(KEY[::-1], "wazuh").pem() != first.pem()
+    assert first.certificate_pem() == again.certificate_pem()
+    assert derive_authority(KEY, "other").certificate_pem() != first.certificate_pem()
+    assert derive_authority(KEY[::-1], "wazuh").certificate_pem() != first.certificate_pem()
     for wrong in ("", "short", "ä" * 32):
         with pytest.raises(ConfigError):
             derive_authority(wrong, "wazuh")
 
 
 @pytest.mark.parametrize("members", [("a", "b"), tuple("abcdefgh"), ("a", "a", "b")])
-def test_members_that_cannot_form_a_sensible_majority_are_refused(members: tuple[str, ...]) -> None:
+def test_member_list_with_two_eight_or_duplicate_members_is_rejected(members: tuple[str, ...]) -> None:
     with pytest.raises(ConfigError):
-        check_members(members)
+        validate_member_list(members)
 
 
 @pytest.mark.parametrize(("key", "cluster"), [("f" * 32, "test"), (KEY, "other")])
-def test_another_key_or_cluster_name_does_not_finish_the_handshake(
+def test_tls_handshake_fails_with_a_different_cluster_key_or_name(
     key: str, cluster: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -63,7 +63,7 @@ def test_another_key_or_cluster_name_does_not_finish_the_handshake(
             )
             stop = Stop()
             await until(lambda: member.engine.state() is EngineState.READY)
-            task = start(link.run(stop), name="stranger")
+            task = start_task(link.run(stop), name="stranger")
             await until(lambda: "another cluster key or another cluster name" in caplog.text)
             assert not link.is_connected()
             stop.set()
@@ -72,13 +72,17 @@ def test_another_key_or_cluster_name_does_not_finish_the_handshake(
     asyncio.run(play())
 
 
-def test_members_with_different_keys_report_each_other_and_keep_running(tmp_path: Path) -> None:
+def test_nats_members_with_different_cluster_keys_report_the_mismatch_and_keep_running(
+    tmp_path: Path,
+) -> None:
     async def play() -> None:
         async with engines(tmp_path, 3) as (first, _, odd):
             # No engine has started yet, because this task has not waited.
             identity(odd.settings.tls_folder, "n2", ["127.0.2.3"], "f" * 32)
-            await until(lambda: odd.engine.foreign_members() == ["127.0.2.1", "127.0.2.2"])
-            await until(lambda: first.engine.foreign_members() == ["127.0.2.3"])
+            await until(
+                lambda: odd.engine.list_members_with_foreign_certificate() == ["127.0.2.1", "127.0.2.2"]
+            )
+            await until(lambda: first.engine.list_members_with_foreign_certificate() == ["127.0.2.3"])
             assert not first.task.done() and not odd.task.done()
 
     asyncio.run(play())
@@ -87,7 +91,7 @@ def test_members_with_different_keys_report_each_other_and_keep_running(tmp_path
 def test_a_killed_nats_server_is_restarted_and_watches_continue(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             await bucket.put("before", b"1")
             seen: list[Any] = []
             stop = Stop()
@@ -96,7 +100,7 @@ def test_a_killed_nats_server_is_restarted_and_watches_continue(tmp_path: Path) 
                 async for change in bucket.watch(stop):
                     seen.append(change)
 
-            task = start(follow(), name="follow")
+            task = start_task(follow(), name="follow")
             await until(lambda: CaughtUp() in seen)
             pid = members[0].engine.pid()
             assert pid is not None
@@ -115,10 +119,10 @@ def test_a_killed_nats_server_is_restarted_and_watches_continue(tmp_path: Path) 
     asyncio.run(play())
 
 
-def test_hostile_bytes_on_the_engine_s_port_disturb_nobody(tmp_path: Path) -> None:
+def test_garbage_sent_to_the_nats_port_does_not_affect_connected_clients(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             address = (members[0].settings.bind_address, members[0].settings.port)
             dice = random.Random(11)
             silent = [await asyncio.open_connection(*address) for _ in range(200)]
@@ -153,7 +157,7 @@ def test_losing_one_of_three_members_loses_no_acknowledged_write(tmp_path: Path)
     async def play() -> None:
         async with engines(tmp_path, 3) as members, linked(members[1], "two", members[1:]) as link:
             await until(lambda: made(link))
-            bucket = await link.bucket("agents")
+            bucket = await link.open_bucket("agents")
             acknowledged = {f"k{number}" for number in range(100)}
             for key in acknowledged:
                 await until(lambda key=key: put(bucket, key))
@@ -173,14 +177,14 @@ def test_losing_one_of_three_members_loses_no_acknowledged_write(tmp_path: Path)
 
 async def listed(bucket: Any) -> set[str]:
     try:
-        return {entry.key for entry in await bucket.entries()}
+        return {entry.key for entry in await bucket.list_entries()}
     except CoordinationError:
         return set()
 
 
 async def made(link: EngineLink) -> bool:
     try:
-        await link.bucket("agents")
+        await link.open_bucket("agents")
     except CoordinationError:
         return False
     return True
@@ -203,7 +207,7 @@ async def advance(clock: FakeClock, hub: Hub, seconds: float) -> None:
         hub.bell.ring()
 
 
-def test_one_candidate_holds_the_lease_and_another_takes_over() -> None:
+def test_master_lease_has_one_holder_and_fails_over_to_another_candidate() -> None:
     async def play() -> None:
         clock = FakeClock()
         hub = Hub(clock)
@@ -211,22 +215,22 @@ def test_one_candidate_holds_the_lease_and_another_takes_over() -> None:
             name: Lease(hub.link(name), clock, name, is_candidate=name != "w") for name in ("a", "b", "w")
         }
         stops = {name: Stop() for name in leases}
-        tasks = [start(leases[name].run(stops[name]), name=name) for name in leases]
+        tasks = [start_task(leases[name].run(stops[name]), name=name) for name in leases]
         await advance(clock, hub, 3)
-        holder = leases["w"].holder()
+        holder = leases["w"].get_holder()
         assert holder in ("a", "b") and leases[holder].is_held()
         other = "b" if holder == "a" else "a"
-        assert leases[other].holder() == holder and not leases[other].is_held()
-        token = leases[holder].token()
+        assert leases[other].get_holder() == holder and not leases[other].is_held()
+        token = leases[holder].get_fencing_token()
         hub.cut(holder)
         await advance(clock, hub, 8)
-        assert not leases[holder].is_held() and leases[holder].holder() is None
+        assert not leases[holder].is_held() and leases[holder].get_holder() is None
         await advance(clock, hub, 8)
-        assert leases[other].is_held() and leases["w"].holder() == other
-        assert leases[other].token() > token
+        assert leases[other].is_held() and leases["w"].get_holder() == other
+        assert leases[other].get_fencing_token() > token
         hub.heal(holder)
         await advance(clock, hub, 5)
-        assert leases[holder].holder() == other and not leases[holder].is_held()
+        assert leases[holder].get_holder() == other and not leases[holder].is_held()
         stops[other].set()
         await advance(clock, hub, 5)
         assert leases[holder].is_held(), "a holder that ends gives the lease back at once"
@@ -244,7 +248,7 @@ def node_info(name: str, address: str = "10.0.0.1", instance: str = "1") -> Node
     )
 
 
-def test_presence_lists_live_nodes_and_a_name_is_unique() -> None:
+def test_node_presence_tracking_lists_live_nodes_and_rejects_a_duplicate_node_name() -> None:
     async def play() -> None:
         clock = FakeClock()
         hub = Hub(clock)
@@ -253,14 +257,14 @@ def test_presence_lists_live_nodes_and_a_name_is_unique() -> None:
             Presence(hub.link("two"), clock, node_info("two")),
         )
         stop, stop_two = Stop(), Stop()
-        tasks = [start(one.run(stop), name="one"), start(two.run(stop_two), name="two")]
+        tasks = [start_task(one.run(stop), name="one"), start_task(two.run(stop_two), name="two")]
         await advance(clock, hub, 4)
-        assert [each.name for each in one.nodes()] == ["one", "two"] and one.is_live("two")
-        two.change(agents=7)
+        assert [each.name for each in one.list_live_nodes()] == ["one", "two"] and one.is_live("two")
+        two.update_node_info(agents=7)
         await advance(clock, hub, 4)
-        assert [each.agents for each in one.nodes()] == [0, 7]
+        assert [each.agents for each in one.list_live_nodes()] == [0, 7]
         thief = Presence(hub.link("two"), clock, node_info("two", "10.0.0.9", "2"))
-        stealing = start(thief.run(Stop()), name="thief")
+        stealing = start_task(thief.run(Stop()), name="thief")
         await advance(clock, hub, 4)
         assert thief.refusal == "the node name 'two' is already in use by 10.0.0.1"
         await asyncio.gather(stealing, return_exceptions=True)
@@ -271,7 +275,7 @@ def test_presence_lists_live_nodes_and_a_name_is_unique() -> None:
                 replace(node_info("new", "10.0.0.3", str(protocol)), protocol=protocol),
             )
             stop_newer = Stop()
-            joining = start(newer.run(stop_newer), name="new")
+            joining = start_task(newer.run(stop_newer), name="new")
             await advance(clock, hub, 4)
             assert one.is_live("new") == is_let_in
             if not is_let_in:

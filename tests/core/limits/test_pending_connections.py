@@ -5,12 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.core.limits.pending_connections import SMALL_BYTES, PendingConnections
+from garrison.core.limits.pending_connections import GUARANTEED_BUFFER_BYTES, PendingConnections
 
 
 def room(maximum: int = 6, max_of_source: int = 4, max_bytes: int = 10_000) -> PendingConnections[str]:
     return PendingConnections(
-        max_count=maximum, max_of_source=max_of_source, max_bytes=max_bytes, timeout_s=60
+        max_count=maximum, max_per_source=max_of_source, max_bytes=max_bytes, timeout_s=60
     )
 
 
@@ -31,33 +31,39 @@ def test_a_full_table_evicts_the_oldest_connection_of_the_largest_source() -> No
     assert waiting.add("late", "10.0.0.2", 9) == ["a0"] and len(waiting) == 6
 
 
-def test_a_balancer_is_exempt_from_the_limit_per_source() -> None:
+def test_a_load_balancer_is_exempt_from_the_per_source_limit_on_pending_connections() -> None:
     waiting = room()
     gone = [peer for n in range(6) for peer in waiting.add(f"p{n}", "10.0.0.1", n, is_shared=True)]
     assert gone == []
 
 
-def test_memory_has_one_bound_but_a_hello_always_fits() -> None:
+def test_pending_connections_share_a_memory_limit_that_exempts_small_handshakes() -> None:
     waiting = room()
     for n in range(3):
         waiting.add(f"p{n}", f"10.0.0.{n}", 0)
-    assert waiting.may_hold("p0", 9_000)
-    assert not waiting.may_hold("p1", 3_000)
-    assert waiting.may_hold("p2", SMALL_BYTES)
+    assert waiting.try_reserve_bytes("p0", 9_000)
+    assert not waiting.try_reserve_bytes("p1", 3_000)
+    assert waiting.try_reserve_bytes("p2", GUARANTEED_BUFFER_BYTES)
     waiting.remove("p0")
-    assert waiting.may_hold("p1", 3_000) and waiting.may_hold("nobody", 10**9)
+    assert waiting.try_reserve_bytes("p1", 3_000) and waiting.try_reserve_bytes("nobody", 10**9)
 
 
 def test_pending_connections_expire_after_the_timeout() -> None:
     waiting = room()
     waiting.add("a", "10.0.0.1", 0)
     waiting.add("b", "10.0.0.1", 30)
-    assert waiting.expire(59) == [] and waiting.expire(60) == ["a"] and waiting.expire(90) == ["b"]
+    assert (
+        waiting.pop_expired(59) == []
+        and waiting.pop_expired(60) == ["a"]
+        and waiting.pop_expired(90) == ["b"]
+    )
     assert len(waiting) == 0
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 12), st.integers(0, 5000)), max_size=60))
-def test_limits_hold_for_any_sequence_of_operations(steps: list[tuple[int, int, int]]) -> None:
+def test_connection_count_and_memory_limits_hold_for_any_sequence_of_operations(
+    steps: list[tuple[int, int, int]],
+) -> None:
     waiting = room()
     held: dict[str, int] = {}
     for now, (source, number, size) in enumerate(steps):
@@ -71,11 +77,11 @@ def test_limits_hold_for_any_sequence_of_operations(steps: list[tuple[int, int, 
             held.pop(gone, None)
         held[peer] = 0
         held[peer] = size
-        if not waiting.may_hold(peer, size):
+        if not waiting.try_reserve_bytes(peer, size):
             waiting.remove(peer)
             del held[peer]
         assert len(waiting) == len(held) <= 6
-        assert sum(held.values()) <= 10_000 + 6 * SMALL_BYTES
+        assert sum(held.values()) <= 10_000 + 6 * GUARANTEED_BUFFER_BYTES
     for peer in list(held):
         waiting.remove(peer)
-    assert waiting._all_bytes == 0 and not waiting._of_source and not waiting._bytes
+    assert waiting._all_bytes == 0 and not waiting._peers_by_source and not waiting._bytes

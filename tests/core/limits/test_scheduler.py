@@ -16,18 +16,18 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 
-def test_an_exhausted_budget_is_renewed_in_the_next_turn() -> None:
-    turns: FairScheduler[str] = FairScheduler(maximum=100)
-    turns.spend(99)
-    assert not turns.is_spent
-    turns.spend(5)
-    assert turns.is_spent and turns.next() is None
+def test_exhausted_event_budget_is_reset_in_the_next_loop_iteration() -> None:
+    turns: FairScheduler[str] = FairScheduler(max_events=100)
+    turns.count_events(99)
+    assert not turns.is_budget_exhausted
+    turns.count_events(5)
+    assert turns.is_budget_exhausted and turns.pop_next_peer() is None
     for peer in ("a", "b", "a", "c"):
-        turns.wait(peer)
-    turns.leave("b")
-    turns.leave("never")
-    turns.begin()
-    assert [turns.next(), turns.next(), turns.next()] == ["a", "c", None]
+        turns.enqueue(peer)
+    turns.remove_peer("b")
+    turns.remove_peer("never")
+    turns.begin_iteration()
+    assert [turns.pop_next_peer(), turns.pop_next_peer(), turns.pop_next_peer()] == ["a", "c", None]
 
 
 @pytest.mark.parametrize(
@@ -35,42 +35,44 @@ def test_an_exhausted_budget_is_renewed_in_the_next_turn() -> None:
     [(1, 1, 400, 256), (MAX_STEP_MESSAGES, 0, 400, 4), (1, 1, 65_000, 8)],
     ids=["one line", "no events", "long message"],
 )
-def test_a_turn_serves_peers_by_their_work(messages: int, events: int, size_bytes: int, served: int) -> None:
+def test_number_of_peers_served_per_iteration_depends_on_message_count_and_size(
+    messages: int, events: int, size_bytes: int, served: int
+) -> None:
     """Turns of few single lines would be so costly that a node that once fell behind stayed behind."""
     turns: FairScheduler[int] = FairScheduler()
     for peer in range(1000):
-        turns.wait(peer)
-    turns.begin()
-    while turns.next() is not None:
-        turns.spend_messages(messages, size_bytes)
-        turns.spend(events)
+        turns.enqueue(peer)
+    turns.begin_iteration()
+    while turns.pop_next_peer() is not None:
+        turns.count_messages(messages, size_bytes)
+        turns.count_events(events)
     assert len(turns) == 1000 - served and served in turns
 
 
-def test_each_peer_has_one_step_in_a_turn() -> None:
+def test_each_peer_is_served_at_most_once_per_loop_iteration() -> None:
     turns: FairScheduler[int] = FairScheduler()
-    turns.wait(3)
-    turns.wait(4)
-    turns.begin()
-    assert turns.next() == 3
-    turns.wait(3)
-    assert [turns.next(), turns.next()] == [4, None]
+    turns.enqueue(3)
+    turns.enqueue(4)
+    turns.begin_iteration()
+    assert turns.pop_next_peer() == 3
+    turns.enqueue(3)
+    assert [turns.pop_next_peer(), turns.pop_next_peer()] == [4, None]
 
 
-def test_the_number_of_waiting_peers_is_bounded() -> None:
-    turns: FairScheduler[int] = FairScheduler(maximum=1, max_waiting=2)
-    turns.spend(1)
-    turns.wait(1)
-    assert turns.is_spent
-    turns.wait(2)
-    assert not turns.is_spent
+def test_the_per_iteration_event_limit_is_lifted_when_too_many_peers_are_waiting() -> None:
+    turns: FairScheduler[int] = FairScheduler(max_events=1, max_waiting=2)
+    turns.count_events(1)
+    turns.enqueue(1)
+    assert turns.is_budget_exhausted
+    turns.enqueue(2)
+    assert not turns.is_budget_exhausted
 
 
 AGENTS = [Agent(id=f"{number:03d}", name=f"w{number}", ip="any", key="a" * 64) for number in range(10, 70)]
 EACH = 100
 
 
-def test_a_flood_of_many_agents_leaves_everybody_else_a_turn(tmp_path: Path) -> None:
+def test_event_flood_from_many_agents_does_not_starve_other_tasks(tmp_path: Path) -> None:
     """Sixty agents send thousands of lines at once. Between two turns of another task some hundreds are processed."""
 
     async def play() -> None:

@@ -11,10 +11,10 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.history.rehearsal.job_process import HistoryJob
-from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobTask, ProcessOrder, describe_task
+from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobTask, ProcessOrder, describe_job_task
 from garrison.history.rehearsal.period import DAY_S, ReplayPeriod
 from garrison.history.rehearsal.rpc import JobStatus
-from garrison.history.rehearsal.status import final_status
+from garrison.history.rehearsal.status import build_final_status
 from tests.history.written import spool
 
 BEGIN = 20_000.0 * DAY_S
@@ -76,7 +76,7 @@ def process_order(logs: Path, order: JobOrder) -> ProcessOrder:
 
 
 def order_of(task: JobTask, *nodes: str) -> JobOrder:
-    kind, about = describe_task(task)
+    kind, about = describe_job_task(task)
     header = JobHeader(
         id="0" * 16,
         kind=kind,
@@ -98,7 +98,9 @@ def finished(folder: Path, task: JobTask, **events: Iterable[Arrival]) -> JobSta
         remember(folder / node, arrivals)
         nodes[node], report = HistoryJob(process_order(folder / node, order), lambda _: None).run()
         reports |= {node: report} if report else {}
-    return final_status(order.header, nodes, reports, {f"00{each}": f"host-{each}" for each in range(1, 9)})
+    return build_final_status(
+        order.header, nodes, reports, {f"00{each}": f"host-{each}" for each in range(1, 9)}
+    )
 
 
 def hourly(hours: Iterable[int], **more: Any) -> list[Arrival]:

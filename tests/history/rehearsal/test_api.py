@@ -29,7 +29,7 @@ REFUSALS = (
 )
 
 
-def test_refusals_name_their_reason(tmp_path: Path) -> None:
+def test_invalid_or_unauthorized_job_requests_return_an_error_status_with_the_reason(tmp_path: Path) -> None:
     async def run() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["job_list"] = [order_of(QuietTask()).header]

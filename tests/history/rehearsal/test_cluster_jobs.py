@@ -21,13 +21,13 @@ from garrison.history.rehearsal import cluster_jobs, node_jobs
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import HuntTask, JobRequest, JobTask, QuietTask
 from garrison.history.rehearsal.rpc import (
-    PIECE_BYTES,
+    JOB_CHUNK_BYTES,
     JobChunk,
     JobStatus,
     SendRequestChunk,
     ShowJob,
     StartJob,
-    split_into_chunks,
+    split_job_input_into_chunks,
 )
 from garrison.registry.model import Agent
 from tests.history.rehearsal.past import PERIOD, event, process_order, remember
@@ -59,42 +59,44 @@ def on_nodes(folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitab
 
 
 async def start(node: Dispatcher, task: JobTask | None = None, group: str = "") -> str:
-    pieces = split_into_chunks(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
+    pieces = split_job_input_into_chunks(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
     for piece in pieces:
-        await node.run(SendRequestChunk(piece))
-    return (await node.run(StartJob(pieces[0].upload))).id
+        await node.execute_command(SendRequestChunk(piece))
+    return (await node.execute_command(StartJob(pieces[0].upload))).id
 
 
 async def end(node: Dispatcher, job: str, *, stop: bool = False) -> JobStatus:
     async with asyncio.timeout(280):
-        while (status := await node.run(ShowJob(job, stop))).state == "running":  # noqa: ASYNC110  tools poll too
+        while (status := await node.execute_command(ShowJob(job, stop))).state == "running":  # noqa: ASYNC110  tools poll too
             await asyncio.sleep(0.05)
     return status
 
 
 @pytest.mark.timeout(300)
-def test_a_large_job_and_report_are_sent_in_chunks_and_any_node_shows_them(tmp_path: Path) -> None:
+def test_large_job_and_report_are_sent_in_chunks_and_readable_from_another_node(tmp_path: Path) -> None:
     names = tuple(f"n{number}.{'x' * 60}.{'y' * 60}.example" for number in range(2_100))
     remember(tmp_path / "a", [event(1, name) for name in names[:600]])
     remember(tmp_path / "b", [event(1, names[-1]), event(2, names[-2], agent=2)])
 
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         status = await end(b, await start(a, HuntTask(indicators=names), "web"))
-        assert status.state == "done" and status.nodes["a"].report_bytes > PIECE_BYTES
+        assert status.state == "done" and status.nodes["a"].report_bytes > JOB_CHUNK_BYTES
         assert isinstance(status.result, HuntResult)
         assert {each.indicator for each in status.result.sightings} == {*names[:600], names[-1]}
 
     on_nodes(tmp_path, work)
 
 
-def test_open_jobs_are_limited_and_can_be_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_jobs_are_rejected_while_too_many_are_unfinished_and_accepted_once_those_stop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(process, "python_command", lambda *_: ("sleep", "300"))
 
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         jobs = [await start(a) for _ in range(node_jobs.MAX_OPEN)]
         with pytest.raises(Refused, match="not finished yet"):
             await start(b)
-        assert (await a.run(ShowJob(jobs[-1]))).nodes["b"].state == "waiting"
+        assert (await a.execute_command(ShowJob(jobs[-1]))).nodes["b"].state == "waiting"
         for job in reversed(jobs):
             assert [each.state for each in (await end(b, job, stop=True)).nodes.values()] == ["stopped"] * 2
         await start(b)  # ends with its node
@@ -102,26 +104,30 @@ def test_open_jobs_are_limited_and_can_be_stopped(tmp_path: Path, monkeypatch: p
     on_nodes(tmp_path, work)
 
 
-def test_a_lost_node_and_a_dead_process_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_job_status_reports_failure_for_an_unreachable_node_and_a_crashed_process(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(process, "python_command", lambda *_: ("false",))
 
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         job = await start(a)
         hub.cut("b")
-        assert not (await a.run(ShowJob(job))).nodes["b"].is_over, "a short absence is no failure"
+        assert not (await a.execute_command(ShowJob(job))).nodes["b"].is_finished, (
+            "a short absence is no failure"
+        )
         monkeypatch.setattr(cluster_jobs, "MAX_SILENCE_S", 0.0)
         status = await end(a, job)
         assert status.state == status.nodes["b"].state == "failed"
         assert "ended with status 1" in status.nodes["a"].notes[0]
-        for _ in range(node_jobs.MAX_KEPT):
+        for _ in range(node_jobs.MAX_RETAINED_JOBS):
             await end(a, await start(a))
         with pytest.raises(Refused, match="too old"):
-            await a.run(ShowJob(job))
+            await a.execute_command(ShowJob(job))
 
     on_nodes(tmp_path, work)
 
 
-def test_wrong_requests_are_refused(tmp_path: Path) -> None:
+def test_invalid_job_requests_are_rejected(tmp_path: Path) -> None:
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         with pytest.raises(Refused, match="No agent is in the group 'db'"):
             await start(a, group="db")
@@ -130,10 +136,10 @@ def test_wrong_requests_are_refused(tmp_path: Path) -> None:
             (sha256(data).hexdigest()[:16], "is not in etc/rules"),
             ("0" * 16, "wrong checksum"),
         ):
-            await a.run(SendRequestChunk(JobChunk(upload, 0, data)))
+            await a.execute_command(SendRequestChunk(JobChunk(upload, 0, data)))
             with pytest.raises(Refused, match=reason):
-                await a.run(StartJob(upload))
+                await a.execute_command(StartJob(upload))
         with pytest.raises(Refused, match="does not continue"):
-            await a.run(SendRequestChunk(JobChunk("0" * 16, 1 << 40, b"x")))
+            await a.execute_command(SendRequestChunk(JobChunk("0" * 16, 1 << 40, b"x")))
 
     on_nodes(tmp_path, work)

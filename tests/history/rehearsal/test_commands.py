@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.rehearsal.rehearse import read_files
+from garrison.cli.rehearsal.rehearse import read_ruleset_files
 from tests.history.rehearsal.past import DECODERS, RULES
 
 
-def test_files_get_their_place_in_the_ruleset(tmp_path: Path) -> None:
+def test_input_files_are_mapped_to_ruleset_folders_by_their_type(tmp_path: Path) -> None:
     for name, content in {
         "new/a.xml": b"<!-- <decoder> -->" + RULES,
         "new/b.xml": DECODERS,
@@ -23,7 +23,9 @@ def test_files_get_their_place_in_the_ruleset(tmp_path: Path) -> None:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_bytes(content)
     expected = ["etc/decoders/b.xml", "etc/lists/cloud/names", "etc/rules/a.xml", "ruleset/rules/shipped.xml"]
-    assert sorted(read_files([tmp_path / "new", tmp_path / "new/a.xml"], tmp_path / "home")) == expected
+    assert (
+        sorted(read_ruleset_files([tmp_path / "new", tmp_path / "new/a.xml"], tmp_path / "home")) == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -41,7 +43,7 @@ def test_files_get_their_place_in_the_ruleset(tmp_path: Path) -> None:
         ("jobs", "--home"),
     ],
 )
-def test_wrong_input_ends_with_status_2(
+def test_command_exits_with_status_2_and_prints_an_error_on_invalid_input(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -54,7 +56,9 @@ def test_wrong_input_ends_with_status_2(
     assert error in capsys.readouterr().err
 
 
-def test_a_wrong_job_id_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+def test_jobs_command_rejects_a_malformed_job_id_with_an_error_message(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     with pytest.raises(SystemExit, match="2"):
         main(["jobs", "zz"])
     assert "'zz' is not the id of a job" in capsys.readouterr().err

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.source import with_files
-from garrison.history.rehearsal.idle_rules import find_idle_rules, rule_positions
+from garrison.analysis.source import apply_ruleset_file_changes
+from garrison.history.rehearsal.idle_rules import find_rules_that_cannot_fire, list_rule_positions
 from tests.history.rehearsal.past import LOCAL, ROOT_RULE, RULESET, rule, rule_file
 
 CHILD = rule(101, "<if_sid>100</if_sid>")
@@ -35,7 +35,13 @@ JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder
         (rule(100, "<decoded_as>door</decoded_as>", 0, 'noalert="1"') + CHILD, []),
     ],
 )
-def test_a_rule_is_idle_only_if_all_its_paths_are_blocked(rules: str, expected: list[object]) -> None:
-    program = compile_program(with_files(RULESET, {LOCAL: rule_file(rules), "etc/decoders/json.xml": JSON}))
-    found = find_idle_rules(rule_positions(program), matched={11}, decoders={"door"})
+def test_rule_is_reported_as_unreachable_only_if_every_parent_chain_is_blocked(
+    rules: str, expected: list[object]
+) -> None:
+    program = compile_program(
+        apply_ruleset_file_changes(RULESET, {LOCAL: rule_file(rules), "etc/decoders/json.xml": JSON})
+    )
+    found = find_rules_that_cannot_fire(
+        list_rule_positions(program), matched_rule_ids={11}, matched_decoders={"door"}
+    )
     assert [(each.reason, each.cause, each.field, each.rules) for each in found] == expected

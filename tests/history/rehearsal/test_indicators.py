@@ -5,22 +5,22 @@ from __future__ import annotations
 import pytest
 
 from garrison.core.errors import RuleError
-from garrison.history.rehearsal.indicators import IndicatorSearch, read_indicators
+from garrison.history.rehearsal.indicators import IndicatorSearch, parse_indicators
 
 MD5 = "44d88612fea8a8f36de82e1278abb02f"
 LIST = f'# a feed\r\n10.0.0.1\r\n\n198.51.100.9/24 scanners\n"Evil[.]example",x\n2001:DB8:0::1\n{MD5.upper()}\n10.0.0.1/32'
 
 
-def test_a_list_is_read_into_normal_forms() -> None:
-    assert read_indicators(LIST, "x") == ("10.0.0.1", "198.51.100.0/24", "evil.example", "2001:db8::1", MD5)
+def test_indicator_list_is_parsed_into_normalized_ips_domains_and_hashes() -> None:
+    assert parse_indicators(LIST, "x") == ("10.0.0.1", "198.51.100.0/24", "evil.example", "2001:db8::1", MD5)
 
 
-def test_every_wrong_line_is_named() -> None:
+def test_every_invalid_indicator_is_reported_with_its_line_number() -> None:
     with pytest.raises(RuleError, match="only the host") as raised:
-        read_indicators("10.0.0.256\na.example\nhttp://a.example/x\nabc123\nfe80::1%eth0", "x")
+        parse_indicators("10.0.0.256\na.example\nhttp://a.example/x\nabc123\nfe80::1%eth0", "x")
     assert [fault.line for fault in raised.value.faults] == [1, 3, 4, 5]
     with pytest.raises(RuleError, match="0 indicators"):
-        read_indicators("# nothing", "x")
+        parse_indicators("# nothing", "x")
 
 
 @pytest.mark.parametrize(
@@ -42,5 +42,5 @@ def test_every_wrong_line_is_named() -> None:
         (f"{MD5}00", ""),
     ],
 )
-def test_indicators_match_whole_words(log: str, expected: str) -> None:
-    assert IndicatorSearch(read_indicators(LIST, "x")).find(log.encode()) == set(expected.split())
+def test_an_ioc_matches_only_as_a_whole_word_in_a_log(log: str, expected: str) -> None:
+    assert IndicatorSearch(parse_indicators(LIST, "x")).find_indicators(log.encode()) == set(expected.split())

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from garrison.cli.rehearsal.job_client import print_status
+from garrison.cli.rehearsal.job_client import print_job_report
 from garrison.core.rpc import decode
 from garrison.history.rehearsal.changes import NodeChanges, RehearsalResult
 from garrison.history.rehearsal.hunt import HuntResult
-from garrison.history.rehearsal.job_process import BATCH, HistoryJob
+from garrison.history.rehearsal.job_process import BATCH_EVENTS, HistoryJob
 from garrison.history.rehearsal.orders import HuntTask, QuietTask, RehearsalTask
 from garrison.history.rehearsal.period import DAY_S
 from garrison.history.rehearsal.rpc import JobProgress, JobStatus
 from garrison.history.rehearsal.silence import SilenceResult
-from garrison.history.rehearsal.status import final_status
+from garrison.history.rehearsal.status import build_final_status
 from tests.history.rehearsal.past import (
     BEGIN,
     BURST_RULE,
@@ -38,17 +38,19 @@ ROOT = RehearsalTask(files={LOCAL: rule_file(ROOT_RULE)})
 
 
 def printed(status: JobStatus, capsys: Capture, exit_status: int) -> str:
-    assert print_status(status, as_json=False, samples=1) == exit_status
+    assert print_job_report(status, as_json=False, max_sample_events=1) == exit_status
     return " ".join(capsys.readouterr().out.split())
 
 
-def test_the_limit_holds_for_the_sum_of_all_nodes_on_one_day(tmp_path: Path, capsys: Capture) -> None:
+def test_a_replay_flags_a_rule_whose_daily_alerts_summed_over_all_nodes_exceed_the_limit(
+    tmp_path: Path, capsys: Capture
+) -> None:
     text = printed(finished(tmp_path, ROOT, a=hourly([0, 1, 50]), b=hourly([2])), capsys, 1)
     assert "100 7 first time 0 4 ··· > █·▃ rule 100" in text and "rule 100 raises 3 alerts on one day" in text
     assert "LIMIT" not in printed(finished(tmp_path, ROOT, c=hourly([0, 1, 50, 51])), capsys, 0)
 
 
-def test_a_loud_rule_that_fires_less_is_within_the_limit(tmp_path: Path) -> None:
+def test_noisy_rule_is_not_flagged_as_over_the_limit_if_the_change_reduces_its_alerts(tmp_path: Path) -> None:
     task = RehearsalTask(files={"etc/rules/door.xml": RULES.replace(b"refused", b"opened")})
     status = finished(tmp_path, task, a=hourly(range(5)) + hourly(range(4), text="v1 opened"))
     assert isinstance(status.result, RehearsalResult)
@@ -59,7 +61,7 @@ def test_a_loud_rule_that_fires_less_is_within_the_limit(tmp_path: Path) -> None
     )
 
 
-def test_events_before_the_period_only_fill_the_windows(tmp_path: Path) -> None:
+def test_events_before_the_time_range_warm_up_frequency_rules_but_are_not_counted(tmp_path: Path) -> None:
     task = RehearsalTask(files={LOCAL: rule_file(BURST_RULE)})
     status = finished(tmp_path, task, a=map(event, (-30, -10, 5, 3 * DAY_S)))
     assert isinstance(status.result, RehearsalResult)
@@ -70,31 +72,35 @@ def test_events_before_the_period_only_fill_the_windows(tmp_path: Path) -> None:
     )
 
 
-def test_broken_rules_and_an_empty_history_do_not_pass(tmp_path: Path, capsys: Capture) -> None:
+def test_replay_job_exits_with_status_2_for_invalid_rules_or_an_empty_history(
+    tmp_path: Path, capsys: Capture
+) -> None:
     broken = RehearsalTask(files={LOCAL: rule_file(ROOT_RULE.replace("user>", "usr>"))})
     assert "etc/rules/local.xml:2: error" in printed(finished(tmp_path, broken, a=[event(1)]), capsys, 2)
     assert "no events in this period" in printed(finished(tmp_path, ROOT, b=[]), capsys, 2)
 
 
-def test_a_stopped_job_reports_the_events_that_it_read(tmp_path: Path) -> None:
-    remember(tmp_path, map(event, range(BATCH + 5)))
+def test_a_stopped_replay_job_returns_a_partial_report_for_the_events_read_so_far(tmp_path: Path) -> None:
+    remember(tmp_path, map(event, range(BATCH_EVENTS + 5)))
     job: HistoryJob = HistoryJob(process_order(tmp_path, order_of(ROOT)), lambda _: job.stop())
     progress, report = job.run()
     assert progress.state == "stopped"
-    assert 0 < decode(report, NodeChanges).alerts_after == progress.events < progress.total == BATCH + 5
+    assert (
+        0 < decode(report, NodeChanges).alerts_after == progress.events < progress.total == BATCH_EVENTS + 5
+    )
 
 
 @pytest.mark.parametrize(
     "report", [b"[", b'{"type":"hunt","sightings":[]}', b'{"alerts_before":-1,"alerts_after":0,"rules":[]}']
 )
-def test_an_invalid_report_fails_only_its_node(report: bytes) -> None:
+def test_invalid_report_from_one_node_marks_that_node_failed_and_the_job_partial(report: bytes) -> None:
     nodes = dict.fromkeys("ab", JobProgress(state="done", events=1))
     reports = {"a": b'{"alerts_before":1,"alerts_after":1,"rules":[]}', "b": report}
-    status = final_status(order_of(ROOT).header, nodes, reports, {})
+    status = build_final_status(order_of(ROOT).header, nodes, reports, {})
     assert (status.state, status.nodes["a"].state, status.nodes["b"].state) == ("partial", "done", "failed")
 
 
-def test_a_hunt_finds_events_without_an_alert_or_a_decoder(tmp_path: Path, capsys: Capture) -> None:
+def test_ioc_hunt_finds_events_that_matched_no_rule_or_decoder(tmp_path: Path, capsys: Capture) -> None:
     foreign = event(DAY_S, agent=2)._replace(message=b"\xff\x1b[2J ping 10.0.0.1")
     task = HuntTask(indicators=("10.0.0.1", "evil.example"))
     status = finished(tmp_path, task, a=[event(5), event(6, "10.0.0.15")], b=[foreign])
@@ -107,7 +113,9 @@ def test_a_hunt_finds_events_without_an_alert_or_a_decoder(tmp_path: Path, capsy
     assert "10.0.0.1 2 events ██·" in printed(status, capsys, 1)
 
 
-def test_silence_is_measured_against_the_usual_activity_on_all_nodes(tmp_path: Path, capsys: Capture) -> None:
+def test_a_log_source_is_reported_only_if_it_is_silent_on_all_nodes_for_longer_than_usual(
+    tmp_path: Path, capsys: Capture
+) -> None:
     first, office_hours = range(40), [hour for hour in range(72) if 2 <= hour % 24 < 10]
     events = [
         *hourly(first, agent=1),
@@ -134,20 +142,22 @@ def test_silence_is_measured_against_the_usual_activity_on_all_nodes(tmp_path: P
 @pytest.mark.parametrize(
     ("text", "loss"), [("v2 refused root from x", "lines"), ("v1 refused=root", "fields")]
 )
-def test_a_new_log_format_stops_a_decoder(tmp_path: Path, capsys: Capture, text: str, loss: str) -> None:
+def test_report_flags_a_decoder_that_stopped_matching_after_a_log_format_change(
+    tmp_path: Path, capsys: Capture, text: str, loss: str
+) -> None:
     status = finished(tmp_path, QuietTask(), a=hourly(range(40)) + hourly(range(40, 72), text=text))
     report = printed(status, capsys, 1)
     assert "stopped matching: 1" in report and f"door door no {loss} 2024-10-05 15:00:01" in report
 
 
-def test_a_hunt_searches_alerts_only_before_the_oldest_event(tmp_path: Path) -> None:
+def test_ioc_hunt_falls_back_to_alerts_for_the_time_before_the_oldest_stored_event(tmp_path: Path) -> None:
     write_alerts(tmp_path / "a", BEGIN + 1, BEGIN + 9, log=b"from 10.0.0.1")
     status = finished(tmp_path, HuntTask(indicators=("10.0.0.1",)), a=[event(9)])
     assert isinstance(status.result, HuntResult) and "alerts" in status.nodes["a"].notes[0]
     assert [each.at - BEGIN for each in status.result.sightings[0].samples] == [1, 9]
 
 
-def test_a_hunt_finds_a_hash_that_the_log_of_an_old_alert_lacks(tmp_path: Path) -> None:
+def test_ioc_hunt_finds_a_hash_that_appears_only_in_the_syscheck_fields_of_an_alert(tmp_path: Path) -> None:
     path, digest = write_alerts(tmp_path / "a", BEGIN + 1, log=b"File '/x' added", static={}), "ab" * 16
     path.write_text(path.read_text().removesuffix("}\n") + f',"syscheck":{{"md5_after":"{digest}"}}}}\n')
     status = finished(tmp_path, HuntTask(indicators=(digest,)), a=[event(9)])
@@ -155,7 +165,9 @@ def test_a_hunt_finds_a_hash_that_the_log_of_an_old_alert_lacks(tmp_path: Path) 
     assert [each.samples[0].log for each in status.result.sightings] == [f"File '/x' added {digest}"]
 
 
-def test_a_damaged_file_makes_the_result_incomplete(tmp_path: Path, capsys: Capture) -> None:
+def test_a_replay_result_is_marked_incomplete_if_a_parquet_file_is_corrupt(
+    tmp_path: Path, capsys: Capture
+) -> None:
     remember(tmp_path / "a", hourly([1, 50]))
     seal_all(tmp_path / "a")
     shutil.rmtree(tmp_path / "a/history/spool")

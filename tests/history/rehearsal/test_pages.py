@@ -11,14 +11,14 @@ from garrison.core.rpc import decode
 from garrison.history.rehearsal.orders import JobRequest, QuietTask, RehearsalTask
 from garrison.history.rehearsal.period import DAY_S
 from garrison.history.rehearsal.rpc import JobProgress
-from garrison.history.rehearsal.status import running_status
+from garrison.history.rehearsal.status import build_running_status
 from tests.history.rehearsal.past import LOCAL, ROOT_RULE, finished, hourly, rule_file
 from tests.support.console.pages import console
 
 EDITOR = "/rules/files/rules/local.xml"
 
 
-def test_the_editor_starts_a_rehearsal_and_its_page_shows_progress_and_result(tmp_path: Path) -> None:
+def test_rule_editor_starts_a_replay_job_whose_page_shows_progress_and_result(tmp_path: Path) -> None:
     task = RehearsalTask(files={LOCAL: rule_file(ROOT_RULE)})
     status = finished(tmp_path, task, a=hourly([1, 2, 50], text="v1 refused <script> root from x"))
     requests = []
@@ -31,7 +31,7 @@ def test_the_editor_starts_a_rehearsal_and_its_page_shows_progress_and_result(tm
         async with console(tmp_path) as lab:
             answers = lab.node.cluster.answers
             answers |= {"job_request_piece": store, "job_start": status.job, "job_list": [status.job]}
-            answers["job_show"] = running_status(
+            answers["job_show"] = build_running_status(
                 status.job, {"a": JobProgress(state="running", events=1, total=3)}
             )
             assert f'formaction="{EDITOR}/rehearse' in await lab.get(EDITOR)
@@ -51,7 +51,7 @@ def test_the_editor_starts_a_rehearsal_and_its_page_shows_progress_and_result(tm
     asyncio.run(run())
 
 
-def test_the_page_of_silence_shows_the_newest_check(tmp_path: Path) -> None:
+def test_silent_sources_page_shows_the_result_of_the_latest_job(tmp_path: Path) -> None:
     events = hourly(range(40), file="/<b>") + hourly(range(40, 72), text="v2")
     status = finished(tmp_path, QuietTask(), a=events)
 

@@ -10,7 +10,7 @@ import pytest
 
 from garrison.core.errors import Refused
 from garrison.core.tasks import Stop, TaskSet
-from garrison.history.search.alert_stream import MAX_LISTENERS, SILENCE_LIMIT_S, AlertStream
+from garrison.history.search.alert_stream import LISTENER_IDLE_TIMEOUT_S, MAX_LISTENERS, AlertStream
 from garrison.history.search.live import INTEREST_TTL_S, AlertBatch
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub
@@ -45,7 +45,7 @@ async def lab(*names: str) -> AsyncIterator[Lab]:
     await nodes.clock.advance(2)
     await asyncio.gather(*running)
     for stream in nodes.streams.values():
-        assert stream.listen(0).is_over
+        assert stream.add_listener(0).is_over
     assert set(nodes.taps.values()) == {None}
 
 
@@ -57,24 +57,24 @@ def test_nodes_stream_alerts_while_any_node_has_a_listener() -> None:
     async def work() -> None:
         async with lab("m1", "m2") as nodes:
             assert nodes.taps == {"m1": None, "m2": None}
-            one, two = nodes.streams["m1"].listen(7), nodes.streams["m1"].listen(3)
+            one, two = nodes.streams["m1"].add_listener(7), nodes.streams["m1"].add_listener(3)
             await nodes.clock.advance(1)
             assert nodes.taps == {"m1": 3, "m2": 3}
-            two.leave()
+            two.unsubscribe()
             await nodes.clock.advance(1)
             assert nodes.taps == {"m1": 7, "m2": 7}
-            one.leave()
-            one.leave()
+            one.unsubscribe()
+            one.unsubscribe()
             await nodes.clock.advance(1)
             assert nodes.taps == {"m1": None, "m2": None}
 
     asyncio.run(work())
 
 
-def test_the_request_of_a_lost_node_expires() -> None:
+def test_live_alert_subscription_of_a_disconnected_node_expires() -> None:
     async def work() -> None:
         async with lab("m1", "m2") as nodes:
-            nodes.streams["m1"].listen(0)
+            nodes.streams["m1"].add_listener(0)
             await nodes.clock.advance(INTEREST_TTL_S * 2)
             assert nodes.taps["m2"] == 0, "the request is repeated"
             nodes.hub.cut("m1")
@@ -88,25 +88,25 @@ def test_alerts_reach_listeners_at_other_nodes() -> None:
     async def work() -> None:
         async with lab("m1", "m.2 x") as nodes:
             nodes.streams["m.2 x"].publish(AlertBatch(0, 1, lines(3)))
-            listener = nodes.streams["m1"].listen(7)
+            listener = nodes.streams["m1"].add_listener(7)
             await nodes.clock.advance(1)
             nodes.streams["m.2 x"].publish(AlertBatch(1, 3, lines(3, 7, 12)))
             nodes.streams["m1"].publish(AlertBatch(0, 1, lines(8)))
             await nodes.clock.advance(0.1)
-            await listener.wait(1)
+            await listener.wait_for_alerts(1)
             found = []
-            while (alert := listener.buffer.next()) is not None:
+            while (alert := listener.buffer.pop_alert()) is not None:
                 found.append((alert.node, alert.number, alert.alert["rule"]["level"]))
             assert sorted(found) == [("m.2 x", 2, 7), ("m.2 x", 3, 12), ("m1", 0, 8)]
-            assert listener.buffer.missed() == 0
+            assert listener.buffer.pop_missed_count() == 0
 
     asyncio.run(work())
 
 
-def test_a_hostile_message_is_ignored() -> None:
+def test_malformed_stream_message_from_another_node_is_ignored() -> None:
     async def work() -> None:
         async with lab("m1", "m2") as nodes:
-            listener = nodes.streams["m1"].listen(0)
+            listener = nodes.streams["m1"].add_listener(0)
             await nodes.clock.advance(1)
             link = nodes.hub.link("m3")
             for subject in ("alerts.live.m2", "alerts.live.=zz", "alerts.wanted"):
@@ -118,16 +118,16 @@ def test_a_hostile_message_is_ignored() -> None:
     asyncio.run(work())
 
 
-def test_listeners_are_bounded_and_silent_ones_forgotten() -> None:
+def test_listener_count_is_limited_and_idle_listeners_are_removed() -> None:
     async def work() -> None:
         async with lab("m1") as nodes:
             stream = nodes.streams["m1"]
             for _ in range(MAX_LISTENERS):
-                stream.listen(0)
+                stream.add_listener(0)
             with pytest.raises(Refused):
-                stream.listen(0)
-            await nodes.clock.advance(SILENCE_LIMIT_S + 2)
+                stream.add_listener(0)
+            await nodes.clock.advance(LISTENER_IDLE_TIMEOUT_S + 2)
             assert nodes.taps["m1"] is None
-            assert not stream.listen(0).is_over
+            assert not stream.add_listener(0).is_over
 
     asyncio.run(work())

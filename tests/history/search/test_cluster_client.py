@@ -8,7 +8,7 @@ from pathlib import Path
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.search.cluster_client import ClusterSearch, deletions_of
+from garrison.history.search.cluster_client import ClusterSearch, list_retention_deletions
 from garrison.history.search.messages import AlertFilter
 from garrison.history.upkeep_store import delete_obsolete_files
 from tests.history.search.test_export_client import OneHistory
@@ -18,7 +18,9 @@ from tests.history.written import seal_all, write_alerts
 DAY_S = 86_400
 
 
-def test_deleted_records_and_a_condition_as_free_text_get_a_hint(tmp_path: Path) -> None:
+def test_search_warns_about_alerts_deleted_by_retention_and_query_syntax_in_a_text_search(
+    tmp_path: Path,
+) -> None:
     write_alerts(tmp_path, NOON - 3 * DAY_S)
     write_alerts(tmp_path, NOON)
     seal_all(tmp_path)
@@ -27,12 +29,19 @@ def test_deleted_records_and_a_condition_as_free_text_get_a_hint(tmp_path: Path)
             tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=DAY_S)), int(NOON * 1000)
         )
     until = SegmentFolder(tmp_path, "alerts").deleted_until_ms() // 1000
-    deletions = deletions_of([NodeInfo(name="m1", address="", alerts_deleted_until=until)])
+    deletions = list_retention_deletions([NodeInfo(name="m1", address="", alerts_deleted_until=until)])
     search = ClusterSearch(OneHistory(tmp_path), ["m1"], {}, deletions=deletions)
-    assert asyncio.run(search.hints(AlertFilter(since=NOON - 4 * DAY_S, until=NOON))) == [
+    assert asyncio.run(search.build_search_result_hints(AlertFilter(since=NOON - 4 * DAY_S, until=NOON))) == [
         "m1: its history has deleted the alerts until 2026-11-22T12:00:00Z, so they were not searched"
     ]
-    assert not asyncio.run(search.hints(AlertFilter(since=NOON - 2 * DAY_S, until=NOON)))
-    assert not asyncio.run(search.hints(AlertFilter(since=0, until=NOON, kind="events")))
+    assert not asyncio.run(search.build_search_result_hints(AlertFilter(since=NOON - 2 * DAY_S, until=NOON)))
+    assert not asyncio.run(search.build_search_result_hints(AlertFilter(since=0, until=NOON, kind="events")))
     for text, count in (("rule.level>=10", 1), ("Failed password", 0)):
-        assert len(asyncio.run(search.hints(AlertFilter(since=NOON - 60, until=NOON, text=text)))) == count
+        assert (
+            len(
+                asyncio.run(
+                    search.build_search_result_hints(AlertFilter(since=NOON - 60, until=NOON, text=text))
+                )
+            )
+            == count
+        )

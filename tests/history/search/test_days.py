@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import date
 
-from garrison.history.search.days import find_day_files
+from garrison.history.search.days import find_daily_alert_files
 
 
-def test_files_are_listed_once_with_the_newest_first() -> None:
+def test_daily_alert_files_in_a_date_range_are_listed_newest_first_without_duplicates() -> None:
     first, last = date(2026, 10, 31), date(2026, 11, 2)
     names = {
         (2026, 10): ["ossec-alerts-30.json.gz", "ossec-alerts-31.json.gz", "ossec-alerts-31.json", "ossec-alerts-31.log"],
@@ -16,7 +16,7 @@ def test_files_are_listed_once_with_the_newest_first() -> None:
             "ossec-alerts-03.json", "ossec-alerts-99.json", "../x", "alerts.json",
         ],
     }  # fmt: skip
-    assert [file.name for file in find_day_files(names, first, last)] == [
+    assert [file.name for file in find_daily_alert_files(names, first, last)] == [
         "ossec-alerts-01-010.json",
         "ossec-alerts-01-001.json",
         "ossec-alerts-01.json",

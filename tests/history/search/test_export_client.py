@@ -34,11 +34,11 @@ class OneHistory:
         self.logs = logs
         self.service = SearchService(logs)
 
-    async def ask(self, node: str, request: SearchRequest) -> SearchResult:
-        return decode_reply(await self.service.answer(encode_request(request)), SearchResult)
+    async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
+        return decode_reply(await self.service.run_encoded_request(encode_request(request)), SearchResult)
 
 
-def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
+def test_each_export_format_contains_every_permitted_record_exactly_once(tmp_path: Path) -> None:
     write_alerts(tmp_path, NOON, log=b'=cmd|"a",\n\xff', rule_id=9)
     write_alerts(tmp_path, *(NOON + second for second in range(1, 13)), log=b"x" * 60_000)
     seal_all(tmp_path)
@@ -52,7 +52,7 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
                 [
                     each
                     async for each in export_matches(
-                        search, wanted(readable=("000",)), form, is_partial=is_partial
+                        search, wanted(readable=("000",)), form, allow_partial=is_partial
                     )
                 ]
             )
@@ -76,13 +76,13 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
             await content("jsonl", is_partial=False)
 
         for _ in range(MAX_EXPORTS):
-            piece = await port.ask("m1", ExportRecords(filter=wanted()))
+            piece = await port.search_node("m1", ExportRecords(filter=wanted()))
         with pytest.raises(Refused, match="too many exports"):
-            await port.ask("m1", ExportRecords(filter=wanted()))
+            await port.search_node("m1", ExportRecords(filter=wanted()))
         assert isinstance(piece, ExportChunk)
-        await port.ask("m1", again := ExportRecords(filter=wanted(), token=piece.token))
+        await port.search_node("m1", again := ExportRecords(filter=wanted(), token=piece.token))
         with pytest.raises(Refused, match="has ended"):
-            await port.ask("m1", again)
-        await port.service.end()
+            await port.search_node("m1", again)
+        await port.service.shut_down()
 
     asyncio.run(work(OneHistory(tmp_path)))

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 from garrison.history.search.lines import (
     MAX_DEPTH,
     MAX_SHOWN_BYTES,
-    flatten_deep_members,
     parse_alert_line,
-    truncate_line,
+    shorten_oversized_alert,
+    stringify_deep_fields,
 )
 from garrison.history.source_logs import parse_line_time_ms
-from garrison.history.text import from_engine_text, to_engine_text
+from garrison.history.text import from_duckdb_text, to_duckdb_text
 from tests.history.search.written import NOON, alert, lines_of
 
 BYTES = st.binary() | st.lists(
@@ -27,9 +27,9 @@ BYTES = st.binary() | st.lists(
 
 
 @given(BYTES)
-def test_any_bytes_round_trip_through_utf_8_text(lines: bytes) -> None:
-    there = to_engine_text(lines)
-    assert from_engine_text(there.decode()) == lines
+def test_arbitrary_bytes_converted_to_duckdb_text_convert_back_unchanged(lines: bytes) -> None:
+    there = to_duckdb_text(lines)
+    assert from_duckdb_text(there.decode()) == lines
     assert there.count(b"\n") == lines.count(b"\n")
 
 
@@ -48,38 +48,38 @@ def test_the_timestamp_is_read_from_the_start_of_a_line(line: bytes, expected: f
     assert parse_line_time_ms(line) == (expected and round(expected * 1000))
 
 
-def test_lines_of_the_writer_are_read() -> None:
+def test_line_from_the_alert_writer_parses_back_to_its_timestamp_and_non_utf8_log() -> None:
     line = lines_of([alert(NOON + 0.5, log=b"\xff")])
     assert parse_line_time_ms(line) == NOON * 1000 + 500
     assert (parse_alert_line(line) or {})["full_log"] == "\udcff"
 
 
 @pytest.mark.parametrize("depth", [1, MAX_DEPTH - 1, MAX_DEPTH, 300, 1100, 30_000])
-def test_too_deep_members_are_returned_as_text(depth: int) -> None:
+def test_too_deeply_nested_json_fields_are_returned_as_strings(depth: int) -> None:
     deep = b'{"x":' * (depth - 1) + b'["a\\"]"]' + b"}" * (depth - 1)
     line = b'{"id":"1.0","data":' + deep + b',"rule":{"level":3},"more":' + deep + b"}"
     found = parse_alert_line(line)
     assert found is not None and (found["id"], found["rule"]) == ("1.0", {"level": 3})
     assert found["data"] == found["more"]
     if depth < MAX_DEPTH // 2:
-        assert flatten_deep_members(line) == line and found["data"] == json.loads(deep)
+        assert stringify_deep_fields(line) == line and found["data"] == json.loads(deep)
     if depth >= MAX_DEPTH:
         assert found["data"] == deep.decode()
 
 
 @pytest.mark.parametrize("line", [b"", b"[]", b"3", b"{", b'{"a":"', b'{"a":' + b"[" * 5000, b"]}]}" * 200])
-def test_a_line_that_is_no_alert_gives_none(line: bytes) -> None:
+def test_parse_alert_line_returns_none_for_an_invalid_line(line: bytes) -> None:
     assert parse_alert_line(line) is None
 
 
-def test_a_line_that_is_too_long_is_shown_short() -> None:
+def test_oversized_alert_line_is_truncated_and_flagged() -> None:
     line = b'{"id":"1.0","rule":{"id":"7"},"full_log":"' + b"x" * MAX_SHOWN_BYTES + b'","data":{"a":"b"}}'
-    assert json.loads(truncate_line(line)) == {
+    assert json.loads(shorten_oversized_alert(line)) == {
         "rule": {"id": "7"},
         "id": "1.0",
         "full_log": "x" * 2000,
         "is_cut": True,
     }
     huge = b'{"id":"1.0","rule":"' + b"x" * MAX_SHOWN_BYTES + b'"}'
-    assert json.loads(truncate_line(huge)) == {"id": "1.0", "is_cut": True}
-    assert truncate_line(b"{}") == b"{}"
+    assert json.loads(shorten_oversized_alert(huge)) == {"id": "1.0", "is_cut": True}
+    assert shorten_oversized_alert(b"{}") == b"{}"

@@ -10,14 +10,18 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.history.columns import build_parse_sql, computed_columns_sql
+from garrison.history.columns import build_json_lines_select_sql, computed_columns_sql
 from garrison.history.database import HistoryDatabase
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.live import LiveAlert
 from garrison.history.search.match import build_alert_matcher
 from garrison.history.search.messages import AlertFilter, CountAlerts
-from garrison.history.search.statement import count_statement, export_statement, required_substrings
-from garrison.history.text import extract_words
+from garrison.history.search.statement import (
+    build_alert_counts_sql,
+    build_export_statement,
+    list_required_substrings,
+)
+from garrison.history.text import extract_index_words
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import AndCondition, Clause, Condition, NotCondition, OrCondition
 from tests.history.search.written import FOUR, lines_of, wanted
@@ -164,19 +168,17 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> HistoryDatabase:
 
 def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFilter) -> set[str]:
     """Return the ids of the alerts that the statement finds. No shortcut of a search may exclude one of them."""
-    engine.clear()
-    engine.add(b"\n".join(lines))
-    text, values = export_statement(filter)
-    records = (
-        f"SELECT *, {computed_columns_sql('alerts')} FROM ({build_parse_sql('alerts', engine.lines_path)})"
-    )
+    engine.clear_scratch_file()
+    engine.append_lines_to_scratch_file(b"\n".join(lines))
+    text, values = build_export_statement(filter)
+    records = f"SELECT *, {computed_columns_sql('alerts')} FROM ({build_json_lines_select_sql('alerts', engine.lines_path)})"
     found = [
         line.encode()
         for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
     ]
-    for line, needed in product(found, required_substrings(filter)):
+    for line, needed in product(found, list_required_substrings(filter)):
         assert needed in line.lower() and all(
-            word in b" ".join(extract_words(line)) for word in extract_words(needed)
+            word in b" ".join(extract_index_words(line)) for word in extract_index_words(needed)
         )
     return {json.loads(line)["id"] for line in found}
 
@@ -185,7 +187,7 @@ def found_by_test(lines: list[bytes], filter: AlertFilter) -> set[str]:
     """Return the ids of the alerts that the live stream's filter accepts."""
     test = build_alert_matcher(filter)
     alerts = [LiveAlert("m1", 0, line) for line in lines]
-    return {each.alert["id"] for each in alerts if test(each.alert, each.lowered)}
+    return {each.alert["id"] for each in alerts if test(each.alert, each.lowercase_line)}
 
 
 @pytest.mark.parametrize(("wish", "expected"), WISHES, ids=str)
@@ -252,7 +254,7 @@ RECORDS = [
     ],
     ids=str,
 )
-def test_search_and_stream_find_the_expected_records(
+def test_sql_search_and_live_stream_filter_both_select_the_records_matching_a_sample_query(
     engine: HistoryDatabase, wish: dict[str, Any], expected: str
 ) -> None:
     filter = wanted(where=parse_record_query(wish["q"])) if "q" in wish else wanted(**wish)
@@ -263,7 +265,7 @@ def test_search_and_stream_find_the_expected_records(
 
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(alerts=st.lists(ALERTS, min_size=1, max_size=6), filter=FILTERS)
-def test_a_search_finds_what_the_stream_lets_through(
+def test_sql_search_and_live_stream_filter_agree_on_random_alerts_and_filters(
     engine: HistoryDatabase, alerts: list[dict[str, Any]], filter: AlertFilter
 ) -> None:
     for number, alert in enumerate(alerts):
@@ -288,7 +290,7 @@ def shape(value: Any) -> Any:
 
 
 @given(FILTERS)
-def test_the_statement_contains_no_user_input(filter: AlertFilter) -> None:
+def test_generated_sql_text_contains_no_user_input(filter: AlertFilter) -> None:
     other = AlertFilter(
         since=1.0,
         until=2.0,
@@ -302,7 +304,7 @@ def test_the_statement_contains_no_user_input(filter: AlertFilter) -> None:
         readable=None if filter.readable is None else ("'; --",),
     )
     for make, request in (
-        (export_statement, lambda each: each),
-        (count_statement, lambda each: CountAlerts(filter=each, step_s=1, buckets=1, within_s=1)),
+        (build_export_statement, lambda each: each),
+        (build_alert_counts_sql, lambda each: CountAlerts(filter=each, step_s=1, buckets=1, within_s=1)),
     ):
         assert make(request(filter)).text == make(request(other)).text

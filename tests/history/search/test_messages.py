@@ -35,7 +35,7 @@ def nested(depth: int) -> Condition:
     return found
 
 
-def test_requests_and_replies_round_trip() -> None:
+def test_encoded_search_requests_and_replies_decode_unchanged() -> None:
     agents = tuple(f"{number:03d}" for number in range(100_000))
     request = FindAlerts(filter=wanted(where=nested(MAX_DEPTH), readable=agents), want=3, within_s=1)
     data = encode_request(request)
@@ -68,7 +68,7 @@ GOOD = msgspec.to_builtins(FindAlerts(filter=wanted(), want=3, within_s=1))
         {"filter": {**GOOD["filter"], "where": msgspec.to_builtins(nested(400))}},
     ],
 )
-def test_unknown_members_are_refused(change: dict[str, object]) -> None:
+def test_search_request_with_unknown_fields_or_invalid_values_is_rejected(change: dict[str, object]) -> None:
     assert decode_request(packed(GOOD))
     with pytest.raises(PeerError):
         decode_request(packed({**GOOD, **change}))
@@ -80,13 +80,13 @@ def test_a_decompression_bomb_is_refused() -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_are_a_reply_or_an_error(data: bytes) -> None:
+def test_decoding_arbitrary_bytes_as_a_request_or_reply_raises_peer_error(data: bytes) -> None:
     for decode in (decode_request, lambda data: decode_reply(data, FoundAlerts)):
         with pytest.raises(PeerError):
             decode(data)
 
 
-def test_a_reply_of_another_type_and_a_failure_are_errors() -> None:
+def test_decoding_a_failure_reply_or_a_reply_of_the_wrong_type_raises_peer_error() -> None:
     with pytest.raises(PeerError, match="too much"):
         decode_reply(encode_reply(SearchFailure(reason="too much")), FoundAlerts)
     with pytest.raises(PeerError):

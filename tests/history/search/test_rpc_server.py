@@ -19,7 +19,7 @@ from tests.support.memory_coordination import Hub
 
 
 @pytest.mark.parametrize("is_former_release", [False, True])
-def test_export_of_another_node_equals_its_own_export(
+def test_export_fetched_over_rpc_equals_the_local_export_of_that_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_former_release: bool
 ) -> None:
     write_alerts(tmp_path, *(NOON + second for second in range(12)), log=b"x" * 60_000)
@@ -46,7 +46,7 @@ def test_export_of_another_node_equals_its_own_export(
                     [
                         part
                         async for part in export_matches(
-                            ClusterSearch(port, ["b"], {}), wanted(), "jsonl", is_partial=False
+                            ClusterSearch(port, ["b"], {}), wanted(), "jsonl", allow_partial=False
                         )
                     ]
                 )

@@ -10,8 +10,8 @@ import pytest
 from garrison.history.search import gather
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.messages import CountAlerts, CountValues, FindAlerts
-from garrison.history.search.scan import search
-from garrison.history.search.statement import search_statement
+from garrison.history.search.scan import search_history
+from garrison.history.search.statement import build_search_statement
 from garrison.history.segments import KINDS, Kind
 from garrison.query.sql import Statement
 from garrison.query.syntax import Clause
@@ -39,7 +39,7 @@ def logs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def found(logs: Path, within_s: float = 60, **more: Any) -> Any:
-    return search(logs, FindAlerts(filter=wanted(**more), want=9, within_s=within_s))
+    return search_history(logs, FindAlerts(filter=wanted(**more), want=9, within_s=within_s))
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -53,7 +53,7 @@ def found(logs: Path, within_s: float = 60, **more: Any) -> Any:
         ({"where": Clause(field="data.f9999", op="=", value="V")}, 2),
     ],
 )
-def test_each_filter_finds_the_expected_records_sealed_or_not(
+def test_each_filter_finds_the_same_records_before_and_after_conversion_to_parquet(
     logs: Path, kind: Kind, more: dict[str, Any], second: int
 ) -> None:
     reply = found(logs, kind=kind, **more)
@@ -61,46 +61,52 @@ def test_each_filter_finds_the_expected_records_sealed_or_not(
     assert (reply.matched, reply.damaged, reply.faults) == (2, 0, ())
 
 
-def test_an_event_has_the_form_of_an_alert_and_is_found_by_an_address_in_its_text(logs: Path) -> None:
+def test_archived_event_has_alert_fields_and_is_found_by_an_ip_in_its_log_text(logs: Path) -> None:
     one, other = (parse_alert_line(found(logs, kind=kind, agent="1").hits[-1].line) or {} for kind in KINDS)
     assert all(one[name] == other[name] for name in ("timestamp", "full_log", "data", "location", "decoder"))
     assert [hit.at_ms / 1000 - NOON for hit in found(logs, kind="events", address="10.0.0.1").hits] == [12, 2]
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_records_are_counted_by_group_level_and_agent(logs: Path, kind: Kind) -> None:
-    reply: Any = search(logs, CountValues(filter=wanted(kind=kind), by=("rule.groups", "data.a.b")))
+def test_count_queries_aggregate_history_records_by_field_values_severity_and_agent(
+    logs: Path, kind: Kind
+) -> None:
+    reply: Any = search_history(logs, CountValues(filter=wanted(kind=kind), by=("rule.groups", "data.a.b")))
     counts = {each.values: (each.count, each.last_ms - each.first_ms) for each in reply.groups}
     assert len(counts) == 4 and (counts["sshd", "7"], counts["syslog", ""]) == ((2, 10_000), (4, 11_000))
-    reply = search(logs, CountAlerts(filter=wanted(NOON, NOON + 20, kind=kind), step_s=10, buckets=2))
+    reply = search_history(logs, CountAlerts(filter=wanted(NOON, NOON + 20, kind=kind), step_s=10, buckets=2))
     assert (reply.low, reply.high, [each.count for each in reply.agents]) == ((2, 2), (1, 1), [4, 2])
-    reply = search(
+    reply = search_history(
         logs, CountAlerts(filter=wanted(NOON, NOON + 20, kind=kind, text="from 10."), step_s=10, buckets=2)
     )
     assert (reply.low, reply.medium, reply.high) == ((1, 1), (0, 0), (1, 1))
 
 
-def test_events_are_selected_and_counted_by_the_columns_of_their_arrival(logs: Path) -> None:
+def test_events_can_be_filtered_by_sequence_and_grouped_by_queue_and_origin(logs: Path) -> None:
     first = wanted(kind="events", where=Clause(field="event.sequence", op="<", value="2"))
-    reply: Any = search(logs, CountValues(filter=first, by=("event.queue", "event.origin")))
+    reply: Any = search_history(logs, CountValues(filter=first, by=("event.queue", "event.origin")))
     origin = alert(NOON, agent=1).event.location.decode()
     assert [(each.values, each.count) for each in reply.groups] == [(("1", origin), 1)]
 
 
-def test_the_time_limit_interrupts_a_statement(logs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_timeout_interrupts_the_sql_query_and_returns_partial_results(
+    logs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     statements = iter(
-        [search_statement(wanted(), 9), Statement("SELECT sum(range), NULL FROM range(20000000000)")]
+        [build_search_statement(wanted(), 9), Statement("SELECT sum(range), NULL FROM range(20000000000)")]
     )
-    monkeypatch.setattr(gather, "search_statement", lambda *_: next(statements))
+    monkeypatch.setattr(gather, "build_search_statement", lambda *_: next(statements))
     reply = found(logs, within_s=0.5)
     assert (reply.matched, reply.reached, reply.lacks_memory) == (3, NOON + 2, False)
 
 
-def test_the_memory_limit_keeps_the_newest_records(logs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_that_hits_the_memory_limit_still_returns_the_newest_records(
+    logs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     statements = iter(
-        [search_statement(wanted(), 9), Statement("SELECT 1, list(range) FROM range(20000000)")]
+        [build_search_statement(wanted(), 9), Statement("SELECT 1, list(range) FROM range(20000000)")]
     )
-    monkeypatch.setattr(gather, "search_statement", lambda *_: next(statements))
+    monkeypatch.setattr(gather, "build_search_statement", lambda *_: next(statements))
     monkeypatch.setattr("garrison.history.database.HistoryDatabase.__init__.__defaults__", ("100MB",))
     reply = found(logs)
     assert (reply.matched, reply.reached, reply.lacks_memory) == (3, NOON + 2, True)

@@ -29,7 +29,7 @@ def logs_of(found: FoundAlerts) -> list[str]:
     return [(parse_alert_line(hit.line or b"") or {}).get("full_log", "") for hit in found.hits]
 
 
-def test_alerts_come_newest_first_and_as_they_were_written(tmp_path: Path) -> None:
+def test_search_returns_alerts_newest_first_and_unmodified(tmp_path: Path) -> None:
     written = lines_of(alert(NOON + second, log=b"log %d" % second) for second in range(5))
     file_of(tmp_path, "2026-11-25").write_bytes(written)
     found = find(tmp_path, want=3)
@@ -37,7 +37,7 @@ def test_alerts_come_newest_first_and_as_they_were_written(tmp_path: Path) -> No
     assert [hit.line for hit in found.hits] == written.splitlines()[:1:-1]
 
 
-def test_hostile_logs_come_back_as_they_were(tmp_path: Path) -> None:
+def test_search_returns_logs_with_malicious_content_byte_for_byte(tmp_path: Path) -> None:
     written = lines_of(alert(NOON + place, log=log) for place, log in enumerate(HOSTILE))
     file_of(tmp_path, "2026-11-25").write_bytes(written)
     found = find(tmp_path)
@@ -59,7 +59,7 @@ def test_an_incomplete_last_line_is_skipped_and_a_damaged_one_is_counted(tmp_pat
     assert (sum(counted.low), counted.damaged) == (2, 4)
 
 
-def test_only_files_of_days_in_the_span_are_read(tmp_path: Path) -> None:
+def test_search_reads_only_the_daily_files_within_its_time_range(tmp_path: Path) -> None:
     for day in ("2026-11-23", "2026-11-24", "2026-11-25", "2026-11-26"):
         file_of(tmp_path, day).write_bytes(b"a line that tells that it was read\n")
     day_s = 86400
@@ -68,7 +68,7 @@ def test_only_files_of_days_in_the_span_are_read(tmp_path: Path) -> None:
     assert find(tmp_path, wanted(NOON - 90 * day_s, NOON - 10 * day_s)).damaged == 0
 
 
-def test_rotated_and_compressed_files_count_too(tmp_path: Path) -> None:
+def test_search_includes_rotated_and_compressed_alert_files(tmp_path: Path) -> None:
     before = lines_of(alert(NOON - 86400 + second) for second in range(3))
     file_of(tmp_path, "2026-11-24").with_suffix(".json.gz").write_bytes(gzip.compress(before))
     for part in range(2):
@@ -77,7 +77,7 @@ def test_rotated_and_compressed_files_count_too(tmp_path: Path) -> None:
     assert [hit.at_ms // 1000 for hit in find(tmp_path, want=2).hits] == [NOON - 59, NOON - 60]
 
 
-def test_a_damaged_archive_is_reported_and_the_others_are_read(tmp_path: Path) -> None:
+def test_search_reports_a_truncated_gzip_alert_file_and_still_reads_the_other_files(tmp_path: Path) -> None:
     before = gzip.compress(lines_of(alert(NOON - 86400 + second) for second in range(3)))
     file_of(tmp_path, "2026-11-24").with_suffix(".json.gz").write_bytes(before[:-12])
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([alert(NOON)]))
@@ -110,7 +110,7 @@ def test_alerts_are_counted_by_time_rule_and_agent(four: Path) -> None:
     }
 
 
-def test_omitted_lines_can_be_requested(tmp_path: Path) -> None:
+def test_alert_bodies_omitted_from_a_large_reply_can_be_fetched_by_id(tmp_path: Path) -> None:
     long = b"x" * 60_000
     file_of(tmp_path, "2026-11-25").write_bytes(
         lines_of(alert(NOON + second, log=long) for second in range(30))

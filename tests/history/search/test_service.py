@@ -11,7 +11,7 @@ import duckdb
 import pytest
 
 from garrison.core.errors import CoordinationError, Refused
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.history.database import HistoryDatabase
 from garrison.history.search import service
 from garrison.history.search.messages import FindAlerts, FoundAlerts, decode_reply, encode_request
@@ -53,7 +53,7 @@ def test_the_search_database_refuses_file_access_and_setting_changes(tmp_path: P
     assert not list(tmp_path.iterdir())
 
 
-def test_a_search_that_times_out_has_covered_the_newest_alerts(tmp_path: Path) -> None:
+def test_timed_out_search_returns_the_newest_alerts_as_a_partial_result(tmp_path: Path) -> None:
     """The newest block is always read; the one before it is not."""
     alerts = (alert(NOON + second, log=b"x" * 60_000) for second in range(150))
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of(alerts))
@@ -65,13 +65,15 @@ def test_a_search_that_times_out_has_covered_the_newest_alerts(tmp_path: Path) -
     assert (whole.matched, whole.reached) == (150, NOON - 3600)
 
 
-def test_a_busy_node_asks_to_try_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "MAX_AT_ONCE", 0)
+def test_search_is_rejected_with_a_retry_message_when_the_node_is_busy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CONCURRENT_SEARCHES", 0)
     monkeypatch.setattr(service, "QUEUE_TIMEOUT_S", 0.01)
     with pytest.raises(Refused, match="try again") as refused:
         find(tmp_path)
     assert refused.value.code == 6001
-    monkeypatch.setattr(service, "MAX_WAITING", 0)
+    monkeypatch.setattr(service, "MAX_QUEUED_SEARCHES", 0)
     with pytest.raises(Refused, match="too many"):
         find(tmp_path)
 
@@ -83,15 +85,15 @@ def test_a_search_that_hangs_is_stopped(tmp_path: Path, monkeypatch: pytest.Monk
     assert not searching()
 
 
-def test_a_search_that_dies_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_crashed_search_process_raises_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(service, "MODULE", "garrison.history.search.nothing_of_that_name")
     with pytest.raises(CoordinationError, match="exits immediately"):
         find(tmp_path)
 
 
-def test_a_malformed_request_is_refused(tmp_path: Path) -> None:
+def test_the_search_service_rejects_a_malformed_search_request(tmp_path: Path) -> None:
     with pytest.raises(Refused):
-        asyncio.run(service.SearchService(tmp_path).answer(b"SELECT 1"))
+        asyncio.run(service.SearchService(tmp_path).run_encoded_request(b"SELECT 1"))
 
 
 def test_a_filter_with_100000_readable_agents_is_accepted(tmp_path: Path) -> None:
@@ -100,22 +102,22 @@ def test_a_filter_with_100000_readable_agents_is_accepted(tmp_path: Path) -> Non
     assert find(tmp_path, wanted(readable=many)).matched == 0
 
 
-def test_requests_share_only_the_fork_server(tmp_path: Path) -> None:
+def test_searches_reuse_one_fork_server_and_leave_no_child_processes(tmp_path: Path) -> None:
     """Each request has its own child; none remains at the end."""
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([alert(NOON)]))
     data = encode_request(FindAlerts(filter=wanted(), want=5, within_s=30))
 
     async def request() -> None:
         searches, stop = service.SearchService(tmp_path), Stop()
-        running = start(searches.run(stop), name="search")
-        for reply in await asyncio.gather(*(searches.answer(data) for _ in range(3))):
+        running = start_task(searches.run(stop), name="search")
+        for reply in await asyncio.gather(*(searches.run_encoded_request(data) for _ in range(3))):
             assert decode_reply(reply, FoundAlerts).matched == 1
         first = searches._fork_server
         assert first is not None
-        assert decode_reply(await searches.answer(data), FoundAlerts).matched == 1
+        assert decode_reply(await searches.run_encoded_request(data), FoundAlerts).matched == 1
         assert searches._fork_server is first
         first.process.send_signal(signal.SIGKILL)
-        assert decode_reply(await searches.answer(data), FoundAlerts).matched == 1
+        assert decode_reply(await searches.run_encoded_request(data), FoundAlerts).matched == 1
         stop.set()
         await running
 

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.line import AlertLines
+from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, DayFile
 from garrison.analysis.event import Verdict
@@ -54,9 +54,9 @@ def alert(
 
 def lines_of(alerts: Iterable[Verdict]) -> bytes:
     """Return the lines that the node writes for them."""
-    lines, offset, found = AlertLines(CONTEXT), 0, []
+    lines, offset, found = AlertLineEncoder(CONTEXT), 0, []
     for each in alerts:
-        line = lines.alert(each, f"{int(each.event.at)}.{offset}")
+        line = lines.encode_alert(each, f"{int(each.event.at)}.{offset}")
         offset += len(line)
         found.append(line)
     return b"".join(found)
@@ -77,9 +77,9 @@ def wanted(since: float = NOON - 3600, until: float = NOON + 3600, **more: Any) 
 async def _answer(logs: Path, request: FindAlerts | CountAlerts) -> bytes:
     searches = SearchService(logs)
     try:
-        return await searches.answer(encode_request(request))
+        return await searches.run_encoded_request(encode_request(request))
     finally:
-        await searches.end()
+        await searches.shut_down()
 
 
 def find(

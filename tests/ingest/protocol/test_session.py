@@ -59,16 +59,18 @@ class Wire:
         key = agent_message.derive_channel_key(self.agent.entry)
         prefix = self.agent.id if self.prefix else None
         return encode_frame(
-            agent_message.seal_envelope(message, key, self.method, Counters(0, self.local), 1, prefix=prefix)
+            agent_message.encrypt_envelope(
+                message, key, self.method, Counters(0, self.local), 1, prefix=prefix
+            )
         )
 
 
 def live(rules: Rules = RULES) -> tuple[ChannelSession, Wire]:
     session, wire = ChannelSession(rules, "10.0.0.9"), Wire()
     assert session.receive(wire(STARTUP), 0, 0) == [FindAgent(identity="001")]
-    assert session.known(WEB, 0, 0) == [Bind(WEB)]
-    assert session.bound(True, 0, 0) == [AdmitAgent(WEB, "v4.14.7")]
-    assert session.greeted(True, 0, 0) == [SendMessage(control.ACK)]
+    assert session.on_lookup_result(WEB, 0, 0) == [Bind(WEB)]
+    assert session.on_bind_result(True, 0, 0) == [AdmitAgent(WEB, "v4.14.7")]
+    assert session.on_admit_result(True, 0, 0) == [SendMessage(control.ACK)]
     return session, wire
 
 
@@ -80,9 +82,9 @@ def test_the_first_frame_after_a_startup_is_the_ack_and_events_keep_their_order(
     session, wire = ChannelSession(RULES, "10.0.0.9"), Wire()
     burst = wire(STARTUP) + wire(b"1:a:one") + wire(b"1:a:two") + wire(KEEPALIVE) + wire(b"1:b|:c:three")
     assert session.receive(burst, 0, 5) == [FindAgent(identity="001")]
-    assert session.known(WEB, 0, 5) == [Bind(WEB)]
-    assert session.bound(True, 0, 5) == [AdmitAgent(WEB, "v4.14.7")]
-    ack, first, alive, second = session.greeted(True, 0, 5)
+    assert session.on_lookup_result(WEB, 0, 5) == [Bind(WEB)]
+    assert session.on_bind_result(True, 0, 5) == [AdmitAgent(WEB, "v4.14.7")]
+    ack, first, alive, second = session.on_admit_result(True, 0, 5)
     assert ack == SendMessage(control.ACK)
     assert isinstance(first, Deliver) and [event.text for event in first.events] == [b"one", b"two"]
     assert isinstance(alive, KeepaliveReceived) and alive.keepalive.merged_sum == "x"
@@ -92,13 +94,13 @@ def test_the_first_frame_after_a_startup_is_the_ack_and_events_keep_their_order(
     ]
 
 
-def test_a_ping_is_answered_in_clear_and_keeps_the_connection() -> None:
+def test_ping_gets_an_unencrypted_pong_and_the_connection_remains_open() -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     assert session.receive(encode_frame(b"#ping and more"), 0, 0) == [SendClear(b"#pong")]
     assert not session.closed
 
 
-def test_both_ciphers_are_understood_message_by_message() -> None:
+def test_aes_or_blowfish_cipher_is_detected_for_each_message() -> None:
     session, wire = live()
     wire.method = CipherMethod.BLOWFISH
     session.receive(wire(b"1:a:x"), 0, 0)
@@ -108,14 +110,14 @@ def test_both_ciphers_are_understood_message_by_message() -> None:
     assert session.method is CipherMethod.AES
 
 
-def test_an_agent_of_a_single_address_is_found_by_its_source() -> None:
+def test_agent_with_a_fixed_ip_is_identified_by_its_source_address() -> None:
     agent = Agent(id="002", name="db", ip="10.0.0.9", key="b" * 64)
     session, wire = ChannelSession(RULES, "10.0.0.9"), Wire(agent, prefix=False)
     assert session.receive(wire(STARTUP), 0, 0) == [FindAgent(address="10.0.0.9")]
-    assert session.known(agent, 0, 0) == [Bind(agent)]
+    assert session.on_lookup_result(agent, 0, 0) == [Bind(agent)]
     unknown = ChannelSession(RULES, "10.0.0.8")
     unknown.receive(wire(STARTUP), 0, 0)
-    effects = unknown.known(None, 0, 0)
+    effects = unknown.on_lookup_result(None, 0, 0)
     assert (
         texts(effects)[0].startswith("(1213): Message from '10.0.0.8' not allowed.")
         and effects[-1] == Close()
@@ -146,23 +148,23 @@ REFUSALS = [
 @pytest.mark.parametrize(
     ("envelope", "agent", "text"), [row[1:] for row in REFUSALS], ids=[row[0] for row in REFUSALS]
 )
-def test_a_refusal_logs_the_stock_message_and_closes_the_connection(
+def test_rejected_message_logs_the_wazuh_error_text_and_closes_the_connection(
     envelope: bytes, agent: Agent | None, text: str
 ) -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     effects = session.receive(encode_frame(envelope), 0, 0)
     if effects and isinstance(effects[0], FindAgent):
-        effects = session.known(agent, 0, 0)
+        effects = session.on_lookup_result(agent, 0, 0)
     assert texts(effects)[0].startswith(text)
     assert effects[-1] == Close() and session.closed
     assert session.receive(encode_frame(b"#ping"), 0, 0) == []
 
 
-def test_an_address_outside_the_entry_is_refused_with_the_name() -> None:
+def test_agent_outside_its_registered_ip_range_is_rejected_and_its_name_is_logged() -> None:
     agent = Agent(id="003", name="net", ip="10.1.0.0/16", key="c" * 64)
     session, wire = ChannelSession(RULES, "10.0.0.9"), Wire(agent)
     session.receive(wire(STARTUP), 0, 0)
-    effects = session.known(agent, 0, 0)
+    effects = session.on_lookup_result(agent, 0, 0)
     (text,) = texts(effects)
     assert text.startswith("(1408): Invalid ID 003 for the source ip: '10.0.0.9' (name 'net').")
     assert "bound to 10.1.0.0/16" in text and "enrolls" in text, (
@@ -185,23 +187,23 @@ def test_an_oversized_frame_closes_the_connection_at_its_header() -> None:
         (b"GET / HTTP/1.1\r\n", "The API is on port 55000"),
     ],
 )
-def test_a_peer_on_the_wrong_port_is_named_with_the_right_one(data: bytes, told: str) -> None:
+def test_client_on_the_wrong_port_is_logged_with_a_hint_at_the_correct_port(data: bytes, told: str) -> None:
     (text,) = texts(ChannelSession(RULES, "10.0.0.9").receive(data, 0, 0))
     assert text.startswith("Too big message size from socket [0]. It came from 10.0.0.9. ") and told in text
     by_udp = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9")
-    by_udp.take([data], 0, 0)
-    assert told in texts(by_udp.known(None, 0, 0))[0]
+    by_udp.receive_envelopes([data], 0, 0)
+    assert told in texts(by_udp.on_lookup_result(None, 0, 0))[0]
 
 
-def test_a_key_in_use_is_refused_by_the_node_and_by_the_cluster() -> None:
+def test_agent_is_rejected_if_its_key_is_in_use_on_this_or_another_node() -> None:
     for answers in ((False,), (True, False)):
         session, wire = ChannelSession(RULES, "10.0.0.9"), Wire()
         session.receive(wire(STARTUP), 0, 0)
-        session.known(WEB, 0, 0)
-        effects = session.bound(answers[0], 0, 0, "10.0.0.5")
+        session.on_lookup_result(WEB, 0, 0)
+        effects = session.on_bind_result(answers[0], 0, 0, "10.0.0.5")
         if len(answers) == 2:
             assert effects == [AdmitAgent(WEB, "v4.14.7")]
-            effects = session.greeted(answers[1], 0, 0)
+            effects = session.on_admit_result(answers[1], 0, 0)
         (text,) = texts(effects)
         assert text.startswith("Agent key already in use: agent ID '001'") and effects[-1] == Close()
         assert "10.0.0.9" in text and ("10.0.0.5" in text or "another node" in text), (
@@ -209,7 +211,7 @@ def test_a_key_in_use_is_refused_by_the_node_and_by_the_cluster() -> None:
         )
 
 
-def test_counters_are_checked_when_verification_is_enabled() -> None:
+def test_a_duplicate_message_counter_closes_the_connection_only_if_verification_is_enabled() -> None:
     session, wire = live(Rules(our_version="v4.14.7", verify_counters=True))
     session.receive(wire(b"1:a:x", 7), 0, 0)
     effects = session.receive(wire(b"1:a:x", 7), 0, 0)
@@ -222,7 +224,7 @@ def test_counters_are_checked_when_verification_is_enabled() -> None:
     assert [type(e) for e in session.receive(wire(b"1:a:x", 1) + wire(b"1:a:x", 1), 0, 0)] == [Deliver]
 
 
-def test_each_control_message_vector_gives_its_expected_effects() -> None:
+def test_each_agent_control_message_test_vector_triggers_the_specified_manager_action() -> None:
     for case in vectors("agent-channel/manager-control.json")["cases"]:
         rules = Rules(our_version="v4.14.7", allow_higher_versions=case.get("allow_higher_versions", False))
         session, wire = live(rules)
@@ -237,7 +239,7 @@ def test_each_control_message_vector_gives_its_expected_effects() -> None:
         elif "request_answer" in case:
             assert effects == [Answered(WEB, "12", b"ok abc")]
         elif case["is_startup"] and case["immediate_reply"]:
-            assert kinds == [AdmitAgent] and session.greeted(True, 0, 0) == [
+            assert kinds == [AdmitAgent] and session.on_admit_result(True, 0, 0) == [
                 SendMessage(case["immediate_reply"].encode())
             ]
         elif case["is_startup"]:
@@ -249,7 +251,7 @@ def test_each_control_message_vector_gives_its_expected_effects() -> None:
             assert kinds == [KeepaliveReceived]
 
 
-def test_messages_that_are_no_events_are_dropped_and_the_connection_stays() -> None:
+def test_malformed_events_are_dropped_without_closing_the_connection() -> None:
     session, wire = live()
     for message in (b"12345", b"1:", b"1:no end of location"):
         assert [type(effect) for effect in session.receive(wire(message), 0, 0)] == [InvalidEvent]
@@ -268,7 +270,7 @@ def test_data_buffered_before_admission_is_bounded() -> None:
     assert session.closed and texts(effects) == ["Peer 10.0.0.9 sends too much data before it is admitted."]
 
 
-def test_hostile_control_text_is_escaped() -> None:
+def test_control_characters_in_an_invalid_agent_message_are_escaped_in_the_log() -> None:
     session, wire = live()
     (line,) = session.receive(wire(b"#!-\x1b[31mred\x00\xff"), 0, 0)
     assert isinstance(line, ChannelLogLine) and line.level == logging.WARNING
@@ -276,16 +278,18 @@ def test_hostile_control_text_is_escaped() -> None:
 
 
 @given(st.lists(st.binary(max_size=300), max_size=8), st.booleans())
-def test_arbitrary_bytes_at_worst_close_the_connection(parts: list[bytes], framed: bool) -> None:
+def test_arbitrary_bytes_from_a_peer_never_make_the_session_raise_an_exception(
+    parts: list[bytes], framed: bool
+) -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     for part in parts:
         effects = session.receive(encode_frame(part) if framed else part, 0, 0)
         while effects and isinstance(effects[-1], FindAgent):
-            effects = session.known(WEB, 0, 0)
+            effects = session.on_lookup_result(WEB, 0, 0)
 
 
 @given(st.lists(st.integers(1, 120), max_size=30))
-def test_any_split_of_a_conversation_gives_the_same_effects(cuts: list[int]) -> None:
+def test_agent_messages_are_handled_identically_however_the_tcp_stream_is_chunked(cuts: list[int]) -> None:
     session, wire = live()
     stream = wire(b"1:a:one") + wire(KEEPALIVE) + wire(b"1:a:two") + wire(control.SHUTDOWN)
     effects: list[Any] = []
@@ -303,16 +307,16 @@ class Holder:
 def test_a_new_connection_takes_over_only_after_the_old_one_is_silent() -> None:
     connection_table: ConnectionTable[Holder] = ConnectionTable(60)
     old, new = Holder(100), Holder(130)
-    assert connection_table.enter("001", old, 100) == (True, None)
-    assert connection_table.enter("001", new, 160) == (False, None)
-    assert connection_table.enter("001", new, 160.1) == (True, old)
-    assert not connection_table.leave("001", old) and connection_table.holder("001") is new
+    assert connection_table.try_register("001", old, 100) == (True, None)
+    assert connection_table.try_register("001", new, 160) == (False, None)
+    assert connection_table.try_register("001", new, 160.1) == (True, old)
+    assert not connection_table.unregister("001", old) and connection_table.get_connection("001") is new
     never: ConnectionTable[Holder] = ConnectionTable(0)
-    never.enter("001", old, 0)
-    assert never.enter("001", new, 1e9) == (False, None)
+    never.try_register("001", old, 0)
+    assert never.try_register("001", new, 1e9) == (False, None)
 
 
-def test_a_long_read_is_processed_in_steps_and_in_order() -> None:
+def test_large_socket_read_is_processed_in_bounded_batches_and_in_order() -> None:
     session, wire = live()
     lines = [f"line {number}".encode() for number in range(MAX_STEP_MESSAGES * 2 + 7)]
     effects = session.receive(b"".join(wire(b"1:a:" + line) for line in lines), 0, 0)
@@ -324,10 +328,10 @@ def test_a_long_read_is_processed_in_steps_and_in_order() -> None:
             break
         assert session.has_backlog
         effects, steps = session.process_backlog(0, 0), steps + 1
-    assert seen == lines and steps == 3 and not session.has_backlog and session.held_bytes == 0
+    assert seen == lines and steps == 3 and not session.has_backlog and session.buffered_bytes == 0
 
 
-def test_a_closed_session_is_not_charged_for_its_last_step_again() -> None:
+def test_closed_session_reports_zero_processed_messages_and_bytes_on_later_calls() -> None:
     session, wire = live()
     session.receive(wire(b"1:a:line"), 0, 0)
     session.receive(b"\xff" * 4, 0, 0)
@@ -335,7 +339,7 @@ def test_a_closed_session_is_not_charged_for_its_last_step_again() -> None:
     assert (session.step_messages, session.step_bytes) == (0, 0)
 
 
-def test_highly_compressed_messages_end_a_step_early() -> None:
+def test_highly_compressed_messages_are_limited_per_batch_by_decompressed_size() -> None:
     session, wire = live()
     big = b"1:a:" + b"x" * 65_000
     effects = session.receive(b"".join(wire(big) for _ in range(20)), 0, 0)
@@ -346,9 +350,11 @@ def test_highly_compressed_messages_end_a_step_early() -> None:
     assert session.receive(nothing, 0, 0)[-1] == MoreWaiting(), "other messages cost as much as events"
 
 
-def test_padding_counts_as_work() -> None:
+def test_message_padding_counts_toward_the_byte_limit_of_a_processing_batch() -> None:
     session, _ = live()
-    plain = zlib.compress(agent_message.encode_block(b"1:a:x", Counters(0, 2), 1)).rjust(63_999, b"!")
+    plain = zlib.compress(agent_message.add_checksum_and_counter_header(b"1:a:x", Counters(0, 2), 1)).rjust(
+        63_999, b"!"
+    )
     frame = encode_frame(
         b"!001!#AES:" + agent_message.derive_channel_key(WEB.entry).encrypt_aes(plain + b"\x01")
     )
@@ -368,52 +374,54 @@ def test_frames_before_an_invalid_header_are_still_processed() -> None:
     assert texts(last) == ["Too big message size from socket [0]."] and last[-1] == Close()
 
 
-def test_a_keepalive_without_a_hello_needs_admission_first() -> None:
+def test_udp_keepalive_without_a_startup_message_is_processed_only_after_admission() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.take([wire(KEEPALIVE)[4:]], 0, 0)
-    session.known(WEB, 0, 0)
-    assert session.bound(True, 0, 0) == [AdmitAgent(WEB, None, is_hello=False)]
-    (alive,) = session.greeted(True, 0, 0)
+    session.receive_envelopes([wire(KEEPALIVE)[4:]], 0, 0)
+    session.on_lookup_result(WEB, 0, 0)
+    assert session.on_bind_result(True, 0, 0) == [AdmitAgent(WEB, None, is_hello=False)]
+    (alive,) = session.on_admit_result(True, 0, 0)
     assert isinstance(alive, KeepaliveReceived) and session.is_greeted
-    assert [type(effect) for effect in session.take([wire(KEEPALIVE)[4:]], 0, 0)] == [KeepaliveReceived]
+    assert [type(effect) for effect in session.receive_envelopes([wire(KEEPALIVE)[4:]], 0, 0)] == [
+        KeepaliveReceived
+    ]
 
 
-def test_a_refused_udp_agent_is_released_and_its_next_message_retries() -> None:
+def test_a_udp_agent_rejected_because_its_key_is_in_use_can_retry_with_its_next_message() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.take([wire(STARTUP)[4:]], 0, 0)
-    session.known(WEB, 0, 0)
-    session.bound(True, 0, 0)
-    effects = session.greeted(False, 0, 0)
+    session.receive_envelopes([wire(STARTUP)[4:]], 0, 0)
+    session.on_lookup_result(WEB, 0, 0)
+    session.on_bind_result(True, 0, 0)
+    effects = session.on_admit_result(False, 0, 0)
     assert texts(effects)[0].startswith("Agent key already in use") and effects[-1] == ReleasedElsewhere(WEB)
-    assert not session.closed and session.take([wire(STARTUP)[4:]], 0, 0) == [Bind(WEB)]
+    assert not session.closed and session.receive_envelopes([wire(STARTUP)[4:]], 0, 0) == [Bind(WEB)]
 
 
-def test_a_udp_agent_is_unbound_after_its_shutdown_message() -> None:
+def test_the_session_of_a_udp_agent_ends_when_it_sends_its_shutdown_message() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.take([wire(STARTUP)[4:]], 0, 0)
-    session.known(WEB, 0, 0)
-    session.bound(True, 0, 0)
-    session.greeted(True, 0, 0)
-    assert session.take([wire(control.SHUTDOWN)[4:]], 0, 0) == [AgentEnded(WEB)]
+    session.receive_envelopes([wire(STARTUP)[4:]], 0, 0)
+    session.on_lookup_result(WEB, 0, 0)
+    session.on_bind_result(True, 0, 0)
+    session.on_admit_result(True, 0, 0)
+    assert session.receive_envelopes([wire(control.SHUTDOWN)[4:]], 0, 0) == [AgentEnded(WEB)]
     assert not session.is_bound
 
 
-def test_counters_of_an_earlier_connection_apply_when_verification_is_on() -> None:
+def test_message_replayed_from_an_earlier_connection_is_rejected_if_counters_are_verified() -> None:
     rules = Rules(our_version="v4.14.7", verify_counters=True)
     session, wire = ChannelSession(rules, "10.0.0.9"), Wire()
     replayed = wire(STARTUP, 5)
     session.receive(replayed, 0, 0)
-    effects = session.known(WEB, 0, 0, Counters(0, 5))
+    effects = session.on_lookup_result(WEB, 0, 0, Counters(0, 5))
     assert texts(effects)[1] == "(1407): Duplicated counter for 'web01'." and effects[-1] == Close()
     session = ChannelSession(rules, "10.0.0.9")
     session.receive(replayed, 0, 0)
-    assert texts(session.known(WEB, 0, 0, Counters(1, 2)))[0].startswith("(1404)")
+    assert texts(session.on_lookup_result(WEB, 0, 0, Counters(1, 2)))[0].startswith("(1404)")
     session = ChannelSession(rules, "10.0.0.9")
     session.receive(replayed, 0, 0)
-    assert session.known(WEB, 0, 0, Counters(0, 4)) == [Bind(WEB)]
+    assert session.on_lookup_result(WEB, 0, 0, Counters(0, 4)) == [Bind(WEB)]
 
 
-def test_envelopes_of_the_vectors_are_taken_or_refused_with_their_numbers() -> None:
+def test_encrypted_test_vectors_are_accepted_or_rejected_with_the_expected_error_codes() -> None:
     for case in vectors("agent-channel/secure-messages-reject.json")["cases"]:
         entry = decode_key_line(case["client_keys_line"])
         assert entry is not None
@@ -421,7 +429,7 @@ def test_envelopes_of_the_vectors_are_taken_or_refused_with_their_numbers() -> N
         session = ChannelSession(RULES, "10.0.0.9")
         sealed = bytes.fromhex(case["envelope_without_id_prefix_hex"])
         session.receive(encode_frame(b"!001!" + sealed), 0, 0)
-        effects = session.known(agent, 0, 0)
+        effects = session.on_lookup_result(agent, 0, 0)
         if case["expect"] == "ACCEPT":
             assert effects == [Bind(agent)], case["name"]
             continue
@@ -434,21 +442,25 @@ def test_envelopes_of_the_vectors_are_taken_or_refused_with_their_numbers() -> N
         st.one_of(st.binary(max_size=80), st.sampled_from([STARTUP, KEEPALIVE, b"1:a:x", b"#!-req 1 ack"]))
     )
 )
-def test_any_message_behind_the_right_key_raises_nothing(messages: list[bytes]) -> None:
+def test_arbitrary_message_with_a_valid_key_neither_raises_nor_closes_the_session(
+    messages: list[bytes],
+) -> None:
     session, wire = live()
     for message in messages:
         if not message or session.closed:
             continue
         effects = session.receive(wire(message), 0, 0)
         while effects and isinstance(effects[-1], AdmitAgent):
-            effects = session.greeted(True, 0, 0)
+            effects = session.on_admit_result(True, 0, 0)
     assert not session.closed
 
 
-def test_a_udp_session_is_replaced_at_once_but_cannot_replace_tcp() -> None:
+def test_a_udp_session_can_be_replaced_immediately_but_cannot_replace_an_active_tcp_session() -> None:
     connection_table: ConnectionTable[Holder] = ConnectionTable(60)
     old, new, tcp = Holder(100, is_udp=True), Holder(101, is_udp=True), Holder(102)
-    assert connection_table.enter("001", old, 100) == (True, None)
-    assert connection_table.is_stale("001", 100) and connection_table.enter("001", new, 101) == (True, old)
-    assert connection_table.enter("001", tcp, 102) == (True, new)
-    assert connection_table.enter("001", old, 103) == (False, None)
+    assert connection_table.try_register("001", old, 100) == (True, None)
+    assert connection_table.can_replace_connection("001", 100) and connection_table.try_register(
+        "001", new, 101
+    ) == (True, old)
+    assert connection_table.try_register("001", tcp, 102) == (True, new)
+    assert connection_table.try_register("001", old, 103) == (False, None)

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.backup import archive_store
-from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, USERS, read_archive, write_archive
-from garrison.cli.backup.hosts_store import save_hosts
+from garrison.cli.backup.archive_store import HISTORY, KEYS, MANIFEST_NAME, USERS, read_archive, write_archive
+from garrison.cli.backup.hosts_store import save_host_states
 from garrison.cli.main import main
 from garrison.core.errors import StoreError
 from garrison.enrollment.password_store import generate_password
@@ -106,7 +106,7 @@ def former_manager(home: Path) -> Path:
     return home
 
 
-def test_agents_of_a_former_manager_are_known_before_the_ports_open(tmp_path: Path) -> None:
+def test_agents_imported_from_a_wazuh_manager_are_registered_before_the_ports_open(tmp_path: Path) -> None:
     old = former_manager(tmp_path / "ossec")
     with cluster(tmp_path / "new", start=False) as nodes:
         done = nodes.garrison("m1", "import-home", str(old))
@@ -140,7 +140,7 @@ def packed(path: Path, members: dict[str, bytes], kind: bytes = tarfile.REGTYPE,
     return path
 
 
-def test_an_invalid_backup_file_is_refused_completely(
+def test_restore_rejects_a_corrupt_or_truncated_backup_archive_as_a_whole(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     good = tmp_path / "good.tar.gz"
@@ -154,11 +154,13 @@ def test_an_invalid_backup_file_is_refused_completely(
         packed(tmp_path / "c", {"etc/rules/../../x": b"x"}),
         packed(tmp_path / "d", {"etc/rules/a.xml": b""}, tarfile.SYMTYPE, "/etc/passwd"),
         packed(tmp_path / "e", {KEYS: b""}),
-        packed(tmp_path / "f", {LIST: b"{", KEYS: b""}),
-        packed(tmp_path / "g", {LIST: json.dumps(head).encode(), KEYS: b"changed"}),
-        packed(tmp_path / "h", {LIST: json.dumps({**head, "format": 2}).encode(), KEYS: b""}),
-        packed(tmp_path / "i", {LIST: json.dumps({"format": 1, "parts": {}}).encode(), KEYS: b""}),
-        packed(tmp_path / "j", {LIST: json.dumps({"format": 1, "parts": {KEYS: 7}}).encode(), KEYS: b""}),
+        packed(tmp_path / "f", {MANIFEST_NAME: b"{", KEYS: b""}),
+        packed(tmp_path / "g", {MANIFEST_NAME: json.dumps(head).encode(), KEYS: b"changed"}),
+        packed(tmp_path / "h", {MANIFEST_NAME: json.dumps({**head, "format": 2}).encode(), KEYS: b""}),
+        packed(tmp_path / "i", {MANIFEST_NAME: json.dumps({"format": 1, "parts": {}}).encode(), KEYS: b""}),
+        packed(
+            tmp_path / "j", {MANIFEST_NAME: json.dumps({"format": 1, "parts": {KEYS: 7}}).encode(), KEYS: b""}
+        ),
     ):
         with pytest.raises(StoreError):
             read_archive(wrong)
@@ -177,7 +179,7 @@ def test_an_invalid_backup_file_is_refused_completely(
     assert "cannot be read as a backup" in capsys.readouterr().err
 
 
-def test_a_restore_keeps_newer_files_and_still_restores_the_hosts(
+def test_restore_does_not_overwrite_newer_files_but_still_restores_host_states(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home, file = tmp_path / "home", tmp_path / "all.tar.gz"
@@ -208,7 +210,7 @@ def test_a_restore_keeps_newer_files_and_still_restores_the_hosts(
     write_archive(file, "wazuh", "m1", {KEYS: b"", USERS: b"saved", **dict.fromkeys(newer, b"old\n")})
     with HostLab(tmp_path / "former") as lab:
         lab.put(1, PACKAGES, name="xz")
-    save_hosts(tmp_path / "former", file)
+    save_host_states(tmp_path / "former", file)
     assert main(["restore", str(file), "--home", str(home)]) == 1
     printed = capsys.readouterr()
     assert {name: (home / name).read_bytes() for name in newer} == newer

@@ -28,7 +28,7 @@ def says(nodes: Cluster, at: str, words: str, *texts: str) -> None:
 
 
 @pytest.mark.long
-def test_pushed_versions_are_checked_stored_and_applied_on_three_nodes(tmp_path: Path) -> None:
+def test_a_pushed_config_is_validated_versioned_and_applied_on_all_three_nodes(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         assert "No configuration was pushed" in nodes.garrison("m1", "cluster", "config", "history").stdout
@@ -95,7 +95,7 @@ def test_pushed_versions_are_checked_stored_and_applied_on_three_nodes(tmp_path:
 
 
 @pytest.mark.long
-def test_one_node_that_rejects_a_push_blocks_it_for_all(tmp_path: Path) -> None:
+def test_a_config_push_changes_no_node_if_any_node_rejects_the_config(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         assert push(nodes, "m1", tmp_path, GOOD)[0] == 0
@@ -123,7 +123,9 @@ def test_one_node_that_rejects_a_push_blocks_it_for_all(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_node_that_was_offline_keeps_the_last_valid_version(tmp_path: Path) -> None:
+def test_a_returning_node_keeps_its_last_valid_config_if_the_newest_push_is_invalid_for_it(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         assert push(nodes, "m1", tmp_path, GOOD)[0] == 0

@@ -62,7 +62,9 @@ FORMS = {"one process": {}, "several": {"garrison.acceptors": 2, "garrison.analy
 
 @pytest.mark.slow
 @pytest.mark.parametrize("form", ["one process", pytest.param("several", marks=pytest.mark.long)])
-def test_no_line_is_lost_when_a_node_is_drained_killed_and_reopened(tmp_path: Path, form: str) -> None:
+def test_no_log_line_is_lost_or_duplicated_when_a_node_is_drained_killed_and_undrained(
+    tmp_path: Path, form: str
+) -> None:
     with cluster(tmp_path, masters=3, options=FORMS[form]) as nodes:
         nodes.wait(nodes.master, what="one master")
         agents = enroll(nodes, 8)

@@ -11,7 +11,9 @@ from tests.support.cluster import KEY, cluster
 
 
 @pytest.mark.long
-def test_an_edited_setting_is_reported_with_its_node_and_line(tmp_path: Path) -> None:
+def test_cluster_drift_reports_a_setting_edited_on_one_node_with_node_name_and_line_number(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         nodes.wait(

@@ -45,7 +45,9 @@ async def synchronize(stock: StockAgent, host: PlayedHost) -> int:
             if not answer:
                 raise ConnectionError("the node closed the connection")
             if isinstance(request := control.decode_from_manager(answer), control.AgentRequest):
-                stock.send(control.encode_answer(request.counter, b"ok"))  # a late report makes the node ask
+                stock.send(
+                    control.encode_agent_response(request.counter, b"ok")
+                )  # a late report makes the node ask
             else:
                 messages += host.answer(answer)
     return host.rows_sent - before
@@ -58,7 +60,7 @@ def result(text: str) -> bytes:
 async def play(nodes: Cluster, agent: Agent) -> None:
     def stored(name: str, table: HostTable = FILES) -> list[HostRow]:
         with read_hosts(store_path(nodes[name].home)) as hosts:
-            return hosts.versions(table, host.number)
+            return hosts.list_row_versions(table, host.number)
 
     async def wait(condition: Callable[[], object]) -> None:
         await asyncio.to_thread(nodes.wait, condition)
@@ -97,7 +99,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
 
 
 @pytest.mark.long
-def test_states_survive_a_kill_and_follow_their_agent(tmp_path: Path) -> None:
+def test_host_states_survive_a_node_kill_and_the_agent_moving_to_another_node(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
             options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")

@@ -52,7 +52,7 @@ async def moves_between(nodes: Cluster, agent: Agent) -> None:
         stock.close()
 
 
-def test_a_worker_with_an_issued_identity_works_until_it_is_revoked(tmp_path: Path) -> None:
+def test_a_worker_with_a_restricted_certificate_serves_agents_until_it_is_revoked(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         made = nodes.garrison("m1", "cluster", "issue", "w1", "--out", str(tmp_path / "w1.identity"))
         assert made.returncode == 0, made.stderr
@@ -95,7 +95,9 @@ def test_a_worker_with_an_issued_identity_works_until_it_is_revoked(tmp_path: Pa
         assert twice.returncode == 0 and "no issued identity" in twice.stdout
 
 
-def test_an_identity_of_another_node_is_refused_with_its_file_name(tmp_path: Path) -> None:
+def test_a_certificate_file_issued_for_another_node_is_rejected_with_its_path_in_the_error(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path) as nodes:
         for wrong in (("bad name", "1 to 64"), ("w1", "--address"), ("n" * 65, "1 to 64")):
             role = ("--role", "master") if wrong[1] == "--address" else ()

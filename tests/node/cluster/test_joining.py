@@ -18,7 +18,7 @@ def edit(node: NodeProcess, old: str, new: str) -> None:
 
 
 @pytest.mark.long
-def test_a_manager_that_ran_alone_sets_its_data_aside_and_keeps_its_drain_mark_under_a_new_name(
+def test_a_manager_archives_its_data_on_joining_a_cluster_and_stays_drained_when_renamed(
     tmp_path: Path,
 ) -> None:
     with cluster(tmp_path, start=False, has_api=True) as nodes:

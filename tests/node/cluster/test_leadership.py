@@ -42,7 +42,7 @@ def listed_terms(nodes: Cluster, at: str) -> list[tuple[str, str]]:
     return [list(same)[-1] for _, same in groupby(rows, key=lambda row: row[0])]
 
 
-def test_planned_changes_lose_no_request(nodes: Cluster) -> None:
+def test_master_promotion_and_step_down_lose_no_request(nodes: Cluster) -> None:
     first = nodes.wait(nodes.master, what="one master")
     others = [name for name in nodes.nodes if name != first]
     unknown = nodes.garrison(first, "cluster", "promote", "nobody")
@@ -126,7 +126,7 @@ def test_a_frozen_master_does_not_act_as_master_after_it_resumes(nodes: Cluster)
     nodes.wait(lambda: nodes.master() == found, what="one truth")
 
 
-def test_a_minority_takes_no_writes_and_says_so(nodes: Cluster) -> None:
+def test_node_without_a_majority_rejects_writes_and_reports_it_in_the_status(nodes: Cluster) -> None:
     nodes.wait(nodes.master, what="one master")
     engines = [engine_pid(nodes, name) for name in ("m2", "m3")]
     for name, engine in zip(("m2", "m3"), engines, strict=True):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from tests.node.cluster.test_drain import at, enroll, failed_login, garrison, users
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.roaming_agent import RoamingAgent, roaming
@@ -17,7 +17,7 @@ from tests.support.wait import until
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_members_join_leave_and_are_replaced_without_losing_lines(tmp_path: Path) -> None:
+def test_no_log_line_is_lost_when_nats_members_are_added_removed_and_replaced(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, workers=1) as nodes:
         nodes.wait(nodes.master, what="one master")
         agents = enroll(nodes, 6)
@@ -34,7 +34,7 @@ async def _story(nodes: Cluster, crowd: list[RoamingAgent]) -> None:
     four, five, six = f"{block}.4", f"{block}.5", f"{block}.6"
     async with roaming(crowd):
         await until(lambda: all(each.at for each in crowd), what="all connected")
-        watch = start(_watch(crowd), name="watch")
+        watch = start_task(_watch(crowd), name="watch")
         try:
             await _join(nodes, four, five)
             await _leave(nodes)

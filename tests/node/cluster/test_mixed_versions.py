@@ -21,7 +21,7 @@ def make_newer(nodes: Cluster, name: str) -> None:
 
 
 @pytest.mark.long
-def test_one_version_apart_works_together_and_two_are_refused(
+def test_nodes_one_version_apart_interoperate_and_two_versions_apart_are_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with cluster(tmp_path, masters=3, workers=1, start=False) as nodes:

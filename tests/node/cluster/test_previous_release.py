@@ -19,7 +19,7 @@ from tests.support.peers.roaming_agent import RoamingAgent, roaming
 
 
 @pytest.mark.long
-def test_a_rolling_upgrade_and_a_downgrade_lose_no_line(tmp_path: Path) -> None:
+def test_a_rolling_upgrade_and_a_downgrade_lose_no_log_line(tmp_path: Path) -> None:
     previous = previous_garrison()
     with cluster(tmp_path, masters=3, has_api=True, program=previous) as nodes:
         nodes.wait(nodes.master, what="one master")

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.recovery.plan import build_restored_version
+from garrison.cluster.recovery.plan import rebuild_pushed_config_from_copies
 from garrison.cluster.rpc.configuration import CheckConfig
 from garrison.cluster.settings import commands as config_commands
 from garrison.cluster.settings import service as pushed_serve
@@ -27,12 +27,12 @@ from garrison.cluster.settings.versions import (
     encode_version,
 )
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.clock import SystemClock
 from garrison.core.errors import ClusterUnavailable, Refused
 from garrison.core.rpc import decode, encode
-from garrison.core.tasks import Stop, TaskSet, start
-from garrison.node.analysis import ruleset_errors
+from garrison.core.tasks import Stop, TaskSet, start_task
+from garrison.node.analysis import find_ruleset_errors
 from tests.support.memory_coordination import Hub
 from tests.support.questions import command, dependencies
 from tests.support.wait import until
@@ -54,9 +54,11 @@ class OneNode:
         self.loads: list[int] = []
         self.fault = ""
         self.pushed = self.made(world)
-        lease = SimpleNamespace(is_held=lambda: world.holder() == name, holder=world.holder)
-        deps = dependencies(self.link, lease, home=self.home, config=load_manager(self.home).config)
-        self.commands = ConfigCommands(deps, self.pushed, world.clock, partial(ruleset_errors, deps.home))  # type: ignore[arg-type]
+        lease = SimpleNamespace(is_held=lambda: world.holder() == name, get_holder=world.holder)
+        deps = dependencies(self.link, lease, home=self.home, config=load_manager_config(self.home).config)
+        self.commands = ConfigCommands(
+            deps, self.pushed, world.clock, partial(find_ruleset_errors, deps.home)
+        )  # type: ignore[arg-type]
         deps.dispatcher.add(self.commands)
         self.tool = partial(command, deps.dispatcher, who="ann")
 
@@ -68,7 +70,7 @@ class OneNode:
         return self.fault
 
     def level(self) -> int:
-        return load_manager(self.home).config.alerts.log_alert_level
+        return load_manager_config(self.home).config.alerts.log_alert_level
 
     async def push(self, text: str, **more: object) -> Any:
         return await self.tool("config_push", {"text": text, **more})
@@ -98,8 +100,8 @@ class World:
         return name in self.live
 
     async def versions(self) -> list[ConfigVersion]:
-        bucket = await self.hub.link("looker").bucket(BUCKET)
-        return [decode_version(entry.key, entry.value) for entry in await bucket.entries()]
+        bucket = await self.hub.link("looker").open_bucket(BUCKET)
+        return [decode_version(entry.key, entry.value) for entry in await bucket.list_entries()]
 
     def levels(self) -> list[int]:
         return [node.level() for node in self.nodes.values()]
@@ -114,14 +116,16 @@ async def running(world: World) -> AsyncIterator[Stop]:
         yield stop
     finally:
         stop.set()
-        await task_set.end()
+        await task_set.cancel_all()
 
 
 def live(folder: Path, story: Callable[[World], Awaitable[None]]) -> None:
     async def run() -> None:
         world = World(folder)
         for node in world.nodes.values():
-            node.commands._deps.presence = SimpleNamespace(nodes=world.nodes_, is_live=world.is_live)  # type: ignore
+            node.commands._deps.presence = SimpleNamespace(
+                list_live_nodes=world.nodes_, is_live=world.is_live
+            )  # type: ignore
         async with asyncio.timeout(120), running(world):
             await story(world)
 
@@ -130,10 +134,12 @@ def live(folder: Path, story: Callable[[World], Awaitable[None]]) -> None:
 
 @pytest.fixture(autouse=True)
 def looks_often(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(config_commands, "CHECK_EVERY_S", 0.02)
+    monkeypatch.setattr(config_commands, "POLL_INTERVAL_S", 0.02)
 
 
-def test_a_push_from_any_node_applies_everywhere_and_is_idempotent(tmp_path: Path) -> None:
+def test_a_config_pushed_from_any_node_is_applied_on_all_nodes_and_repushing_is_a_no_op(
+    tmp_path: Path,
+) -> None:
     async def story(world: World) -> None:
         assert await world["n2"].push(SEVEN, message="why") == {
             "version": 1, "changed": True, "needs_restart": {},
@@ -147,7 +153,7 @@ def test_a_push_from_any_node_applies_everywhere_and_is_idempotent(tmp_path: Pat
     live(tmp_path, story)
 
 
-def test_a_lost_answer_makes_no_second_version(tmp_path: Path) -> None:
+def test_config_push_creates_no_duplicate_version_when_a_response_is_lost(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         world.hub.lose_answers("n1", 1)
         assert (await world["n1"].push(SEVEN))["version"] == 1
@@ -159,7 +165,7 @@ def test_a_lost_answer_makes_no_second_version(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_a_repeated_rollback_changes_nothing(tmp_path: Path) -> None:
+def test_a_second_consecutive_config_rollback_leaves_the_config_unchanged(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         for text in (SEVEN, NINE):
             await world["n1"].push(text)
@@ -175,7 +181,7 @@ def test_a_repeated_rollback_changes_nothing(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_a_text_for_one_node_overrides_the_text_for_all(tmp_path: Path) -> None:
+def test_node_specific_config_overrides_the_cluster_wide_config(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         await world["n1"].push(NINE, nodes=["n3"])
@@ -191,7 +197,7 @@ def test_a_text_for_one_node_overrides_the_text_for_all(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_one_node_that_rejects_a_push_blocks_it_for_all(tmp_path: Path) -> None:
+def test_a_config_push_stores_no_version_if_any_node_rejects_the_config(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         world["n2"].home.conf.write_text(BROKEN)
         with pytest.raises(Refused, match=r"Nothing was changed:\nn2: .*log_alert_level"):
@@ -201,7 +207,7 @@ def test_one_node_that_rejects_a_push_blocks_it_for_all(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_a_node_that_fails_to_apply_a_version_rolls_all_nodes_back(tmp_path: Path) -> None:
+def test_all_nodes_roll_back_if_one_node_fails_to_apply_a_pushed_config_version(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         world["n3"].fault = "the ruleset is broken"
@@ -217,7 +223,9 @@ def test_a_node_that_fails_to_apply_a_version_rolls_all_nodes_back(tmp_path: Pat
     live(tmp_path, story)
 
 
-def test_a_node_that_was_offline_keeps_the_last_valid_version_and_reports_it(tmp_path: Path) -> None:
+def test_a_returning_node_keeps_its_config_and_reports_an_error_if_the_new_version_is_invalid(
+    tmp_path: Path,
+) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         world.hub.cut("n3")
@@ -226,39 +234,43 @@ def test_a_node_that_was_offline_keeps_the_last_valid_version_and_reports_it(tmp
         bad = ConfigVersion(
             number=2, text="<alerts><log_alert_level>88</log_alert_level></alerts>", who="x", at=1.0
         )
-        await (await world.hub.link("n1").bucket(BUCKET)).create("000002", encode_version(bad))
+        await (await world.hub.link("n1").open_bucket(BUCKET)).create("000002", encode_version(bad))
         world.hub.heal("n3")
-        await until(lambda: node.pushed.state().refused)
-        state = node.pushed.state()
+        await until(lambda: node.pushed.used_version().refused)
+        state = node.pushed.used_version()
         assert state.number == 1 and node.level() == 7
         assert "version 2 is not valid here, version 1 is used: pushed v2:1" in state.refused
         good = ConfigVersion(number=4, text=NINE, who="x", at=1.0)
-        await (await world.hub.link("n1").bucket(BUCKET)).create("000004", encode_version(good))
-        await until(lambda: node.pushed.state() == UsedVersion(number=4))
+        await (await world.hub.link("n1").open_bucket(BUCKET)).create("000004", encode_version(good))
+        await until(lambda: node.pushed.used_version() == UsedVersion(number=4))
         assert node.level() == 9
 
     live(tmp_path, story)
 
 
-def test_local_edits_are_reverted_and_a_start_without_nats_uses_the_disk(tmp_path: Path) -> None:
+def test_local_edits_of_the_pushed_config_are_reverted_and_a_restart_loads_it_from_disk(
+    tmp_path: Path,
+) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         node = world["n2"]
         node.home.pushed_conf.write_text(NINE)
-        assert node.level() == 9 and await node.pushed.settle()
-        assert node.level() == 7 and node.pushed.state().number == 1
-        assert node.made(world).state() == UsedVersion(number=1), "as after a restart"
+        assert node.level() == 9 and await node.pushed.write_newest_to_disk()
+        assert node.level() == 7 and node.pushed.used_version().number == 1
+        assert node.made(world).used_version() == UsedVersion(number=1), "as after a restart"
 
     live(tmp_path, story)
 
 
-def test_repeated_local_edits_are_reverted_each_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pushed_serve, "RETRY_EVERY_S", 0.01)
+def test_repeated_local_edits_of_the_pushed_config_file_are_reverted_each_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pushed_serve, "RETRY_INTERVAL_S", 0.01)
 
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         node, stop = world["n2"], Stop()
-        looking = start(node.pushed.retry(stop), name="look again")
+        looking = start_task(node.pushed.run_retry_loop(stop), name="look again")
         for _ in range(3):
             node.home.pushed_conf.write_text(NINE)
             await until(lambda: node.level() == 7, within_s=20.0)
@@ -268,31 +280,31 @@ def test_repeated_local_edits_are_reverted_each_time(tmp_path: Path, monkeypatch
     live(tmp_path, story)
 
 
-def test_only_the_master_writes(tmp_path: Path) -> None:
+def test_master_that_loses_its_lease_during_a_push_writes_no_config_version(tmp_path: Path) -> None:
     async def story(world: World) -> None:
-        check = world["n2"].commands._check
+        check = world["n2"].commands._validate_config_locally
 
         async def loses_lease(data: bytes) -> bytes:
             world.master = "n2"
             return encode(await check(decode(data, CheckConfig)))
 
-        world.hub.link("n2").serve("config_check", loses_lease)
+        world.hub.link("n2").register_handler("config_check", loses_lease)
         assert (await world["n3"].push(SEVEN))["version"] == 1
         assert [version.number for version in await world.versions()] == [1], "n1 wrote nothing"
 
     live(tmp_path, story)
 
 
-def test_only_one_of_two_masters_writes_a_version(tmp_path: Path) -> None:
+def test_concurrent_push_is_rejected_when_another_master_writes_the_version_first(tmp_path: Path) -> None:
     async def story(world: World) -> None:
-        bucket = await world.hub.link("n1").bucket(BUCKET)
-        taken = world["n1"].commands._check_everywhere
+        bucket = await world.hub.link("n1").open_bucket(BUCKET)
+        taken = world["n1"].commands._validate_on_all_nodes
 
         async def comes_between(wanted: ConfigVersion) -> Any:
             await bucket.create("000001", encode_version(ConfigVersion(number=1, text=NINE, who="x", at=1.0)))
             return await taken(wanted)
 
-        world["n1"].commands._check_everywhere = comes_between  # type: ignore[method-assign]
+        world["n1"].commands._validate_on_all_nodes = comes_between  # type: ignore[method-assign]
         with pytest.raises(Refused, match="Another push came first"):
             await world["n1"].push(SEVEN)
         assert [version.text for version in await world.versions()] == [NINE]
@@ -304,12 +316,14 @@ HOSTILE = [b"", b"[]", b"7", b"[" * 5000, b'{"faults": 3}', b'{"faults": [3], "n
 
 
 @pytest.mark.parametrize("answer", HOSTILE)
-def test_an_invalid_response_of_one_node_blocks_the_push(tmp_path: Path, answer: bytes) -> None:
+def test_a_config_push_is_aborted_if_a_node_sends_a_malformed_validation_response(
+    tmp_path: Path, answer: bytes
+) -> None:
     async def story(world: World) -> None:
         async def lies(data: bytes) -> bytes:
             return answer
 
-        world.hub.link("n3").serve("config_check", lies)
+        world.hub.link("n3").register_handler("config_check", lies)
         with pytest.raises(Refused, match="Nothing was changed:\nn3: it did not check the configuration"):
             await world["n1"].push(SEVEN)
         assert await world.versions() == []
@@ -320,16 +334,16 @@ def test_an_invalid_response_of_one_node_blocks_the_push(tmp_path: Path, answer:
 @pytest.mark.parametrize(
     "answer", [*HOSTILE[:4], b'{"number": "1"}', b'{"number": 1, "refused": []}', b'{"number": 0}']
 )
-def test_a_node_that_reports_a_wrong_version_rolls_all_nodes_back(
+def test_a_config_push_is_rolled_back_if_a_node_does_not_confirm_the_new_version(
     tmp_path: Path, answer: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(config_commands, "TAKEN_WITHIN_S", 0.6)  # the nodes are asked until this time ends
+    monkeypatch.setattr(config_commands, "ROLLOUT_TIMEOUT_S", 0.6)  # the nodes are asked until this time ends
 
     async def story(world: World) -> None:
         async def lies(data: bytes) -> bytes:
             return answer
 
-        world.hub.link("n3").serve("config_taken", lies)
+        world.hub.link("n3").register_handler("config_taken", lies)
         with pytest.raises(Refused, match=r"was restored.*n3: (no answer|it still uses)"):
             await world["n1"].push(SEVEN)
         assert [version.text for version in await world.versions()] == [SEVEN, ""]
@@ -344,7 +358,9 @@ def test_a_node_that_reports_a_wrong_version_rolls_all_nodes_back(
         {"text": SEVEN, "dry_run": 1}, {"text": "x" * 70_000}, {"back_to": "1"}, {"back_to": 9}, {"text": " "}, {},
     ],
 )  # fmt: skip
-def test_malformed_requests_of_other_nodes_are_refused(tmp_path: Path, question: dict[str, Any]) -> None:
+def test_a_malformed_config_push_request_from_another_node_is_rejected(
+    tmp_path: Path, question: dict[str, Any]
+) -> None:
     async def story(world: World) -> None:
         with pytest.raises(Refused):
             await world.hub.link("n2").call("n1", "config_push", json.dumps(question).encode(), 5.0)
@@ -353,9 +369,9 @@ def test_malformed_requests_of_other_nodes_are_refused(tmp_path: Path, question:
     live(tmp_path, story)
 
 
-def test_malformed_version_entries_are_skipped(tmp_path: Path) -> None:
+def test_malformed_config_versions_in_nats_are_ignored_by_push_and_history(tmp_path: Path) -> None:
     async def story(world: World) -> None:
-        bucket = await world.hub.link("n1").bucket(BUCKET)
+        bucket = await world.hub.link("n1").open_bucket(BUCKET)
         await bucket.put("000007", b"{}")
         await bucket.put("../etc/passwd", encode_version(ConfigVersion(number=1, text=NINE, who="x", at=1.0)))
         await world["n1"].push(SEVEN)
@@ -365,7 +381,7 @@ def test_malformed_version_entries_are_skipped(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_without_the_engine_nothing_is_pushed(tmp_path: Path) -> None:
+def test_config_push_fails_and_changes_nothing_when_nats_is_unavailable(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         world.hub.cut_all()
         with pytest.raises(ClusterUnavailable):
@@ -375,37 +391,37 @@ def test_without_the_engine_nothing_is_pushed(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_nodes_keep_their_versions_when_nats_has_lost_them(tmp_path: Path) -> None:
+def test_nodes_keep_their_pushed_config_after_nats_loses_all_config_versions(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         await world["n1"].push(NINE, nodes=["n2"])
         assert world.levels() == [7, 9, 7]
         world.hub.lose_data()
-        await until(lambda: all(node.pushed.is_lost() for node in world.nodes.values()))
-        assert not await world["n1"].pushed.settle()
-        assert "garrison cluster recover" in world["n1"].pushed.state().refused
+        await until(lambda: all(node.pushed.is_lost_by_engine() for node in world.nodes.values()))
+        assert not await world["n1"].pushed.write_newest_to_disk()
+        assert "garrison cluster recover" in world["n1"].pushed.used_version().refused
         assert world.levels() == [7, 9, 7]
-        version = build_restored_version(
-            [await node.pushed.copy() for node in world.nodes.values()], "ann", 0.0
+        version = rebuild_pushed_config_from_copies(
+            [await node.pushed.read_local_copy() for node in world.nodes.values()], "ann", 0.0
         )
-        bucket = await world.hub.link("n1").bucket(BUCKET)
+        bucket = await world.hub.link("n1").open_bucket(BUCKET)
         await bucket.create(f"{version.number:06d}", encode_version(version))
-        await until(lambda: not any(node.pushed.is_lost() for node in world.nodes.values()))
+        await until(lambda: not any(node.pushed.is_lost_by_engine() for node in world.nodes.values()))
         assert (await world["n1"].push(SEVEN, nodes=["n3"]))["version"] == 3
         assert world.levels() == [7, 9, 7]
 
     live(tmp_path, story)
 
 
-def test_nodes_keep_their_newer_version_when_nats_has_an_older_one(tmp_path: Path) -> None:
+def test_nodes_keep_their_newer_pushed_config_if_nats_is_restored_to_an_older_version(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
-        older = build_restored_version([await world["n1"].pushed.copy()], "ann", 0.0)
+        older = rebuild_pushed_config_from_copies([await world["n1"].pushed.read_local_copy()], "ann", 0.0)
         await world["n1"].push(NINE)
         world.hub.lose_data()
-        await (await world.hub.link("n1").bucket(BUCKET)).create("000001", encode_version(older))
-        await until(lambda: all(node.pushed.newest().number == 1 for node in world.nodes.values()))
-        assert all(node.pushed.is_lost() for node in world.nodes.values())
-        assert not await world["n1"].pushed.settle() and world.levels() == [9, 9, 9]
+        await (await world.hub.link("n1").open_bucket(BUCKET)).create("000001", encode_version(older))
+        await until(lambda: all(node.pushed.newest_version().number == 1 for node in world.nodes.values()))
+        assert all(node.pushed.is_lost_by_engine() for node in world.nodes.values())
+        assert not await world["n1"].pushed.write_newest_to_disk() and world.levels() == [9, 9, 9]
 
     live(tmp_path, story)

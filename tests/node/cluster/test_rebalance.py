@@ -15,7 +15,7 @@ import pytest
 
 from garrison.cluster.balance.proxy_conf import STREAM_MODULE
 from garrison.config import template
-from garrison.ingest.admission import MOVED
+from garrison.ingest.admission import REFUSAL_AGENT_MOVED
 from garrison.registry.model import Agent
 from tests.agent.test_against_manager import agent_running, append
 from tests.node.cluster.test_drain import at, enroll, failed_login, garrison, users
@@ -36,7 +36,7 @@ def lay_out_agent(home: Path, agent: Agent, nodes: Cluster, log: Path) -> None:
     """Our own agent, with m1 and m2 in its list."""
     for folder in ("etc/shared", "logs"):
         (home / folder).mkdir(parents=True)
-    (home / "etc/client.keys").write_text(agent.entry.line() + "\n")
+    (home / "etc/client.keys").write_text(agent.entry.format_line() + "\n")
     servers = tuple(
         template.ServerAnswer(address=address, port=port) for address, port in at(nodes, "m1", "m2")
     )
@@ -109,7 +109,7 @@ async def _rebalance(nodes: Cluster, crowd: list[RoamingAgent], own: Path, log: 
                 return sum(found.values()) == 10 and max(found.values()) - min(found.values()) <= 2
 
             await until(is_spread, what="as many agents on each node")
-            assert any(MOVED in word for each in crowd for word in each.refusals)
+            assert any(REFUSAL_AGENT_MOVED in word for each in crowd for word in each.refusals)
             code, said, _ = await garrison(nodes, "m1", "cluster", "rebalance", "--tolerance", "20")
             assert code == 0 and "balanced: every node is within 20 %" in said, "asked again, nobody is moved"
             append(log, f"Dec 10 06:55:46 gate sshd[7]: Invalid user own{number} from fd00::{number:x}")
@@ -138,7 +138,9 @@ async def _rebalance(nodes: Cluster, crowd: list[RoamingAgent], own: Path, log: 
 @pytest.mark.skipif(
     not Path(STREAM_MODULE).exists(), reason="nginx with its stream module is not installed (make deps)"
 )
-def test_behind_a_balancer_agents_are_drained_and_brought_back(tmp_path: Path) -> None:
+def test_agents_behind_a_load_balancer_leave_a_drained_node_and_return_after_a_rebalance(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path, masters=1, workers=2, start=False) as nodes:
         start_impatient(nodes)
         nodes.wait(nodes.master, what="one master")

@@ -22,7 +22,9 @@ async def hello(nodes: Cluster, name: str, agent: Agent) -> bytes:
     return await link.hello()
 
 
-def test_a_master_with_an_empty_disk_deletes_nothing_and_is_restored(tmp_path: Path) -> None:
+def test_a_master_with_a_wiped_disk_deletes_no_worker_data_and_is_restored_from_the_worker(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path, masters=1, workers=1) as nodes:
         master, worker = nodes["m1"], nodes["w1"]
         for agent in (DB, WEB):

@@ -18,10 +18,10 @@ from garrison.coordination.identity.certificates import (
     IdentityFiles,
     cross_sign_authority,
     derive_authorities,
-    issue_leaf,
-    write_identity,
+    issue_node_certificate,
+    write_identity_files,
 )
-from garrison.coordination.session import client_context
+from garrison.coordination.session import build_client_tls_context
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import Refused, StoreError
 from tests.support.cluster import KEY, Cluster, cluster
@@ -30,7 +30,7 @@ NEW = "fedcba9876543210fedcba9876543210"
 
 
 @pytest.mark.long
-def test_three_members_change_their_key_while_they_run(tmp_path: Path) -> None:
+def test_the_cluster_key_is_rotated_on_three_nodes_without_restarting_them(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         for wrong in ("short", "x" * 33, "with blank 90123456789012345678"):
@@ -72,7 +72,9 @@ def test_three_members_change_their_key_while_they_run(tmp_path: Path) -> None:
         nodes.wait(lambda: len(nodes.ask("m1", "nodes", {"names": []})) == 4, what="the new key lets in")
 
 
-def test_identities_issued_before_a_rotation_work_until_it_ends(tmp_path: Path) -> None:
+def test_old_restricted_worker_certificates_stay_valid_until_the_key_rotation_is_finished(
+    tmp_path: Path,
+) -> None:
     with cluster(tmp_path) as nodes:
         path = tmp_path / "w1.identity"
         assert nodes.garrison("m1", "cluster", "issue", "w1", "--out", str(path)).returncode == 0
@@ -117,58 +119,65 @@ def test_an_interrupted_key_rotation_resumes(tmp_path: Path) -> None:
 
     member = PlayedMember()
     first = ring(KEY)
-    assert first.pending() is None
-    first.trust(NEW)
-    assert ring(KEY).pending() == NEW, "started anew after the first step"
+    assert first.pending_key() is None
+    first.trust_key(NEW)
+    assert ring(KEY).pending_key() == NEW, "started anew after the first step"
     with pytest.raises(Refused, match="finish that one first"):
-        first.trust("x" * 32)
+        first.trust_key("x" * 32)
     with pytest.raises(Refused, match="does not accept that key yet"):
-        first.use("x" * 32)
-    first.use(NEW)
+        first.switch_to_key("x" * 32)
+    first.switch_to_key(NEW)
     assert home.conf.read_text() == f"<cluster><key>{NEW}</key></cluster>"
     again = ring(NEW)
-    assert again.pending() == NEW, "and after the second: the new key stays the new one"
+    assert again.pending_key() == NEW, "and after the second: the new key stays the new one"
     accepted = again.credentials.files.clients.read_bytes()
     for key in (KEY, NEW):
-        assert derive_authorities(key, "wazuh").issued.pem() in accepted
-    again.forget()
-    assert ring(NEW).pending() is None
-    assert derive_authorities(KEY, "wazuh").nodes.pem() not in again.credentials.files.authority.read_bytes()
+        assert derive_authorities(key, "wazuh").issued.certificate_pem() in accepted
+    again.forget_inactive_key()
+    assert ring(NEW).pending_key() is None
+    assert (
+        derive_authorities(KEY, "wazuh").nodes.certificate_pem()
+        not in again.credentials.files.authority.read_bytes()
+    )
     (home.engine / "also-trusted.key").write_text("nonsense")
     with pytest.raises(StoreError, match="does not hold a key"):
         ring(NEW)
     assert member.asked == ["reload", "reload", "reload", "renew"], "who came by the former key is cut off"
 
 
-def test_a_node_that_dies_while_it_writes_the_new_key_knows_both_afterwards(tmp_path: Path) -> None:
+def test_node_trusts_both_keys_after_it_crashes_while_writing_the_new_key(tmp_path: Path) -> None:
     first = ring_of(tmp_path, KEY)
-    first.trust(NEW)
+    first.trust_key(NEW)
     conf = Home(tmp_path).conf
     conf.unlink()
     with pytest.raises(StoreError):
-        first.use(NEW)
+        first.switch_to_key(NEW)
     for held in (KEY, NEW):
         again = ring_of(tmp_path, held)
-        assert again.pending() == NEW
+        assert again.pending_key() == NEW
         accepted = again.credentials.files.authority.read_bytes()
-        assert all(derive_authorities(key, "wazuh").nodes.pem() in accepted for key in (KEY, NEW))
+        assert all(derive_authorities(key, "wazuh").nodes.certificate_pem() in accepted for key in (KEY, NEW))
 
 
 @pytest.mark.parametrize("held", [KEY, NEW])
-def test_during_a_rotation_a_node_is_trusted_by_holders_of_either_key(tmp_path: Path, held: str) -> None:
+def test_during_key_rotation_tls_handshakes_succeed_with_peers_that_trust_the_old_or_new_ca(
+    tmp_path: Path, held: str
+) -> None:
     """Workers with a former identity know only the former authority, and those with a new one only the new
     authority."""
     ring = ring_of(tmp_path / "member", KEY)
     worker = derive_authorities(held, "wazuh")
-    leaf = issue_leaf(worker.issued, "w1", "worker", [], SystemEntropy())
-    files = write_identity(tmp_path / "w1", worker.nodes.pem(), worker.issued.pem(), leaf)
+    leaf = issue_node_certificate(worker.issued, "w1", "worker", [], SystemEntropy())
+    files = write_identity_files(
+        tmp_path / "w1", worker.nodes.certificate_pem(), worker.issued.certificate_pem(), leaf
+    )
     assert shake_hands(ring.credentials.files, files) == (held == KEY)
-    ring.trust(NEW)
+    ring.trust_key(NEW)
     assert shake_hands(ring.credentials.files, files) == (held == KEY)
-    ring.use(NEW)
+    ring.switch_to_key(NEW)
     assert shake_hands(ring.credentials.files, files)
     assert shake_hands(ring_of(tmp_path / "member", NEW).credentials.files, files), "started anew, too"
-    ring.forget()
+    ring.forget_inactive_key()
     assert shake_hands(ring.credentials.files, files) == (held == NEW)
 
 
@@ -176,11 +185,13 @@ def test_the_old_key_is_refused_by_a_node_with_the_new_key(tmp_path: Path) -> No
     """A thief of the former key may have kept everything that nodes ever showed."""
     former, present = derive_authorities(KEY, "wazuh"), derive_authorities(NEW, "wazuh")
     shown = cross_sign_authority(present.nodes, former.nodes)
-    leaf = issue_leaf(former.nodes, "thief", "master", ["127.0.0.1"], SystemEntropy())
+    leaf = issue_node_certificate(former.nodes, "thief", "master", ["127.0.0.1"], SystemEntropy())
     leaf = replace(leaf, certificate_pem=leaf.certificate_pem + shown)
-    thief = write_identity(tmp_path / "thief", former.nodes.pem() + present.nodes.pem(), b"", leaf)
-    own = issue_leaf(present.nodes, "m1", "master", [], SystemEntropy())
-    files = write_identity(tmp_path / "m1", present.nodes.pem(), b"", own)
+    thief = write_identity_files(
+        tmp_path / "thief", former.nodes.certificate_pem() + present.nodes.certificate_pem(), b"", leaf
+    )
+    own = issue_node_certificate(present.nodes, "m1", "master", [], SystemEntropy())
+    files = write_identity_files(tmp_path / "m1", present.nodes.certificate_pem(), b"", own)
     assert not shake_hands(thief, files)
 
 
@@ -193,10 +204,10 @@ class PlayedMember:
     def reload(self) -> None:
         self.asked.append("reload")
 
-    def renew(self) -> None:
+    def schedule_restart(self) -> None:
         self.asked.append("renew")
 
-    def is_renewed(self) -> bool:
+    def is_restart_complete(self) -> bool:
         return True
 
 
@@ -218,7 +229,7 @@ def shake_hands(member: IdentityFiles, node: IdentityFiles) -> bool:
     taking.verify_mode = ssl.CERT_REQUIRED
     to_member, to_node = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = (
-        client_context(node).wrap_bio(to_node, to_member, server_hostname=SERVER_NAME),
+        build_client_tls_context(node).wrap_bio(to_node, to_member, server_hostname=SERVER_NAME),
         taking.wrap_bio(to_member, to_node, server_side=True),
     )
     done = set()

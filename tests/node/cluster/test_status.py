@@ -14,7 +14,7 @@ from tests.support.cluster import cluster
 
 
 @pytest.mark.long
-def test_the_status_follows_the_cluster(tmp_path: Path) -> None:
+def test_cluster_status_reports_healthy_then_warning_then_no_majority_as_nodes_stop(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
 

@@ -64,7 +64,9 @@ ONE = [
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_commands_give_their_expected_result_with_two_or_one_of_three_nodes(tmp_path: Path) -> None:
+def test_cli_commands_exit_with_their_expected_status_with_one_and_two_of_three_nodes_down(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "c.conf").write_text(
         "<ossec_config><alerts><log_alert_level>4</log_alert_level></alerts></ossec_config>\n"
     )

@@ -52,7 +52,7 @@ def test_only_confirmed_documents_count_as_delivered(
 
 
 @pytest.mark.parametrize("schema", ["wazuh", "ecs", "ocsf"])
-def test_documents_with_mapping_errors_are_retried_and_wait_if_that_is_delayed(
+def test_documents_with_mapping_errors_are_retried_as_text_and_stay_queued_on_429(
     tmp_path: Path, schema: str
 ) -> None:
     answers = http_answer(403), items(400, 201, 400, 400, 201), items(201, 400, 429), http_answer(429)
@@ -72,6 +72,6 @@ def test_missing_certificates_are_reported_before_the_first_alert(tmp_path: Path
         assert lab.deliver().state == "ok"
 
 
-def test_a_missing_login_names_its_options(tmp_path: Path) -> None:
+def test_401_response_without_credentials_advises_setting_username_and_password(tmp_path: Path) -> None:
     with HttpReceiver(http_answer(401)) as peer, OutputLab(tmp_path, indexer_section(peer.url)) as lab:
         assert "401 Unauthorized; set <username> and <password>" in lab.deliver(alert(1)).problem

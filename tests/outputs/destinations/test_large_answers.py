@@ -26,7 +26,9 @@ def answer(server: socket.socket, kind: str) -> None:
 
 
 @pytest.mark.parametrize(("kind", "option"), [("kafka", "topic"), ("nats", "subject")])
-def test_a_large_answer_is_not_read(tmp_path: Path, kind: str, option: str) -> None:
+def test_broker_output_closes_the_connection_when_the_response_is_oversized(
+    tmp_path: Path, kind: str, option: str
+) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor() as threads:
         server.settimeout(30)
         sent = threads.submit(answer, server, kind)

@@ -33,7 +33,9 @@ def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MailServer]:
         yield server
 
 
-def test_alerts_are_grouped_and_wait_for_the_next_hour(tmp_path: Path, peer: MailServer) -> None:
+def test_alerts_are_grouped_into_one_mail_and_delayed_when_the_hourly_limit_is_reached(
+    tmp_path: Path, peer: MailServer
+) -> None:
     with OutputLab(
         tmp_path, peer.section("<email_to>a@x</email_to><email_maxperhour>1</email_maxperhour>")
     ) as lab:
@@ -60,7 +62,9 @@ def test_an_alert_cannot_inject_a_mail_header(tmp_path: Path, peer: MailServer) 
     assert first.get_content().split() == ["a", ".", r"b\x1b"]
 
 
-def test_only_an_alert_that_is_too_large_is_refused(tmp_path: Path, peer: MailServer) -> None:
+def test_an_oversized_alert_rejected_by_smtp_does_not_block_the_other_alerts_of_its_mail(
+    tmp_path: Path, peer: MailServer
+) -> None:
     with OutputLab(tmp_path, peer.section("<email_to>d@x</email_to>")) as lab:
         status = lab.deliver(URGENT, alert(2, level=12, full_log="x" * 30_000), URGENT, after_s=10)
     assert (status.delivered, status.refused) == (2, 1) and "SMTP 552" in status.problem
@@ -76,7 +80,7 @@ def test_only_an_alert_that_is_too_large_is_refused(tmp_path: Path, peer: MailSe
         ("none", "", False, "unknown@x", "SMTP 550 No such user"),
     ],
 )
-def test_alerts_wait_for_a_correct_configuration(
+def test_alerts_stay_queued_when_smtp_login_tls_or_recipient_is_misconfigured(
     tmp_path: Path,
     peer: MailServer,
     security: str,
@@ -94,7 +98,9 @@ def test_alerts_wait_for_a_correct_configuration(
     assert (status.delivered, status.refused) == (not problem, 0) and problem in status.problem
 
 
-def test_a_sendmail_program_gets_the_mail(tmp_path: Path, peer: MailServer) -> None:
+def test_mail_is_piped_to_a_sendmail_program_if_smtp_server_is_a_path(
+    tmp_path: Path, peer: MailServer
+) -> None:
     (tmp_path / "sendmail").write_text('#!/bin/sh\ncat >"seen $*"\n')
     (tmp_path / "sendmail").chmod(0o700)
     with OutputLab(
@@ -104,7 +110,9 @@ def test_a_sendmail_program_gets_the_mail(tmp_path: Path, peer: MailServer) -> N
     assert BODY in (tmp_path / "seen -t -i").read_text()
 
 
-def test_a_report_counts_the_whole_day_across_a_restart(tmp_path: Path, peer: MailServer) -> None:
+def test_daily_report_includes_all_alerts_of_the_day_after_a_restart(
+    tmp_path: Path, peer: MailServer
+) -> None:
     options = '<title>Logins</title><category>sshd</category><srcip>203.</srcip><user type="relation">srcip</user><showlogs>yes</showlogs>'
     sections = f"{peer.section()}<reports><email_to>g@x</email_to>{options}</reports>"
     with OutputLab(tmp_path, sections) as lab:

@@ -13,7 +13,9 @@ from tests.outputs.peers import HttpReceiver, http_answer
 
 
 @pytest.mark.slow
-def test_a_message_is_retried_after_a_redirect_and_an_endless_response(tmp_path: Path) -> None:
+def test_an_apprise_notification_is_retried_after_an_http_redirect_or_an_oversized_response(
+    tmp_path: Path,
+) -> None:
     pieces = repeat(bytes(1 << 20), 1024)
     endless = chain([b"HTTP/1.1 200 X\r\nContent-Length: %d\r\n\r\n" % (1 << 30)], pieces)
     with HttpReceiver(http_answer(200), http_answer(307, header="Location: /b"), endless) as peer:

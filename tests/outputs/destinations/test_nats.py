@@ -10,13 +10,13 @@ from pathlib import Path
 import nats
 import orjson
 
-from garrison.coordination.nats.program import find_server
+from garrison.coordination.nats.program import find_nats_server_executable
 from tests.outputs.lab import OutputLab, alert
 from tests.outputs.peers import certificate, running, trusting
 from tests.support.ports import free_port
 
 
-def test_a_stream_gets_each_alert_once(tmp_path: Path) -> None:
+def test_jetstream_receives_each_alert_exactly_once_after_connection_and_login_errors(tmp_path: Path) -> None:
     port, own = free_port(), certificate(tmp_path)
     (tmp_path / "nats.conf").write_text(f"""
         listen: 127.0.0.1:{port}, max_payload: 4096, jetstream {{ store_dir: data }}
@@ -43,7 +43,7 @@ def test_a_stream_gets_each_alert_once(tmp_path: Path) -> None:
     with OutputLab(tmp_path, section) as lab:
         large = [alert(0, full_log="x" * (size - empty)) for size in (3000, 4090)]
         assert lab.deliver(*large, *alerts).problem == "Connection refused"
-    with running([find_server().path, "-c", "nats.conf"], port, tmp_path):
+    with running([find_nats_server_executable().path, "-c", "nats.conf"], port, tmp_path):
         with OutputLab(tmp_path, section.replace("planted", "wrong")) as lab:
             assert "Authorization Violation" in lab.deliver().problem
         with OutputLab(tmp_path, section) as lab:

@@ -23,7 +23,7 @@ def scripted(root: Path, text: str, options: str = "", **changes: Any) -> Output
     )
 
 
-def test_a_script_gets_the_arguments_and_files_of_4x(tmp_path: Path) -> None:
+def test_integration_script_receives_the_same_arguments_and_files_as_in_wazuh_4(tmp_path: Path) -> None:
     options = '<alert_format>json</alert_format><options>{"a": 1}</options>'
     with scripted(tmp_path, '{ printf "%s\\n" "$@"; cat "$5" "$1"; } >seen', options) as lab:
         assert lab.deliver(alert(1)).delivered == 1
@@ -32,7 +32,7 @@ def test_a_script_gets_the_arguments_and_files_of_4x(tmp_path: Path) -> None:
     assert json.loads(line) == alert(1) and not Path(file).parent.exists()
 
 
-def test_no_value_of_the_plain_file_is_shell_text(tmp_path: Path) -> None:
+def test_shell_metacharacters_are_removed_from_values_in_the_plain_text_alert_file(tmp_path: Path) -> None:
     with scripted(
         tmp_path, '. "$1"; echo "$ruledescription|$alertlocation|$alertlevel|$alertlog" >seen'
     ) as lab:
@@ -49,7 +49,7 @@ def test_no_value_of_the_plain_file_is_shell_text(tmp_path: Path) -> None:
         ("framework/python3", 0, "ended with status 127"),
     ],
 )
-def test_a_failing_script_delivers_nothing_and_is_reported(
+def test_a_failing_integration_script_is_reported_and_its_alert_is_not_counted_as_delivered(
     tmp_path: Path, text: str, refused: int, problem: str
 ) -> None:
     with scripted(tmp_path, text) as lab:
@@ -65,7 +65,9 @@ def test_a_script_that_hangs_is_killed_with_its_children(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize(("mode", "remedy"), [(0o640, "chmod +x"), (0o777, "chmod o-w")])
-def test_alerts_wait_for_a_script_with_wrong_permissions(tmp_path: Path, mode: int, remedy: str) -> None:
+def test_alerts_stay_queued_until_wrong_script_permissions_are_fixed(
+    tmp_path: Path, mode: int, remedy: str
+) -> None:
     with scripted(tmp_path, "") as lab:
         (tmp_path / "integrations/custom-a").chmod(mode)
         assert remedy in lab.deliver(alert(1)).problem

@@ -29,7 +29,7 @@ def message(fields: Alert, name: str) -> bytes:
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_each_format_gives_the_expected_text_and_long_ones_are_truncated(name: str) -> None:
+def test_an_alert_is_rendered_in_each_syslog_output_format_and_truncated_if_too_long(name: str) -> None:
     found = message(alert(1, level=12, title="a|b\nc", full_log='x="1"\nmore'), name)
     assert found.decode() == f"<132>Nov  5 11:51:24 {FORMATS[name]}"
     long = message(alert(1, full_log="日" * 30_000), name)

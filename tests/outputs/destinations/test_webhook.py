@@ -18,7 +18,7 @@ def section(url: str, options: str = "") -> str:
     return f"<output><type>webhook</type><hook_url>{url}/planted-token</hook_url>{options}</output>"
 
 
-def test_the_signature_equals_that_of_the_published_example() -> None:
+def test_the_webhook_signature_matches_the_standard_webhooks_test_vector() -> None:
     found = sign_webhook(
         "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
         "msg_p5jXN8AQM9LWM0D4loKWxJek",
@@ -77,14 +77,14 @@ def test_a_failed_request_is_retried_with_the_same_alert(
     assert first == second and "planted" not in f"{status}{caplog.text}"
 
 
-def test_silence_and_a_closed_port_are_named(tmp_path: Path) -> None:
+def test_timeout_and_refused_connection_are_reported_in_the_output_status(tmp_path: Path) -> None:
     with HttpReceiver([]) as peer, OutputLab(tmp_path, section(peer.url), timeout_s=0.3) as lab:
         assert lab.deliver(alert(1)).problem == "no answer within 0.3 s"
     with OutputLab(tmp_path, section(peer.url)) as lab:
         assert lab.deliver().problem == "Connection refused"
 
 
-def test_an_answer_of_a_gigabyte_is_not_read(tmp_path: Path) -> None:
+def test_oversized_http_response_body_is_not_read_to_the_end(tmp_path: Path) -> None:
     pieces = repeat(bytes(1 << 20), 1024)
     with (
         HttpReceiver(chain([b"HTTP/1.1 400 X\r\n\r\n"], pieces)) as peer,

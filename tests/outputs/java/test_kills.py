@@ -26,7 +26,9 @@ def indexed(peer: httpx2.Client) -> Counter[Line]:
     return found
 
 
-def test_the_index_has_each_line_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_log_line_is_indexed_exactly_once_when_nodes_and_opensearch_are_killed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     java("opensearch")
     monkeypatch.setattr("tests.losses.site.LoopDisk", lambda *paths: None)
     site, port = Site(tmp_path, {}, has_worker=True), free_port()

@@ -65,7 +65,7 @@ def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path,
     assert found["aggregations"]["a"]["buckets"] == [{"key": "web", "doc_count": 2}]
 
 
-def test_a_document_that_does_not_fit_is_stored_with_its_data_as_text(
+def test_document_with_a_mapping_conflict_is_indexed_with_its_data_field_as_text(
     tmp_path: Path, peer: httpx2.Client
 ) -> None:
     misfits = [
@@ -85,7 +85,9 @@ def test_a_document_that_does_not_fit_is_stored_with_its_data_as_text(
     assert [json.loads(each["_source"]["data_text"]) for each in hits] == misfits
 
 
-def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx2.Client) -> None:
+def test_alerts_stay_queued_while_the_index_rejects_writes_and_are_delivered_afterwards(
+    tmp_path: Path, peer: httpx2.Client
+) -> None:
     index, shards, block = (
         "/waiting-2026.11.05",
         "cluster.max_shards_per_node",
@@ -109,7 +111,9 @@ def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx2.Cli
         assert lab.deliver().delivered == 3 and not lab.dead_letters()
 
 
-def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: httpx2.Client) -> None:
+def test_output_fails_over_to_the_next_host_and_keeps_its_existing_index_template(
+    tmp_path: Path, peer: httpx2.Client
+) -> None:
     peer.put("/_template/site", json={"index_patterns": ["site-*"]})
     section = indexer_section(
         f"http://127.0.0.1:{free_port()}", str(peer.base_url), options="<index_prefix>site-</index_prefix>"
@@ -119,7 +123,9 @@ def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: h
     assert list(peer.get("/_template/*site*").json()) == ["site"]
 
 
-def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx2.Client) -> None:
+def test_alert_is_indexed_when_a_user_defined_data_stream_template_matches_the_index(
+    tmp_path: Path, peer: httpx2.Client
+) -> None:
     peer.put(
         "/_index_template/stream", json={"index_patterns": ["stream-*"], "data_stream": {}}
     ).raise_for_status()
@@ -131,7 +137,7 @@ def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx2.
 @pytest.mark.parametrize(
     ("schema", "term"), [("ecs", {"source.ip": "203.0.113.0/24"}), ("ocsf", {"time": "2026-11-05"})]
 )
-def test_alerts_in_other_schemas_are_indexed_and_searchable(
+def test_alerts_in_ecs_and_ocsf_format_are_indexed_and_searchable(
     tmp_path: Path, peer: httpx2.Client, schema: str, term: dict[str, str]
 ) -> None:
     with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
@@ -145,7 +151,7 @@ def test_alerts_in_other_schemas_are_indexed_and_searchable(
     )
 
 
-def test_the_state_indexes_follow_the_hosts(
+def test_state_indexes_are_updated_when_host_inventory_and_vulnerabilities_change(
     tmp_path: Path, peer: httpx2.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("garrison.outputs.states.index_client.PAGE_DOCUMENTS", 2)
@@ -153,7 +159,7 @@ def test_the_state_indexes_follow_the_hosts(
     findings = {"002": [{"vulnerability": {"id": "CVE-2024-6387"}}]}
 
     def after_step(index: str, field: str) -> dict[str, int]:
-        lab.run(sync.step())
+        lab.run(sync.sync_changes())
         assert sync.problem == ""
         found = search(
             peer,
@@ -187,7 +193,7 @@ def test_the_state_indexes_follow_the_hosts(
         hosts.put(1, tables.HOTFIXES, hotfix="f")
         hosts.put(1, tables.GROUPS, group_name="staff")
         for _ in range(2):
-            lab.run(sync.step())
+            lab.run(sync.sync_changes())
         assert "blocked" in sync.problem
         assert search(peer, "wazuh-states-inventory-groups-*")["hits"]["total"]["value"] == 1
 
@@ -195,14 +201,16 @@ def test_the_state_indexes_follow_the_hosts(
         peer.delete("/_template/garrison-states-inventory-hotfixes").raise_for_status()
         peer.put(f"/{hotfixes}", json={"mappings": {"dynamic": "strict"}}).raise_for_status()
         lab.run(lab.clock.advance(300))
-        lab.run(sync.step())
+        lab.run(sync.sync_changes())
         assert "refused 5 documents" in sync.problem
         peer.put(f"/{hotfixes}/_mapping", json={"dynamic": True}).raise_for_status()
-        lab.run(sync_of(lab, {}).step())  # a restart
+        lab.run(sync_of(lab, {}).sync_changes())  # a restart
         assert search(peer, hotfixes)["hits"]["total"]["value"] == 5
 
 
-def test_a_real_node_adds_and_deletes_findings(tmp_path: Path, peer: httpx2.Client) -> None:
+def test_real_node_adds_and_deletes_documents_in_the_vulnerability_index(
+    tmp_path: Path, peer: httpx2.Client
+) -> None:
     def cves() -> set[str]:
         found = search(peer, "wazuh-states-vulnerabilities-*", query={"term": {"agent.name": agent.name}})
         return {hit["_source"]["vulnerability"]["id"] for hit in found["hits"]["hits"]}

@@ -22,7 +22,7 @@ END
 """
 
 
-def test_the_compose_file_runs_a_confined_node_that_keeps_its_keys() -> None:
+def test_compose_file_runs_a_non_root_read_only_node_whose_agent_keys_persist() -> None:
     (ROOT / "build").mkdir(exist_ok=True)
     run(
         SCRIPTS / "image",
@@ -83,7 +83,7 @@ def publish_rules(rule_id: int) -> str:
     ln -sfn ..{rule_id} ..data; ln -sf ..data/site_rules.xml"""
 
 
-def test_pods_form_a_cluster_with_late_dns_names_a_config_map_and_two_volumes() -> None:
+def test_statefulset_pods_form_a_cluster_even_if_their_dns_names_resolve_only_after_startup() -> None:
     names = [f"garrison-{number}" for number in range(3)]
     with booted("tools13") as (machine,):
         machine.sh(PREPARE + "podman load -i dist/garrison-image.tar; podman network create pods")

@@ -40,7 +40,9 @@ def main_pid(machine: Machine, unit: str) -> int:
 
 
 @pytest.mark.parametrize("unit", HOMES)
-def test_the_service_is_confined(machine: Machine, unit: str) -> None:
+def test_systemd_service_runs_as_non_root_with_seccomp_and_read_only_system_folders(
+    machine: Machine, unit: str
+) -> None:
     print(machine.sh(f"systemd-analyze security --threshold 29 {unit}").splitlines()[-1])
     assert machine.sh(f"systemd-analyze verify --man=no {unit}.service") == ""
     pid = main_pid(machine, unit)
@@ -50,7 +52,9 @@ def test_the_service_is_confined(machine: Machine, unit: str) -> None:
         assert "Read-only" in machine.sh(f"! nsenter -m -t {pid} touch {folder}/new")
 
 
-def test_low_ports_private_logs_and_child_processes_work(machine: Machine) -> None:
+def test_sandboxed_services_can_bind_low_ports_read_private_logs_and_start_subprocesses(
+    machine: Machine,
+) -> None:
     assert "Garrison" in machine.wait("curl -fsSkL https://10.0.0.1")
     machine.sh("echo 'Dec 25 10:00:00 web sshd[9]: Invalid user eve from 192.0.2.7 port 1' >>private.log")
     machine.wait(has_alert("192.0.2.7"))
@@ -65,7 +69,9 @@ def test_low_ports_private_logs_and_child_processes_work(machine: Machine) -> No
     )
 
 
-def test_the_confined_agent_can_inspect_the_host(machine: Machine) -> None:
+def test_the_sandboxed_agent_service_can_read_sshd_settings_and_see_the_owners_of_ports(
+    machine: Machine,
+) -> None:
     """The scans need the settings of sshd, and the process behind a port of root."""
     folder = "/run/systemd/system/garrison-agent.service.d"
     machine.sh(f"""mkdir {folder}; cat >{folder}/checks.conf <<END
@@ -76,7 +82,7 @@ END
 systemctl daemon-reload; systemctl restart garrison-agent; rm -r {folder}; systemctl daemon-reload""")
 
 
-def test_commands_of_root_leave_no_files_of_root(machine: Machine) -> None:
+def test_cli_commands_run_as_root_create_no_root_owned_files(machine: Machine) -> None:
     machine.sh(
         "/var/lib/garrison/bin/agent_groups -a -g web -q; garrison backup saved.tar.gz; garrison restore saved.tar.gz"
     )
@@ -93,7 +99,7 @@ def test_manuals_and_completion_are_installed(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("unit", HOMES)
-def test_a_faulty_configuration_fails_a_reload_and_a_start(machine: Machine, unit: str) -> None:
+def test_systemctl_reload_and_restart_fail_if_ossec_conf_is_malformed(machine: Machine, unit: str) -> None:
     conf, control = f"{HOMES[unit]}/etc/ossec.conf", f"{HOMES[unit]}/bin/garrison-control"
     pid = main_pid(machine, unit)
     machine.sh(f"systemctl reload {unit}; {control} status")
@@ -116,7 +122,7 @@ def test_the_watchdog_restarts_services_that_hang(machine: Machine) -> None:
     machine.wait(has_alert("192.0.2.9"))
 
 
-def test_the_guide_gives_the_agent_rights_on_the_firewall(machine: Machine) -> None:
+def test_documented_systemd_override_grants_the_agent_firewall_capabilities(machine: Machine) -> None:
     commands, settings = blocks("The services")
     folder = "/etc/systemd/system/garrison-agent.service.d"
     machine.sh(f"{commands}mkdir {folder}; echo '{settings}' >{folder}/override.conf")

@@ -51,7 +51,7 @@ def test_the_commands_of_the_guide_make_a_cluster_of_three_machines() -> None:
         first.wait(status + active_agents(3))
 
 
-def test_the_ansible_role_installs_repeats_and_upgrades() -> None:
+def test_ansible_role_installs_a_cluster_is_idempotent_and_upgrades_it() -> None:
     with booted("debian12", "debian13", "tools13", "debian12") as machines:
         first, second, controller, web = machines
         key = controller.sh("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub")

@@ -29,7 +29,9 @@ m/bin/garrison-control stop
 
 
 @pytest.mark.parametrize("python", os.environ.get("GARRISON_PYTHONS", sys.executable).split())
-def test_a_node_from_the_source_package_raises_an_alert(python: str, tmp_path: Path) -> None:
+def test_a_node_installed_with_pip_from_the_sdist_starts_and_raises_an_alert(
+    python: str, tmp_path: Path
+) -> None:
     (sources,) = (ROOT / "dist").glob("garrison-*.tar.gz")
     run(python, "-m", "venv", tmp_path)
     run(tmp_path / "bin/pip", "install", "--no-compile", sources)
@@ -37,7 +39,7 @@ def test_a_node_from_the_source_package_raises_an_alert(python: str, tmp_path: P
     run(*private, "env", "-C", tmp_path, f"PATH={tmp_path}/bin:{os.environ['PATH']}", "bash", "-ec", NODE)
 
 
-def test_the_pipx_commands_of_the_guide_give_a_working_install() -> None:
+def test_the_pipx_commands_in_the_install_guide_install_a_runnable_garrison_cli() -> None:
     script = "export HOME=/run/user\n" + blocks("Other systems")[0] + "~/.local/bin/garrison bench --help"
     printed = run("env", f"SHARE={ROOT}", SCRIPTS / "enter", tree("build13"), "bash", "-ec", script)
     assert "(plain" in printed and "throughput" in printed

@@ -24,9 +24,9 @@ from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ConfigError
 from garrison.core.process import spawn
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.ingest.ports import AgentServerDependencies
-from garrison.ingest.probe_client import probe_node
+from garrison.ingest.probe_client import probe_node_name
 from garrison.pipeline.event_batch import decode_events
 from garrison.processes import supervisor
 from garrison.processes import supervisor as child_serve
@@ -64,8 +64,8 @@ class Hub(Node):
             self.config, replace(usual, **options), deps, Home(tmp_path), count, self.take, self.free.is_set
         )
 
-    async def find(self, identity: str) -> Agent | None:
-        return self.agent(identity) or await super().find(identity)
+    async def find(self, agent_id: str) -> Agent | None:
+        return self.agent(agent_id) or await super().find(agent_id)
 
     def take(self, batch: bytes) -> int:
         events = decode_events(batch)
@@ -77,10 +77,10 @@ class Hub(Node):
 
     def at(self, identity: str) -> int | None:
         """Number of the acceptor that serves the agent."""
-        return self.acceptor_pool._claims.holder(identity)
+        return self.acceptor_pool._claims.get_acceptor(identity)
 
     def pid(self, number: int) -> int:
-        pid = self.acceptor_pool.rows()[number].pid
+        pid = self.acceptor_pool.list_process_statuses()[number].pid
         assert isinstance(pid, int)
         return pid
 
@@ -88,7 +88,7 @@ class Hub(Node):
         """Returns when every acceptor has processed all earlier messages, because it answers in order."""
         for acceptor in self.acceptor_pool._acceptors:
             assert acceptor.child.link is not None
-            await acceptor.child.link.ask(ReadLastCounters("001"))
+            await acceptor.child.link.request(ReadLastCounters("001"))
 
     async def connect(self, agent: Agent, wanted: Callable[[int], bool] = lambda number: True) -> StockAgent:
         """Connects the agent to a wanted acceptor."""
@@ -107,8 +107,8 @@ class Hub(Node):
 @asynccontextmanager
 async def running(hub: Hub) -> AsyncIterator[Hub]:
     stop = Stop()
-    task = start(hub.acceptor_pool.run(stop), name="fleet")
-    opened = start(hub.acceptor_pool.listening.wait(), name="opened")
+    task = start_task(hub.acceptor_pool.run(stop), name="fleet")
+    opened = start_task(hub.acceptor_pool.listening.wait(), name="opened")
     await asyncio.wait({task, opened}, timeout=120, return_when=asyncio.FIRST_COMPLETED)
     try:
         if task.done():
@@ -129,11 +129,11 @@ def scene(play: Callable[[Hub], Any], tmp_path: Path, **options: Any) -> None:
     asyncio.run(run())
 
 
-def test_a_session_through_an_acceptor_gets_its_acks_and_bundle(tmp_path: Path) -> None:
+def test_agent_connected_to_an_acceptor_receives_acks_and_its_shared_config_bundle(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         content = encode_bundle("web", [("agent.conf", b"<agent_config/>"), ("big", os.urandom(700_000))])
         hub.bundles[("web",)] = Bundle(content)
-        assert await probe_node("127.0.0.1", hub.port, CLUSTER_KEY, 60) == "node01"
+        assert await probe_node_name("127.0.0.1", hub.port, CLUSTER_KEY, 60) == "node01"
         agent = await hub.connect(WEB)
         agent.keepalive()
         assert await agent.receive() == control.ACK
@@ -174,7 +174,9 @@ def test_a_session_through_an_acceptor_gets_its_acks_and_bundle(tmp_path: Path) 
     scene(play, tmp_path)
 
 
-def test_unknown_agents_are_looked_up_at_the_hub(tmp_path: Path) -> None:
+def test_acceptor_looks_up_uncached_agents_in_the_main_process_and_rejects_invalid_ones(
+    tmp_path: Path,
+) -> None:
     async def play(hub: Hub) -> None:
         await hub.connect(LATE)
         stranger = await StockAgent(Agent(id="888", name="x1", ip="any", key="e" * 64)).connect(hub.port)
@@ -192,20 +194,20 @@ def test_an_agent_has_one_live_connection_over_all_acceptors(tmp_path: Path) -> 
         others = [await StockAgent(WEB).connect(hub.port) for _ in range(12)]
         for answer in await asyncio.gather(*(other.hello() for other in others)):
             refused += answer == b""
-        assert refused == 12 and hub.at("001") == 0 and hub.acceptor_pool.connected() == 1
+        assert refused == 12 and hub.at("001") == 0 and hub.acceptor_pool.count_connected_agents() == 1
         first.send(b"1:a:still here")
         await until(lambda: hub.texts() == [b"still here"])
         assert not await hub.acceptor_pool.release_agent("001"), "its connection is fresh"
         first.close()
-        await until(lambda: hub.acceptor_pool.connected() == 0)
+        await until(lambda: hub.acceptor_pool.count_connected_agents() == 0)
         assert await hub.acceptor_pool.release_agent("001")
         await hub.connect(WEB, lambda number: number == 1)
-        assert hub.acceptor_pool.connected_ids() == ["001"]
+        assert hub.acceptor_pool.list_connected_agent_ids() == ["001"]
 
     scene(play, tmp_path)
 
 
-def test_a_stale_connection_gives_way_to_one_at_another_acceptor(tmp_path: Path) -> None:
+def test_stale_connection_is_closed_when_the_agent_reconnects_to_another_acceptor(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         hub.config = replace(hub.config, connection_overtake_time_s=1)
         hub.acceptor_pool._remote = hub.config
@@ -222,16 +224,16 @@ def test_a_stale_connection_gives_way_to_one_at_another_acceptor(tmp_path: Path)
     asyncio.run(play(Hub(tmp_path)))
 
 
-def test_another_node_keeps_its_agent(tmp_path: Path) -> None:
+def test_agent_is_rejected_or_disconnected_when_another_node_holds_its_session(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         hub.may = False
         agent = await StockAgent(WEB).connect(hub.port)
         assert await agent.hello() == b"" and set(hub.asked) == {"001"} and not hub.statuses
-        await until(lambda: hub.acceptor_pool.connected() == 0)
+        await until(lambda: hub.acceptor_pool.count_connected_agents() == 0)
         hub.may = True
         agent = await hub.connect(WEB)
-        hub.acceptor_pool.served_elsewhere("001", "n2")
-        await until(lambda: hub.acceptor_pool.connected() == 0)
+        hub.acceptor_pool.close_superseded_connection("001", "n2")
+        await until(lambda: hub.acceptor_pool.count_connected_agents() == 0)
         assert await agent.receive() == b""
 
     scene(play, tmp_path)
@@ -240,17 +242,17 @@ def test_another_node_keeps_its_agent(tmp_path: Path) -> None:
 def test_commands_and_requests_reach_the_acceptor_that_has_the_agent(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         assert await hub.acceptor_pool.send_request("001", "com", b"x") == b"err Cannot send request"
-        assert not await hub.acceptor_pool.order("001", control.SYSCHECK_RESTART)
+        assert not await hub.acceptor_pool.send_to_agent("001", control.SYSCHECK_RESTART)
         for number in (0, 1):
             agent = await hub.connect(WEB, lambda at, number=number: at == number)
-            assert await hub.acceptor_pool.order("001", control.SYSCHECK_RESTART)
+            assert await hub.acceptor_pool.send_to_agent("001", control.SYSCHECK_RESTART)
             assert await agent.receive() == control.SYSCHECK_RESTART
-            asking = start(hub.acceptor_pool.send_request("001", "agent", b"getstate"), name="ask")
+            asking = start_task(hub.acceptor_pool.send_request("001", "agent", b"getstate"), name="ask")
             question = control.decode_from_manager(await agent.receive())
             assert isinstance(question, control.AgentRequest) and question.payload == b"getstate"
-            agent.send(control.encode_answer(question.counter, b"ok \xff yes"))
+            agent.send(control.encode_agent_response(question.counter, b"ok \xff yes"))
             assert await asking == b"ok \xff yes"
-            traffic = await hub.acceptor_pool.traffic("001")
+            traffic = await hub.acceptor_pool.get_message_counts("001")
             assert traffic is not None and (traffic.startup, traffic.request, traffic.event) == (1, 1, 0)
             agent.close()
             await until(lambda: hub.at("001") is None)
@@ -258,12 +260,12 @@ def test_commands_and_requests_reach_the_acceptor_that_has_the_agent(tmp_path: P
     scene(play, tmp_path)
 
 
-def test_registry_changes_apply_to_connected_agents(tmp_path: Path) -> None:
+def test_a_group_change_or_removal_of_an_agent_takes_effect_on_its_open_connection(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         hub.bundles[("other",)] = Bundle(b"#other\n")
         agent = await hub.connect(WEB)
         changed = hub.known["001"] = replace(WEB, groups=("other",))
-        hub.acceptor_pool.agent_changed(changed)
+        hub.acceptor_pool.on_agent_changed(changed)
 
         async def gets_other() -> bool:
             agent.keepalive()
@@ -271,11 +273,11 @@ def test_registry_changes_apply_to_connected_agents(tmp_path: Path) -> None:
             return bool(hub.statuses) and hub.statuses[-1] == ("keepalive", "001", False)
 
         await until(gets_other, what="the group's bundle counts")
-        hub.acceptor_pool.agent_changed(replace(changed, key="f" * 64))
+        hub.acceptor_pool.on_agent_changed(replace(changed, key="f" * 64))
         while await agent.receive():
             pass
-        await until(lambda: hub.acceptor_pool.connected() == 0)
-        hub.acceptor_pool.agent_changed(replace(changed, removed=True))
+        await until(lambda: hub.acceptor_pool.count_connected_agents() == 0)
+        hub.acceptor_pool.on_agent_changed(replace(changed, removed=True))
         del hub.known["001"]
         await hub.told()
         gone = await StockAgent(WEB).connect(hub.port)
@@ -284,13 +286,15 @@ def test_registry_changes_apply_to_connected_agents(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
+def test_acceptors_stop_reading_from_agents_under_backpressure_and_resume_without_loss(
+    tmp_path: Path,
+) -> None:
     async def play(hub: Hub) -> None:
         agents = [await hub.connect(agent) for agent in CROWD[:4]]
         hub.free.clear()
         filler = os.urandom(3000).hex().encode()
         writes = [
-            start(_send(agent, [b"1:a:%s %d" % (filler, n) for n in range(1500)]), name="write")
+            start_task(_send(agent, [b"1:a:%s %d" % (filler, n) for n in range(1500)]), name="write")
             for agent in agents
         ]
         await until(lambda: hub.arrivals)
@@ -300,15 +304,17 @@ def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
             for _ in range(200):
                 await asyncio.sleep(0)
         assert len(hub.arrivals) < 2000 and not all(write.done() for write in writes)
-        assert await hub.acceptor_pool.order(CROWD[0].id, control.SYSCHECK_RESTART), "orders are not delayed"
-        assert not hub.acceptor_pool.is_handed_on()
+        assert await hub.acceptor_pool.send_to_agent(CROWD[0].id, control.SYSCHECK_RESTART), (
+            "orders are not delayed"
+        )
+        assert not hub.acceptor_pool.has_forwarded_all_events()
         hub.free.set()
         await asyncio.gather(*writes)
         await until(lambda: len(hub.arrivals) == 6000)
         for agent in CROWD[:4]:
             mine = [a.message for a in hub.arrivals if a.location.startswith(b"[%s]" % agent.id.encode())]
             assert [int(text.rsplit(b" ")[-1]) for text in mine] == list(range(1500))
-        await until(hub.acceptor_pool.is_handed_on)
+        await until(hub.acceptor_pool.has_forwarded_all_events)
 
     scene(play, tmp_path)
 
@@ -319,7 +325,7 @@ async def _send(agent: StockAgent, lines: list[bytes]) -> None:
         await agent.writer.drain()
 
 
-def test_a_killed_acceptor_affects_only_its_own_agents(
+def test_killing_an_acceptor_disconnects_only_the_agents_connected_to_it(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play(hub: Hub) -> None:
@@ -330,7 +336,7 @@ def test_a_killed_acceptor_affects_only_its_own_agents(
         os.kill(hub.pid(0), signal.SIGKILL)
         for identity in there:
             assert await stocks[identity].receive() == b""
-        await until(lambda: sorted(hub.acceptor_pool.connected_ids()) == sorted(others))
+        await until(lambda: sorted(hub.acceptor_pool.list_connected_agent_ids()) == sorted(others))
         assert f"Acceptor 1 was killed by signal 9 and is started anew. {len(there)} agents" in caplog.text
         assert all(identity in caplog.text for identity in sorted(there)[:20])
         for identity in others:
@@ -338,14 +344,16 @@ def test_a_killed_acceptor_affects_only_its_own_agents(
         await until(lambda: sorted(hub.texts()) == sorted(b"of " + each.encode() for each in others))
         for identity in there:
             stocks[identity] = await hub.connect(hub.known[identity])
-        await until(lambda: hub.acceptor_pool.rows()[0].open)
-        assert hub.acceptor_pool.rows()[0].starts == 2 and hub.acceptor_pool.connected() == len(CROWD)
+        await until(lambda: hub.acceptor_pool.list_process_statuses()[0].open)
+        assert hub.acceptor_pool.list_process_statuses()[
+            0
+        ].starts == 2 and hub.acceptor_pool.count_connected_agents() == len(CROWD)
         await hub.connect(WEB, lambda number: number == 0)
 
     scene(play, tmp_path)
 
 
-def test_children_end_with_the_hub(tmp_path: Path) -> None:
+def test_acceptor_processes_ignore_sigterm_and_exit_when_the_main_process_stops(tmp_path: Path) -> None:
     pids: list[int] = []
 
     async def play(hub: Hub) -> None:
@@ -369,7 +377,7 @@ async def let_in_elsewhere(hub: Hub) -> list[StockAgent]:
         """A connection at the hanging acceptor never gets an answer. A late answer of another one counts too."""
         stock = await StockAgent(WEB).connect(hub.port)
         held.append(stock)
-        greeted.append(start(stock.hello(), name="hello"))
+        greeted.append(start_task(stock.hello(), name="hello"))
         await asyncio.wait(greeted[-1:], timeout=4)
         return any(each.done() and each.result() == control.ACK for each in greeted)
 
@@ -383,7 +391,7 @@ async def let_in_elsewhere(hub: Hub) -> list[StockAgent]:
     return held
 
 
-def test_an_agent_that_left_just_before_its_acceptor_died_is_logged_too(
+def test_acceptor_crash_log_lists_an_agent_that_had_just_moved_to_another_acceptor(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play(hub: Hub) -> None:
@@ -398,7 +406,7 @@ def test_an_agent_that_left_just_before_its_acceptor_died_is_logged_too(
     scene(play, tmp_path)
 
 
-def test_an_acceptor_that_hangs_is_ended_and_its_agents_are_let_in_elsewhere(
+def test_hung_acceptor_is_restarted_and_its_agents_can_reconnect_to_another_acceptor(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def play(hub: Hub) -> None:
@@ -409,7 +417,7 @@ def test_an_acceptor_that_hangs_is_ended_and_its_agents_are_let_in_elsewhere(
         os.kill(pid, signal.SIGCONT)
         assert await first.receive() == b"", "the old connection ends when its process goes on"
         assert hub.at("001") == 1 and held
-        monkeypatch.setattr(child_serve, "SILENT_FOR_S", 2.0)
+        monkeypatch.setattr(child_serve, "MAX_SILENCE_S", 2.0)
         os.kill(pid, signal.SIGSTOP)
         await until(lambda: hub.acceptor_pool._acceptors[0].child.starts >= 2, what="it is started anew")
         assert "acceptor 1 (pid " in caplog.text and "has sent nothing for" in caplog.text
@@ -417,7 +425,7 @@ def test_an_acceptor_that_hangs_is_ended_and_its_agents_are_let_in_elsewhere(
     scene(play, tmp_path)
 
 
-def test_a_child_that_cannot_be_started_is_tried_again(
+def test_spawning_an_acceptor_process_is_retried_after_an_os_error(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The system refuses the first start and allows a later one."""
@@ -438,7 +446,9 @@ def test_a_child_that_cannot_be_started_is_tried_again(
     asyncio.run(run())
 
 
-def test_a_port_in_use_is_reported(tmp_path: Path) -> None:
+def test_the_acceptor_pool_raises_config_error_1206_if_the_agent_port_is_already_in_use(
+    tmp_path: Path,
+) -> None:
     async def run() -> None:
         hub = Hub(tmp_path)
         server = await asyncio.start_server(lambda reader, writer: None, "127.0.0.1", hub.port)
@@ -452,14 +462,14 @@ def test_a_port_in_use_is_reported(tmp_path: Path) -> None:
 def test_a_moved_or_drained_agent_is_refused_by_every_acceptor(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         agent = await hub.connect(WEB)
-        assert hub.acceptor_pool.move("001", 60.0) and not hub.acceptor_pool.move("002", 60.0)
+        assert hub.acceptor_pool.move_agent("001", 60.0) and not hub.acceptor_pool.move_agent("002", 60.0)
         assert await agent.receive() == control.FORCE_RECONNECT
         agent.close()
         await hub.told()
         for _ in range(8):
             again = await StockAgent(WEB).connect(hub.port)
             assert b"moved to another node" in await again.hello()
-        hub.acceptor_pool.move("001", 0.0)
+        hub.acceptor_pool.move_agent("001", 0.0)
         hub.acceptor_pool.refuse_new_agents("drained")
 
         async def is_shut() -> bool:
@@ -473,20 +483,20 @@ def test_a_moved_or_drained_agent_is_refused_by_every_acceptor(tmp_path: Path) -
         await until(is_shut)
         await until(lambda: not hub.acceptor_pool.listening.is_set())
         os.kill(hub.pid(1), signal.SIGKILL)
-        await until(lambda: hub.acceptor_pool.rows()[1].starts == 2)
+        await until(lambda: hub.acceptor_pool.list_process_statuses()[1].starts == 2)
         assert await is_shut(), "a restarted acceptor knows the reason"
-        hub.acceptor_pool.take_agents("drained")
+        hub.acceptor_pool.resume_accepting("drained")
         await until(hub.acceptor_pool.listening.is_set)
 
     scene(play, tmp_path)
 
 
-def test_a_full_node_refuses_an_agent_with_the_reason(tmp_path: Path) -> None:
+def test_a_node_at_its_max_agents_limit_rejects_a_new_agent_with_an_explanatory_error(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         held = [await hub.connect(agent) for agent in CROWD[:3]]
         late = await StockAgent(WEB).connect(hub.port)
         assert b"as many agents as it may" in await late.hello()
-        assert hub.acceptor_pool.connected() == hub.acceptor_pool.max_agents() == len(held)
+        assert hub.acceptor_pool.count_connected_agents() == hub.acceptor_pool.max_agents() == len(held)
 
     scene(play, tmp_path, garrison_max_agents=3)
 
@@ -512,7 +522,7 @@ def test_a_replayed_message_is_refused_at_another_acceptor(tmp_path: Path) -> No
     scene(play, tmp_path, remoted_verify_msg_id=1)
 
 
-def test_sent_counters_increase_across_all_acceptors(tmp_path: Path) -> None:
+def test_outgoing_message_counter_keeps_increasing_when_an_agent_switches_acceptors(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         key, last = agent_message.derive_channel_key(WEB.entry), (0, 0)
         for number in (0, 1, 0, 1, 1, 0):
@@ -520,7 +530,7 @@ def test_sent_counters_increase_across_all_acceptors(tmp_path: Path) -> None:
             agent.keepalive()
             while not agent._inbox:
                 for envelope in agent._frames.feed(await agent.reader.read(65536)):
-                    opened = agent_message.open_envelope(envelope, key)
+                    opened = agent_message.decrypt_envelope(envelope, key)
                     assert opened.counters > last
                     last = opened.counters
                     agent._inbox.append(opened.message)
@@ -543,6 +553,6 @@ def test_udp_agents_are_served_through_acceptors(tmp_path: Path) -> None:
                 await until(lambda: hub.texts())
                 hub.arrivals.clear()
                 agent.close()
-            assert hub.acceptor_pool.connected() == 1
+            assert hub.acceptor_pool.count_connected_agents() == 1
 
     asyncio.run(run())

@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.core.garbage import ConnectionWaves
-from garrison.processes.acceptor.bundle_sums import BundleSums
+from garrison.core.garbage import ConnectionSurgeDetector
+from garrison.processes.acceptor.bundle_sums import SentBundleChecksums
 from garrison.processes.acceptor.claims import AcceptorClaims
-from garrison.processes.acceptor.held_agents import HeldAgents
-from garrison.processes.acceptor.hub_client import PendingReports
+from garrison.processes.acceptor.held_agents import AgentCache
+from garrison.processes.acceptor.main_client import PendingReports
 from garrison.processes.messages import (
-    MAX_UNCHANGED,
+    MAX_UNCHANGED_AGENTS,
     AgentKeepalive,
     AgentStarted,
     AgentStopped,
@@ -28,51 +28,51 @@ STEP = st.tuples(st.sampled_from("tld"), st.sampled_from(["001", "002"]), st.int
 
 
 @given(st.lists(STEP, max_size=30))
-def test_an_agent_has_one_holder(steps: list[tuple[str, str, int]]) -> None:
+def test_agent_is_claimed_by_at_most_one_acceptor_at_a_time(steps: list[tuple[str, str, int]]) -> None:
     claims, plain = AcceptorClaims(), dict[str, int]()
     for kind, identity, acceptor in steps:
         if kind == "t":
-            claims.take(identity, acceptor)
+            claims.assign_agent(identity, acceptor)
             plain[identity] = acceptor
         elif kind == "l":
-            claims.leave(identity, acceptor)
+            claims.release_agent(identity, acceptor)
             if plain.get(identity) == acceptor:
                 del plain[identity]
         else:
             gone = sorted(each for each, holder in plain.items() if holder == acceptor)
-            assert sorted(claims.drop(acceptor)) == gone
+            assert sorted(claims.release_all_agents(acceptor)) == gone
             plain = {each: holder for each, holder in plain.items() if holder != acceptor}
-        assert {each: claims.holder(each) for each in claims.ids()} == plain
+        assert {each: claims.get_acceptor(each) for each in claims.agent_ids()} == plain
         assert len(claims) == len(plain)
-        assert [claims.count(number) for number in range(3)] == [
+        assert [claims.count_agents(number) for number in range(3)] == [
             sum(each == number for each in plain.values()) for number in range(3)
         ]
 
 
-def test_agents_are_cached_while_connected_and_briefly_before() -> None:
-    held = HeldAgents(max_looked_up=2)
-    held.learn(WEB, "sum")
+def test_agent_cache_keeps_connected_agents_and_a_bounded_number_of_recent_lookups() -> None:
+    held = AgentCache(max_looked_up=2)
+    held.store_lookup_result(WEB, "sum")
     assert held.get("001") is WEB and held.bundle_checksum(("web",)) == "sum" and not len(held)
-    held.hold(WEB)
+    held.mark_connected(WEB)
     for identity in ("002", "003", "004"):
-        held.learn(replace(WEB, id=identity), "sum")
+        held.store_lookup_result(replace(WEB, id=identity), "sum")
     assert held.get("002") is None and held.get("003") and held.get("004"), (
         "the oldest looked-up agent is forgotten"
     )
     changed = replace(WEB, groups=("db",))
-    held.change(changed)
+    held.apply_agent_change(changed)
     assert held.get("001") is changed
-    held.change(replace(WEB, id="009"))
+    held.apply_agent_change(replace(WEB, id="009"))
     assert held.get("009") is None, "an agent that was never looked up is not kept"
-    held.change(replace(WEB, id="003", removed=True))
+    held.apply_agent_change(replace(WEB, id="003", removed=True))
     assert held.get("003") is None
-    held.leave("001")
+    held.remove_disconnected_agent("001")
     assert held.get("001") is None
-    held.learn(replace(WEB, groups=()), None)
+    held.store_lookup_result(replace(WEB, groups=()), None)
     assert held.bundle_checksum(("default",)) is None
 
 
-def test_of_each_kind_the_latest_report_is_kept_in_order() -> None:
+def test_the_status_report_queue_keeps_only_the_latest_report_per_agent_and_report_type() -> None:
     reports = PendingReports()
     for number in range(1000):
         reports.add(AgentKeepalive("001", "s", Keepalive(uname=str(number)), False))
@@ -81,22 +81,22 @@ def test_of_each_kind_the_latest_report_is_kept_in_order() -> None:
     reports.add(AgentStarted("001", "t", None))
     reports.add(AgentKeepalive("001", "t", Keepalive(uname="new"), True))
     assert len(reports) == 4
-    assert reports.take() == [
+    assert reports.pop_reports() == [
         HelloRefused("002", 1),
         AgentStopped("001", "s"),
         AgentStarted("001", "t", None),
         AgentKeepalive("001", "t", Keepalive(uname="new"), True),
     ]
-    assert reports.take() == []
+    assert reports.pop_reports() == []
 
 
-def test_seen_reports_are_deduplicated_and_batched() -> None:
+def test_reports_of_unchanged_keepalives_are_deduplicated_and_batched() -> None:
     reports = PendingReports()
     for _ in range(3):
         for number in range(700):
-            reports.add_seen([(f"{number}", "s")])
-    first, second = reports.take_seen()
-    assert len(first.rows) == MAX_UNCHANGED and len(second.rows) == 200 and not len(reports)
+            reports.add_repeated_keepalives([(f"{number}", "s")])
+    first, second = reports.pop_repeated_keepalives()
+    assert len(first.rows) == MAX_UNCHANGED_AGENTS and len(second.rows) == 200 and not len(reports)
 
 
 @dataclass
@@ -111,28 +111,37 @@ class Files:
     def __init__(self) -> None:
         self.sums = {("default",): "d", ("web",): "w"}
 
-    def bundle(self, groups: tuple[str, ...]) -> Sum | None:
+    def get_bundle(self, groups: tuple[str, ...]) -> Sum | None:
         return Sum(self.sums[groups]) if groups in self.sums else None
 
 
-def test_changed_checksums_are_reported_once() -> None:
+def test_each_changed_group_config_checksum_is_sent_to_the_acceptors_only_once() -> None:
     files = Files()
-    sums = BundleSums(files)
-    assert sums.of(()) == "d" and sums.of(("web",)) == "w" and sums.of(("none",)) is None
-    assert sums.changed() == []
+    sums = SentBundleChecksums(files)
+    assert (
+        sums.get_checksum_and_mark_sent(()) == "d"
+        and sums.get_checksum_and_mark_sent(("web",)) == "w"
+        and sums.get_checksum_and_mark_sent(("none",)) is None
+    )
+    assert sums.pop_changed_checksums() == []
     files.sums = {("web",): "w2", ("none",): "n"}
-    assert sums.changed() == [(("default",), None), (("web",), "w2"), (("none",), "n")]
-    assert sums.changed() == []
-    assert list(sums.unsent_checksums(("web",))) == [] and list(sums.unsent_checksums(("new",))) == [
+    assert sums.pop_changed_checksums() == [(("default",), None), (("web",), "w2"), (("none",), "n")]
+    assert sums.pop_changed_checksums() == []
+    assert list(sums.pop_unsent_checksums(("web",))) == [] and list(sums.pop_unsent_checksums(("new",))) == [
         (("new",), None)
     ]
 
 
-def test_the_end_of_a_connection_wave_is_detected_once() -> None:
-    waves = ConnectionWaves()
+def test_the_end_of_an_agent_connection_surge_is_signaled_only_once_per_surge() -> None:
+    waves = ConnectionSurgeDetector()
     course = [0, 300, 900, 5000, 9000, 9050, 9055, 9056, 9057, 9060]
-    assert [waves.is_over(connections) for connections in course] == [False] * 5 + [True] + [False] * 4
-    assert not any(waves.is_over(connections) for connections in (9500, 9900, 9900)), (
+    assert [waves.should_freeze(connections) for connections in course] == [False] * 5 + [True] + [False] * 4
+    assert not any(waves.should_freeze(connections) for connections in (9500, 9900, 9900)), (
         "a tenth more is no wave"
     )
-    assert [waves.is_over(connections) for connections in (10, 20, 3000, 3000)] == [False, False, False, True]
+    assert [waves.should_freeze(connections) for connections in (10, 20, 3000, 3000)] == [
+        False,
+        False,
+        False,
+        True,
+    ]

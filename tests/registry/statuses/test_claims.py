@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from garrison.core.errors import Refused
 from garrison.registry.statuses.claims import (
     MAX_EPOCH_STEP,
-    former_holder,
+    find_previous_node,
     status_after_revocation,
-    validate_claim,
+    validate_reported_status,
 )
 from garrison.registry.statuses.model import AgentStatus
 
@@ -23,44 +23,51 @@ CLAIM = replace(THERE, node="w1", session="b", epoch=5, since=NOW, last_keepaliv
 
 
 @pytest.mark.parametrize("before", [None, THERE, GONE, replace(CLAIM, session="older", epoch=4)])
-def test_a_new_session_follows_the_one_before(before: AgentStatus | None) -> None:
+def test_new_session_claim_is_rejected_unless_its_epoch_increases_by_a_plausible_amount(
+    before: AgentStatus | None,
+) -> None:
     claim = replace(CLAIM, epoch=before.epoch + 1 if before is not None else 1)
-    assert validate_claim(before, claim, NOW) == claim
+    assert validate_reported_status(before, claim, NOW) == claim
     far = replace(claim, epoch=claim.epoch + MAX_EPOCH_STEP)
     for wrong in (far, replace(claim, epoch=1 << 52), replace(claim, epoch=claim.epoch - 1)):
         with pytest.raises(Refused):
-            validate_claim(before, wrong, NOW)
+            validate_reported_status(before, wrong, NOW)
 
 
-def test_only_the_holding_node_can_report_a_disconnect() -> None:
+def test_disconnect_report_is_accepted_only_from_the_node_that_holds_the_agent_session() -> None:
     ended = replace(CLAIM, state="disconnected", disconnected_at=NOW - 1)
-    assert validate_claim(CLAIM, ended, NOW).state == "disconnected"
+    assert validate_reported_status(CLAIM, ended, NOW).state == "disconnected"
     for before in (None, THERE, GONE):
         with pytest.raises(Refused):
-            validate_claim(before, ended, NOW)
+            validate_reported_status(before, ended, NOW)
 
 
-def test_a_session_keeps_its_epoch() -> None:
+def test_status_report_that_changes_the_epoch_of_an_existing_session_is_rejected() -> None:
     with pytest.raises(Refused):
-        validate_claim(CLAIM, replace(CLAIM, epoch=6), NOW)
+        validate_reported_status(CLAIM, replace(CLAIM, epoch=6), NOW)
 
 
-def test_claim_timestamps_are_bounded_by_the_clock_of_the_checking_node() -> None:
+def test_implausible_timestamps_in_a_reported_agent_status_are_clamped_by_the_receiving_node() -> None:
     """A node that could report a long absence of an agent could enroll in its place."""
-    past = validate_claim(
+    past = validate_reported_status(
         CLAIM, replace(CLAIM, state="disconnected", disconnected_at=1.0, last_keepalive=1.0), NOW
     )
     assert (past.disconnected_at, past.last_keepalive) == (NOW, CLAIM.last_keepalive)
-    later = validate_claim(GONE, replace(CLAIM, since=2 * NOW, last_keepalive=2 * NOW), NOW)
+    later = validate_reported_status(GONE, replace(CLAIM, since=2 * NOW, last_keepalive=2 * NOW), NOW)
     assert (later.since, later.last_keepalive, later.disconnected_at) == (NOW, NOW, 0.0)
 
 
-def test_only_another_node_with_an_active_session_must_release_the_agent() -> None:
-    assert former_holder(THERE, CLAIM) == "m1"
-    assert former_holder(GONE, CLAIM) == former_holder(None, CLAIM) == former_holder(CLAIM, CLAIM) == ""
+def test_find_previous_node_returns_a_node_only_if_the_agent_is_active_on_another_node() -> None:
+    assert find_previous_node(THERE, CLAIM) == "m1"
+    assert (
+        find_previous_node(GONE, CLAIM)
+        == find_previous_node(None, CLAIM)
+        == find_previous_node(CLAIM, CLAIM)
+        == ""
+    )
 
 
-def test_a_voided_status_can_be_replaced_by_a_later_claim() -> None:
+def test_revoked_agent_status_becomes_disconnected_and_an_extreme_epoch_is_reset() -> None:
     assert status_after_revocation(CLAIM, 5, NOW) == replace(
         CLAIM, state="disconnected", disconnected_at=NOW, status_code=5
     )

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.statuses.model import AgentStatus, decode_status
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
@@ -54,7 +54,7 @@ class World:
         for name in NAMES:
             self.clocks[name].off_s = self.dice.uniform(-7200, 7200)
             status_table = self.boards[name] = AgentStatusTable(self.hub.link(name), name, self.clocks[name])
-            status_table.on_change(lambda before, after, name=name: self._changed(name, after))
+            status_table.add_change_listener(lambda before, after, name=name: self._changed(name, after))
 
     def _changed(self, name: str, after: AgentStatus) -> None:
         """As a node does: a connection whose agent is served elsewhere is ended."""
@@ -104,8 +104,8 @@ class World:
     async def mark(self) -> None:
         status_table = self.boards[self.dice.choice(NAMES)]
         judged = status_table.get(AGENT)
-        if judged is not None and status_table.silence_of(AGENT) > 10:
-            await status_table.marks.mark_disconnected([judged], lambda: True)
+        if judged is not None and status_table.seconds_since_last_message(AGENT) > 10:
+            await status_table.corrector.mark_overdue_agents_disconnected([judged], lambda: True)
 
     async def trouble(self) -> None:
         name = self.dice.choice(NAMES)
@@ -160,7 +160,7 @@ def faults_of(history: list[AgentStatus]) -> list[str]:
 
 async def _run(seed: int) -> None:
     world, stop = World(seed), Stop()
-    tasks = [start(status_table.run(stop), name=name) for name, status_table in world.boards.items()]
+    tasks = [start_task(status_table.run(stop), name=name) for name, status_table in world.boards.items()]
     world.connect(world.dice.choice(NAMES))
     try:
         for _ in range(STEPS):
@@ -174,17 +174,21 @@ async def _run(seed: int) -> None:
             status = status_table.get(AGENT)
             assert status is not None, words
             assert (status.node, status.session, status.state) == expected, f"{name}: {status}\n{words}"
-            silent_s, true_s = status_table.silence_of(AGENT), world.now - world.heard_at
+            silent_s, true_s = status_table.seconds_since_last_message(AGENT), world.now - world.heard_at
             assert abs(silent_s - true_s) <= NEWS_S, f"{name}: {silent_s} for {true_s}\n{words}"
             assert silent_s <= true_s + APART_S, f"never longer than it is: {silent_s} for {true_s}"
         for clock in world.clocks.values():
             clock.off_s += world.dice.uniform(-7200, 7200)
         await world.advance(20)
         for status_table in world.boards.values():
-            assert status_table.overdue(world.now - world.heard_at + APART_S) == [], f"not before\n{words}"
+            assert status_table.list_silent_agents(world.now - world.heard_at + APART_S) == [], (
+                f"not before\n{words}"
+            )
         master = world.boards[world.dice.choice(NAMES)]
-        late = [status for status, _ in master.overdue(18)]
-        assert await master.marks.mark_disconnected(late, lambda: True) == late != [], words
+        late = [status for status, _ in master.list_silent_agents(18)]
+        assert await master.corrector.mark_overdue_agents_disconnected(late, lambda: True) == late != [], (
+            words
+        )
         await world.advance(1)
         states = {status_table.get(AGENT).state for status_table in world.boards.values()}  # type: ignore[union-attr]
         assert states == {"disconnected"}, words
@@ -196,27 +200,29 @@ async def _run(seed: int) -> None:
 
 
 @pytest.mark.parametrize("part", range(4))
-def test_the_status_follows_the_agent(part: int) -> None:
+def test_agent_status_converges_to_its_current_node_under_simulated_network_and_clock_faults(
+    part: int,
+) -> None:
     for seed in range(part * SEEDS // 4, (part + 1) * SEEDS // 4):
         asyncio.run(_run(seed))
 
 
 @pytest.mark.parametrize("broken", ["outranks", "_former"])
-def test_the_simulation_detects_a_status_table_without_ordering_rules(
+def test_the_simulation_detects_injected_bugs_in_the_ordering_of_agent_sessions(
     broken: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if broken == "outranks":
         by_clock = lambda new, old: old is None or (new.since, new.session) > (old.since, old.session)  # noqa: E731
-        monkeypatch.setattr("garrison.registry.statuses.model.outranks", by_clock)
+        monkeypatch.setattr("garrison.registry.statuses.model.is_newer_session", by_clock)
     else:
-        monkeypatch.setattr(AgentStatusTable, "_begin", lambda self, identity, session: None)
-        accept = AgentStatusTable.accept
+        monkeypatch.setattr(AgentStatusTable, "_begin_session", lambda self, identity, session: None)
+        accept = AgentStatusTable.apply_cluster_status
 
         def forgetful(self: AgentStatusTable, status: AgentStatus, silent_s: float) -> None:
             accept(self, status, silent_s)
-            self._former.clear()
+            self._replaced_sessions.clear()
 
-        monkeypatch.setattr(AgentStatusTable, "accept", forgetful)
+        monkeypatch.setattr(AgentStatusTable, "apply_cluster_status", forgetful)
     with pytest.raises(AssertionError):
         for seed in range(30):
             asyncio.run(_run(seed))

@@ -10,13 +10,13 @@ import pytest
 from msgspec.structs import replace
 
 from garrison.core.errors import PeerError
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.statuses.model import (
     AgentStatus,
     HeardAgents,
-    decode_heard,
+    decode_keepalive_batch,
     decode_status,
-    encode_heard,
+    encode_keepalive_batch,
     encode_status,
 )
 from garrison.registry.statuses.store import AgentStatusTable
@@ -59,7 +59,7 @@ class StatusTables:
 @asynccontextmanager
 async def status_tables() -> AsyncIterator[StatusTables]:
     pair, stop = StatusTables(), Stop()
-    tasks = [start(status_table.run(stop), name="board") for status_table in (pair.a, pair.b)]
+    tasks = [start_task(status_table.run(stop), name="board") for status_table in (pair.a, pair.b)]
     try:
         yield pair
     finally:
@@ -94,7 +94,7 @@ async def test_an_agent_that_moves_to_a_node_with_a_slow_clock_is_active() -> No
 
 
 @played
-async def test_a_late_report_of_the_node_it_left_changes_nothing() -> None:
+async def test_late_status_report_from_the_previous_node_of_an_agent_is_ignored() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -105,19 +105,19 @@ async def test_a_late_report_of_the_node_it_left_changes_nothing() -> None:
         await pair.advance(1)
         pair.hub.heal("a")
         await on(pair, "b")
-        bucket = await pair.hub.link("b").bucket("status")
+        bucket = await pair.hub.link("b").open_bucket("status")
         entry = await bucket.get("001")
         assert entry is not None and decode_status(entry.value).session == "s2", "nor in the engine"
         assert pair.b.get("001").state == "pending"  # type: ignore[union-attr]
 
 
 @played
-async def test_an_agent_that_returns_before_its_old_status_is_loaded_is_active() -> None:
+async def test_agent_becomes_active_when_it_reconnects_before_its_stored_status_is_loaded() -> None:
     pair, stop = StatusTables(), Stop()
     former = replace(AgentStatus(id="001"), node="a", session="former", epoch=5, state="active")
-    await (await pair.hub.link("a").bucket("status")).put("001", encode_status(former))
+    await (await pair.hub.link("a").open_bucket("status")).put("001", encode_status(former))
     pair.a.record_startup("001", "s1", "v4.14.7")
-    running = [start(status_table.run(stop), name="board") for status_table in (pair.a, pair.b)]
+    running = [start_task(status_table.run(stop), name="board") for status_table in (pair.a, pair.b)]
 
     async def is_active() -> bool:
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
@@ -135,7 +135,7 @@ async def test_an_agent_that_returns_before_its_old_status_is_loaded_is_active()
 
 
 @played
-async def test_silence_is_measured_by_monotonic_time_on_every_node() -> None:
+async def test_keepalive_timeout_uses_monotonic_time_and_ignores_wall_clock_jumps() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
@@ -143,39 +143,41 @@ async def test_silence_is_measured_by_monotonic_time_on_every_node() -> None:
         pair.clock_a.off_s += 7200
         pair.clock_b.off_s -= 7200
         await pair.advance(1)
-        assert pair.a.overdue(60) == pair.b.overdue(60) == [], "a clock that jumps makes nobody overdue"
+        assert pair.a.list_silent_agents(60) == pair.b.list_silent_agents(60) == [], (
+            "a clock that jumps makes nobody overdue"
+        )
         await pair.advance(40)
         pair.clock_a.off_s -= 9000
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
         await pair.advance(3)
         await pair.advance(40)
-        assert pair.b.overdue(60) == [], "it was heard, although its time went back"
+        assert pair.b.list_silent_agents(60) == [], "it was heard, although its time went back"
         await pair.advance(25)
-        ((status, silent_s),) = pair.b.overdue(60)
+        ((status, silent_s),) = pair.b.list_silent_agents(60)
         assert status.id == "001" and 60 < silent_s < 70
-        assert await pair.b.marks.mark_disconnected([status], lambda: True) == [status]
-        assert pair.b.overdue(60) == []
+        assert await pair.b.corrector.mark_overdue_agents_disconnected([status], lambda: True) == [status]
+        assert pair.b.list_silent_agents(60) == []
 
 
 @played
-async def test_a_new_status_table_gives_every_agent_the_full_timeout() -> None:
+async def test_newly_started_node_waits_the_full_keepalive_timeout_before_an_agent_is_overdue() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         late = AgentStatusTable(pair.hub.link("c"), "c", pair.clock_a)
         stop = Stop()
-        task = start(late.run(stop), name="late")
+        task = start_task(late.run(stop), name="late")
         await until(lambda: late.get("001") is not None)
-        assert late.overdue(0.5) == []
+        assert late.list_silent_agents(0.5) == []
         await pair.advance(2)
-        assert [status.id for status, _ in late.overdue(1)] == ["001"]
+        assert [status.id for status, _ in late.list_silent_agents(1)] == ["001"]
         stop.set()
         await pair.advance(5)
         await task
 
 
 @played
-async def test_a_late_message_on_an_old_connection_changes_nothing() -> None:
+async def test_a_late_message_on_an_agents_old_connection_does_not_overwrite_its_newer_session() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -190,7 +192,7 @@ async def test_a_late_message_on_an_old_connection_changes_nothing() -> None:
 
 
 @played
-async def test_of_two_concurrent_sessions_the_one_with_keepalives_stays() -> None:
+async def test_session_that_sends_keepalives_wins_when_an_agent_has_sessions_on_two_nodes() -> None:
     for is_on_a in (True, False):
         async with status_tables() as pair:
             pair.hub.cut("a")
@@ -208,25 +210,25 @@ async def test_of_two_concurrent_sessions_the_one_with_keepalives_stays() -> Non
 
 
 @played
-async def test_only_the_current_master_marks_agents_and_only_unchanged_statuses() -> None:
+async def test_agent_is_not_marked_disconnected_if_master_role_is_lost_or_its_status_changed() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=False)
         await on(pair, "a")
         judged = pair.b.get("001")
         assert judged is not None
-        assert await pair.b.marks.mark_disconnected([judged], lambda: False) == []
+        assert await pair.b.corrector.mark_overdue_agents_disconnected([judged], lambda: False) == []
         pair.hub.cut("b")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
         await pair.advance(1)
         assert (await stored(pair)).group_synced
         pair.hub._nodes["b"].is_cut = False  # it writes before its watch has caught up
-        assert await pair.b.marks.mark_disconnected([judged], lambda: True) == []
+        assert await pair.b.corrector.mark_overdue_agents_disconnected([judged], lambda: True) == []
         assert (await stored(pair)).state == "active"
 
 
 @played
-async def test_a_returning_node_reports_the_age_of_the_last_keepalives() -> None:
+async def test_a_keepalive_delayed_by_a_partition_keeps_the_time_that_its_node_received_it() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -235,11 +237,11 @@ async def test_a_returning_node_reports_the_age_of_the_last_keepalives() -> None
         await pair.advance(50)
         pair.hub.heal("a")
         await until_active(pair.b, pair)
-        assert 50 < pair.b.silence_of("001") < 55
+        assert 50 < pair.b.seconds_since_last_message("001") < 55
 
 
 @played
-async def test_a_refused_version_is_no_sign_of_life() -> None:
+async def test_connection_rejected_for_agent_version_does_not_reset_the_keepalive_timer() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -247,11 +249,11 @@ async def test_a_refused_version_is_no_sign_of_life() -> None:
         pair.b.record_refusal("001", 1)
         pair.a.record_refusal("001", 1)
         await pair.advance(1)
-        assert pair.a.silence_of("001") > 20 and pair.b.silence_of("001") > 20
+        assert pair.a.seconds_since_last_message("001") > 20 and pair.b.seconds_since_last_message("001") > 20
 
 
 async def stored(pair: StatusTables) -> AgentStatus:
-    entry = await (await pair.hub.link("z").bucket("status")).get("001")
+    entry = await (await pair.hub.link("z").open_bucket("status")).get("001")
     assert entry is not None
     return decode_status(entry.value)
 
@@ -265,26 +267,26 @@ async def until_active(status_table: AgentStatusTable, pair: StatusTables) -> No
     await until(is_active)
 
 
-def test_a_batch_of_keepalives_is_read_strictly() -> None:
+def test_an_encoded_keepalive_batch_decodes_unchanged_and_a_malformed_one_raises_peer_error() -> None:
     batch = HeardAgents(node="a", groups=[(5.0, 0.25, "001 002"), (6.0, 0.0, "003")])
-    assert decode_heard(encode_heard(batch)) == batch
+    assert decode_keepalive_batch(encode_keepalive_batch(batch)) == batch
     for damaged in (
         b"{", b"[1]", b"null", b'{"node":"","groups":[]}', b'{"node":"a","groups":[[5.0,0.1]]}',
         b'{"node":"a","groups":[[5.0,-1,"001"]]}', b'{"node":"a","groups":[[5.0,1e300,"001"]]}',
         b'{"node":"a","groups":[["5",1,"001"]]}', b'{"node":"a","groups":[[5.0,0.1,["001"]]]}',
     ):  # fmt: skip
         with pytest.raises(PeerError):
-            decode_heard(damaged)
+            decode_keepalive_batch(damaged)
 
 
-def test_an_epoch_out_of_range_is_refused() -> None:
+def test_decoding_an_agent_status_with_an_out_of_range_epoch_raises_peer_error() -> None:
     text = encode_status(AgentStatus(id="001", state="active", node="a", session="s"))
     for epoch in (b"-1", b"1e30", b"9007199254740992", b'"1"'):
         with pytest.raises(PeerError):
             decode_status(text.replace(b'"epoch":0', b'"epoch":' + epoch))
 
 
-def test_old_records_without_an_epoch_are_read() -> None:
+def test_an_agent_status_without_an_epoch_field_decodes_with_epoch_zero() -> None:
     text = encode_status(AgentStatus(id="001", state="active", node="a", session="s")).replace(
         b'"epoch":0,', b""
     )
@@ -292,7 +294,7 @@ def test_old_records_without_an_epoch_are_read() -> None:
 
 
 @played
-async def test_an_unchanged_keepalive_is_recorded_only_as_seen() -> None:
+async def test_unchanged_keepalive_updates_only_the_last_keepalive_time() -> None:
     async with status_tables() as pair:
         assert pair.a.record_seen([("001", "s1")]) == ["001"], "nothing stands there yet"
         pair.a.record_startup("001", "s1", "v4.14.7")
@@ -306,7 +308,7 @@ async def test_an_unchanged_keepalive_is_recorded_only_as_seen() -> None:
         assert after is not None and after.last_keepalive > before.last_keepalive
         assert replace(after, last_keepalive=before.last_keepalive) == before
         await pair.advance(3)
-        assert pair.b.overdue(40) == [] and pair.b.get("001") == after, "the others hear of it"
+        assert pair.b.list_silent_agents(40) == [] and pair.b.get("001") == after, "the others hear of it"
         assert pair.a.record_seen([("001", "s0")]) == ["001"] and pair.b.record_seen([("001", "s1")]) == [
             "001"
         ]

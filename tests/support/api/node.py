@@ -21,8 +21,8 @@ from urllib.parse import urlencode
 
 from garrison.access import passwords
 from garrison.access.store import SecurityStore
-from garrison.api.agents.index import AgentIndex, agent_index_of
-from garrison.api.agents.items import AgentRow, manager_row
+from garrison.api.agents.index import AgentIndex, build_agent_index
+from garrison.api.agents.items import AgentRow, build_manager_row
 from garrison.api.backend.host_states import ThreadedHostStates
 from garrison.api.backend.thread_pool import ThreadPool
 from garrison.api.http.application import Application
@@ -32,16 +32,16 @@ from garrison.api.http.request import RequestHead
 from garrison.api.http.routes import Router
 from garrison.api.http.settings import ApiSettings, read_settings
 from garrison.api.ports import Api
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security.accounts import Accounts
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
-from garrison.coordination.dispatcher import Gathered, gather_answers
+from garrison.coordination.dispatcher import Gathered, gather_responses
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Diagnostic, NodeUnavailable, PeerError, Refused
-from garrison.core.rpc import TABLE, A, Request, answer_type, to_json_values
+from garrison.core.rpc import RPC_METHODS, A, Request, get_response_type, to_json_values
 from garrison.core.tasks import Stop, TaskSet
 from garrison.history.search.alert_stream import AlertStream
 from garrison.history.search.messages import (
@@ -79,20 +79,20 @@ class PlayedAgents:
 
     removed: dict[str, Agent] = field(default_factory=dict)
 
-    def agent(self, identity: str) -> Agent | None:
-        return self.table.get(identity)
+    def get_agent(self, agent_id: str) -> Agent | None:
+        return self.table.get(agent_id)
 
-    def record(self, identity: str) -> Agent | None:
-        return self.table.get(identity) or self.removed.get(identity)
+    def get_agent_including_removed(self, agent_id: str) -> Agent | None:
+        return self.table.get(agent_id) or self.removed.get(agent_id)
 
     def snapshot(self) -> list[Agent]:
         return [*self.table.values(), *self.removed.values()]
 
-    def index(self) -> AgentIndex:
-        return agent_index_of(self.manager, self.table.values(), self.status)
+    def get_listing_index(self) -> AgentIndex:
+        return build_agent_index(self.manager, self.table.values(), self.get_status)
 
-    def status(self, identity: str) -> AgentStatus | None:
-        return self.statuses.get(identity)
+    def get_status(self, agent_id: str) -> AgentStatus | None:
+        return self.statuses.get(agent_id)
 
 
 @dataclass
@@ -103,13 +103,13 @@ class PlayedGroups:
         default_factory=lambda: {"default": {"agent.conf": b"<agent_config/>\n"}}
     )
 
-    def groups(self) -> list[str]:
+    def list_groups(self) -> list[str]:
         return sorted(self.folders)
 
     def group_exists(self, name: str) -> bool:
         return name in self.folders
 
-    def contents_of(self, group: str) -> dict[str, bytes]:
+    def read_group_files(self, group: str) -> dict[str, bytes]:
         if group not in self.folders:
             raise Refused("The group does not exist", 1710)
         return {**self.folders[group], "merged.mg": b"".join(self.folders[group].values())}
@@ -144,31 +144,31 @@ class PlayedCluster:
     replies: list[dict[str, Any]] = field(default_factory=list)
     tried: list[tuple[str, bytes, Sequence[Mapping[str, Any]]]] = field(default_factory=list)
 
-    def host_of(self, node: str) -> str:
+    def get_host_name(self, node: str) -> str:
         return f"host-of-{node}"
 
-    def nodes(self) -> Sequence[NodeInfo]:
+    def list_live_nodes(self) -> Sequence[NodeInfo]:
         return self.infos
 
-    def absent(self) -> Sequence[NodeInfo]:
+    def list_offline_nodes(self) -> Sequence[NodeInfo]:
         return self.down
 
-    async def ask(self, node: str, question: Request[A]) -> A:
+    async def call_node(self, node: str, question: Request[A]) -> A:
         """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`, `CoordinationError`."""
-        self.asked.append((node, TABLE[type(question)].name, arguments_of(question)))
+        self.asked.append((node, RPC_METHODS[type(question)].name, arguments_of(question)))
         return self._answer(question, node=node)
 
     async def call_all(self, nodes: Sequence[str], question: Request[A]) -> Gathered[A]:
         """Ask several nodes at once."""
-        return await gather_answers({node: self.ask(node, question) for node in nodes})
+        return await gather_responses({node: self.call_node(node, question) for node in nodes})
 
-    async def do(self, question: Request[A], who: str, *, is_noted: bool = True) -> A:
-        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        self.done.append((TABLE[type(question)].name, arguments_of(question), who))
+    async def run_command(self, question: Request[A], actor: str, *, is_journaled: bool = True) -> A:
+        """Run a command of the tools for `actor`. A change is recorded in the journal unless `is_journaled` is False."""
+        self.done.append((RPC_METHODS[type(question)].name, arguments_of(question), actor))
         return self._answer(question)
 
     def _answer(self, question: Request[Any], **more: str) -> Any:
-        name, given = TABLE[type(question)].name, more | to_json_values(question)
+        name, given = RPC_METHODS[type(question)].name, more | to_json_values(question)
         if name not in self.answers:
             raise NodeUnavailable(f"nobody plays {name}")
         answer = self.answers[name]
@@ -177,23 +177,23 @@ class PlayedCluster:
         if isinstance(answer, Exception):
             raise answer
         try:
-            return filled(answer, answer_type(question))
+            return filled(answer, get_response_type(question))
         except PeerError as error:
             raise CoordinationError(f"the node sent an invalid answer: {error}") from error
 
-    async def note(self, kind: str, about: str, who: str) -> None:
-        self.notes.append((kind, about, who))
+    async def record_change(self, kind: str, description: str, actor: str) -> None:
+        self.notes.append((kind, description, actor))
 
-    async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
+    async def validate_ruleset_draft(self, path: str, content: bytes) -> Sequence[Diagnostic]:
         return [each for each in self.faults if each.path == path]
 
-    async def try_with(
+    async def run_logtest_with_draft(
         self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
     ) -> tuple[Sequence[Diagnostic], Sequence[Mapping[str, Any]]]:
         self.tried.append((path, content, logs))
-        return await self.faults_with(path, content), self.replies
+        return await self.validate_ruleset_draft(path, content), self.replies
 
-    async def versions(self, path: str) -> Sequence[Mapping[str, Any]]:
+    async def list_file_versions(self, path: str) -> Sequence[Mapping[str, Any]]:
         return [
             {
                 "digest": hashlib.sha256(content).hexdigest(),
@@ -206,16 +206,16 @@ class PlayedCluster:
             for place, content in enumerate(self.held.get(path, ()))
         ]
 
-    async def version(self, path: str, digest: str) -> bytes:
+    async def read_file_version(self, path: str, digest: str) -> bytes:
         for content in self.held.get(path, ()):
             if hashlib.sha256(content).hexdigest() == digest:
                 return content
         raise Refused("no such version", 1006)
 
-    async def change_file(
-        self, path: str, content: bytes | None, who: str, wanted: Sequence[str] = ()
+    async def change_shared_file(
+        self, path: str, content: bytes | None, actor: str, precondition: Sequence[str] = ()
     ) -> None:
-        self.wanted[path] = tuple(wanted)
+        self.wanted[path] = tuple(precondition)
         self.files[path] = content
 
 
@@ -241,7 +241,7 @@ class PlayedAlerts:
 
     logs: Path = Path()
 
-    async def ask(self, node: str, request: Any) -> Any:
+    async def search_node(self, node: str, request: Any) -> Any:
         self.asked.append((node, request))
         if isinstance(answer := self.answer(node, request), Exception):
             raise answer
@@ -311,7 +311,7 @@ class ApiNode:
                 raise ApiError(413, "too long", 413)
             return content
 
-        return await self.application.answer(head, read)
+        return await self.application.handle_request(head, read)
 
     async def call(
         self,
@@ -389,7 +389,7 @@ async def api_node(
         words.update,
     )
     groups, cluster = PlayedGroups(), PlayedCluster(name=name)
-    agents = PlayedAgents(manager_row(cluster.host_name, name))
+    agents = PlayedAgents(build_manager_row(cluster.host_name, name))
     alerts, stream = PlayedAlerts(logs=folder), AlertStream(hub.link(name), clock, lambda min_level: None)
     api = Api(
         home=Home(folder),
@@ -405,7 +405,7 @@ async def api_node(
         hosts=ThreadedHostStates(store_path(folder), partial(clear_hosts, folder)),
         stream=stream,
     )
-    application = Application(Router(all_routes()), api)
+    application = Application(Router(build_all_routes()), api)
     node = ApiNode(application, store, clock, agents, groups, cluster, words, hub, alerts, stream)
     stop, task_set = Stop(), TaskSet("api")
     running = task_set.start(store.run(stop), name="store")
@@ -419,4 +419,4 @@ async def api_node(
         stop.set()
         await clock.advance(5)
         await running
-        await task_set.end()
+        await task_set.cancel_all()

@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl
 
 import orjson
 
-from garrison.console.ports import ApiAnswer, ApiCall, AskApi
+from garrison.console.ports import ApiAnswer, ApiCall, ApiCaller
 from tests.support.console.pages import Lab
 
 
@@ -21,7 +21,7 @@ from tests.support.console.pages import Lab
 class PlayedApi:
     """Returns the prepared answers and records the calls."""
 
-    real: AskApi
+    real: ApiCaller
     answers: dict[str, Any] = field(default_factory=dict)
     calls: list[ApiCall] = field(default_factory=list)
 

@@ -43,4 +43,4 @@ async def served(folder: Path, settings: ApiSettings) -> AsyncIterator[tuple[Api
         finally:
             stop.set()
             await asyncio.wait([running], timeout=10)
-            await task_set.end()
+            await task_set.cancel_all()

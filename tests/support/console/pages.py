@@ -14,10 +14,10 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from garrison.api.http.settings import ApiSettings
-from garrison.console.answer_cache import AnswerCache
+from garrison.console.answer_cache import ResponseCache
 from garrison.console.application import Console, ConsoleRequest, Response
 from garrison.console.page_table import all_page_routes
-from garrison.node.console import OwnApi
+from garrison.node.console import InProcessApi
 from tests.support.api.node import ApiNode, api_node
 from tests.support.clock import SeededEntropy
 
@@ -56,7 +56,7 @@ class Lab:
         request = ConsoleRequest(
             method=method, path=where, query=query, headers=all_headers, address="192.0.2.50"
         )
-        response = await self.console.answer(request, read)
+        response = await self.console.handle_request(request, read)
         for name, value in response.headers:
             if name == "Set-Cookie":
                 key, _, rest = value.partition("=")
@@ -73,7 +73,7 @@ class Lab:
 
     async def post(self, path: str, **form: str) -> str:
         """Submit a form and return the target of the redirect."""
-        session = next(iter(self.console.sessions._all.values()), None)
+        session = next(iter(self.console.sessions._sessions_by_id.values()), None)
         response = await self.ask("POST", path, {"proof": session.proof if session else "", **form})
         assert response.status == 303, (response.status, response.body.content)
         return dict(response.headers)["Location"]
@@ -91,12 +91,12 @@ async def console(
     asked for twice shows what changed, unless answers are `good_s` long."""
     async with api_node(folder, settings=settings) as node:
         made = Console(
-            OwnApi(node.application),
+            InProcessApi(node.application),
             all_page_routes(),
             node.clock,
             SeededEntropy(7),
             node=node.cluster.name,
-            recent=AnswerCache(good_s),
+            response_cache=ResponseCache(good_s),
         )
         lab = Lab(made, node)
         if logged_in:

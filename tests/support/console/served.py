@@ -13,13 +13,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.console.answer_cache import AnswerCache
+from garrison.console.answer_cache import ResponseCache
 from garrison.console.application import Console
 from garrison.console.http_server import ConsoleServer
 from garrison.console.page_table import all_page_routes
 from garrison.core.clock import SystemClock
 from garrison.core.tasks import Stop
-from garrison.node.console import OwnApi
+from garrison.node.console import InProcessApi
 from tests.support.api.played import PlayedApi, played
 from tests.support.clock import SeededEntropy
 from tests.support.console.pages import Lab, console
@@ -50,13 +50,13 @@ def served_console(
         loops.append(asyncio.get_running_loop())
         async with console(folder, logged_in=False) as lab:
             lab.console = Console(
-                OwnApi(lab.node.application),
+                InProcessApi(lab.node.application),
                 all_page_routes(),
                 lab.node.clock,
                 SeededEntropy(7),
                 node=lab.node.cluster.name,
                 is_secure=False,
-                recent=AnswerCache(0.0),
+                response_cache=ResponseCache(0.0),
             )
             api = played(lab)
             prepare(lab, api)

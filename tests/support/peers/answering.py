@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.cluster.control.client import SOCKET
 from garrison.cluster.control.server import ControlServer
-from garrison.core.rpc import TABLE, Request, answer_type, to_json_values
+from garrison.core.rpc import RPC_METHODS, Request, get_response_type, to_json_values
 from garrison.core.tasks import Stop
 from tests.support.questions import filled, kind_named
 from tests.support.wait import until
@@ -26,13 +26,13 @@ def answering(home: Path, answers: Mapping[str, Any]) -> Iterator[list[tuple[str
     stops: list[Stop] = []
 
     async def answer(question: Request[Any], who: str) -> Any:
-        name, arguments = TABLE[type(question)].name, to_json_values(question)
+        name, arguments = RPC_METHODS[type(question)].name, to_json_values(question)
         arguments.pop("asked_by", None)
         asked.append((name, arguments))
         prepared = answers[name](arguments) if callable(answers[name]) else answers[name]
         if isinstance(prepared, Exception):
             raise prepared
-        return filled(prepared, answer_type(question))
+        return filled(prepared, get_response_type(question))
 
     async def live() -> None:
         stop = Stop()

@@ -12,7 +12,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 
-from garrison.core.tasks import Stop, start
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.model import Agent
 from garrison.wire import control
 from tests.support.peers.stock_agent import StockAgent
@@ -87,7 +87,7 @@ class RoamingAgent:
 
     async def _stay(self, stock: StockAgent, stop: Stop) -> None:
         stock.keepalive()
-        reading = start(self._read(stock), name="read")
+        reading = start_task(self._read(stock), name="read")
         try:
             while not stop.is_set() and not reading.done():
                 stock.send(self._line(self.agent, self.sent))
@@ -115,7 +115,7 @@ class RoamingAgent:
 async def roaming(agents: Sequence[RoamingAgent]) -> AsyncIterator[Stop]:
     """Run the agents until the block ends."""
     stop = Stop()
-    tasks = [start(agent.run(stop), name=agent.agent.id) for agent in agents]
+    tasks = [start_task(agent.run(stop), name=agent.agent.id) for agent in agents]
     try:
         yield stop
     finally:

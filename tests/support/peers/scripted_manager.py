@@ -49,7 +49,7 @@ class ScriptedManager:
 
     @property
     def events(self) -> list[bytes]:
-        return [message for message in self.messages if not control.is_control(message)]
+        return [message for message in self.messages if not control.is_control_message(message)]
 
     @property
     def lines(self) -> list[bytes]:
@@ -67,7 +67,7 @@ class ScriptedManager:
         for message in messages:
             self._counters = self._counters.next()
             method = self.methods[-1] if self.methods else CipherMethod.AES
-            self.send_raw(agent_message.seal_envelope(message, self.key, method, self._counters, 7))
+            self.send_raw(agent_message.encrypt_envelope(message, self.key, method, self._counters, 7))
 
     def send_raw(self, envelope: bytes) -> None:
         if self._writer is not None:
@@ -126,11 +126,11 @@ class ScriptedManager:
         self._peer = peer or self._peer
         found = agent_message.classify_envelope(envelope)
         assert not isinstance(found, agent_message.ClearPing)
-        opened = agent_message.open_envelope(found.rest, self.key)
+        opened = agent_message.decrypt_envelope(found.rest, self.key)
         self.prefixes.append(found.id if isinstance(found, agent_message.ById) else None)
         self.methods.append(opened.method)
         self.messages.append(opened.message)
-        if not control.is_control(opened.message) or not self.acks:
+        if not control.is_control_message(opened.message) or not self.acks:
             return
         decoded = control.decode_from_agent(opened.message)
         if isinstance(decoded, control.Startup) and self.greeting is not None:

@@ -45,7 +45,9 @@ class StockAgent:
             counters = StockAgent._sent = StockAgent._sent.next()
         else:
             counters = self._counters = self._counters.next()
-        return agent_message.seal_envelope(message, self._key, self._method, counters, 7, prefix=self._prefix)
+        return agent_message.encrypt_envelope(
+            message, self._key, self._method, counters, 7, prefix=self._prefix
+        )
 
     def send(self, *messages: bytes) -> None:
         self.writer.write(b"".join(encode_frame(self.seal(message)) for message in messages))
@@ -70,7 +72,7 @@ class StockAgent:
     def _open(self, envelope: bytes) -> bytes:
         if envelope == agent_message.PONG:
             return envelope
-        return agent_message.open_envelope(envelope, self._key).message
+        return agent_message.decrypt_envelope(envelope, self._key).message
 
     async def hello(self, version: str = "v4.14.7", within_s: float = 60.0) -> bytes:
         self.send(control.encode_startup(version))
@@ -86,7 +88,7 @@ class StockAgent:
         """Answer the manager's next request."""
         question = control.decode_from_manager(await self.receive())
         assert isinstance(question, control.AgentRequest), question
-        self.send(control.encode_answer(question.counter, b"ok"))
+        self.send(control.encode_agent_response(question.counter, b"ok"))
 
     def keepalive(self, merged_sum: str = "x") -> None:
         self.send(f'#!-{UNAME}\n{merged_sum} merged.mg\n#"_agent_ip":10.0.0.9\n'.encode())

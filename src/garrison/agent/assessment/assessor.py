@@ -1,4 +1,4 @@
-"""Evaluates the checks of a policy on this host.
+"""Evaluates the checks of an SCA policy on this host.
 
 A rule is true, false or undecided. One false rule fails `all`; one true rule passes `any` and fails `none`. Without
 such a rule, an undecided one makes the check "not applicable". A missing file has no content to test, so it is undecided.
@@ -24,7 +24,7 @@ from garrison.agent.assessment.report import AssessedCheck
 from garrison.agent.sources.command_source import run_pipeline
 from garrison.agent.sources.shared import CommandStage
 from garrison.agent.states.table import escape_invalid_utf8
-from garrison.agent.states.untrusted_files import read_regular
+from garrison.agent.states.untrusted_files import read_regular_file
 from garrison.config.agent_conf import matches_pattern
 from garrison.config.sections.log_pattern import MAX_STEPS
 from garrison.core import osregex
@@ -32,13 +32,13 @@ from garrison.core import osregex
 T = TypeVar("T")
 
 MAX_RULE_S = 10.0
-"""Time for the files and lines of one rule."""
+"""Time limit for searching the files and lines of one SCA rule."""
 
 
 # The rule language of assessment policies.
 #
 #     f:/etc/a,/etc/b                                    one of the files exists
-#     not f:$sshd -> !r:^# && r:PermitRootLogin\s+yes    no line fits all terms
+#     not f:$sshd -> !r:^# && r:PermitRootLogin\s+yes    no line matches all terms
 #     d:/etc/sudoers.d -> r:\.+ -> r:NOPASSWD            a line in a file of that name, at any depth
 #     c:sshd -T -> n:^maxauthtries (\d+) compare <= 4    a line of the program's output
 #     p:auditd                                           a process of that name runs
@@ -47,10 +47,10 @@ MAX_RULE_S = 10.0
 # `regex_type: pcre2`. Source: the behavior of stock 4.x agents.
 
 MAX_LINE_BYTES = 65_536
-"""The longest line that is searched. A longer one leaves its rule undecided, unless another line fits."""
+"""Maximum length of a searched line. A longer line leaves its rule undecided, unless another line matches."""
 
 MAX_TARGET_CHARS = 8192
-"""A target with its variables."""
+"""Maximum length of a rule's target after its variables are expanded."""
 
 TARGET_MEMBERS = {"f": "file", "d": "directory", "c": "command", "p": "process", "r": "registry"}
 
@@ -69,12 +69,15 @@ LineTest = Callable[[bytes], bool]
 
 
 class UndecidedRule(Exception):
-    """A rule is neither true nor false; the message is the reason that the check reports."""
+    """An SCA rule could not be evaluated to true or false. The message is the reason that the check reports."""
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyRule:
-    """One rule. `kind` is a key of TARGET_MEMBERS. `file_name` selects files in a folder; `pattern` tests lines."""
+    """One parsed SCA rule. `kind` is the letter of the target type, such as `f` for a file or `c` for a command.
+
+    `file_name` selects the files in a target directory. `pattern` is matched against the lines of the target.
+    """
 
     kind: str
     target: str
@@ -84,7 +87,7 @@ class PolicyRule:
 
 
 def parse_rule(text: str, variables: Mapping[str, str]) -> PolicyRule:
-    """The rule, with `variables` replaced in its target. Raises `UndecidedRule`."""
+    """Parse an SCA rule and expand `variables` in its target. Raises `UndecidedRule` if the rule is invalid."""
     if (match := _RULE.fullmatch(text)) is None or "\0" in text:
         raise UndecidedRule(f"Invalid rule '{text}': expected f:, d:, c: or p: and a target")
     target, _, pattern = match[3].partition(" -> ")
@@ -100,16 +103,22 @@ def parse_rule(text: str, variables: Mapping[str, str]) -> PolicyRule:
 
 
 def split_command(command: str) -> tuple[str, ...]:
-    """The program and its arguments. Only blanks, double quotes and backslashes have a meaning; there is no shell."""
+    """Split a command line into the program and its arguments.
+
+    Only blanks, double quotes and backslashes are special; no shell is used.
+    """
     words = re.findall(r'(?:\\.|"(?:\\.|[^"\\])*+"?|[^ "\\])++', command, re.DOTALL)
     return tuple(re.sub(r'\\(.)|"', r"\1", word, flags=re.DOTALL) for word in words)
 
 
-def has_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) -> bool:
-    """True when one line fits all terms of `pattern`. Raises `UndecidedRule` for an invalid or slow expression."""
+def has_matching_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) -> bool:
+    """Return True if any line matches all terms of `pattern`.
+
+    Raises `UndecidedRule` for an invalid or slow expression.
+    """
     try:
         terms = [
-            (term_text.startswith("!"), _compile_term(term_text.removeprefix("!"), is_pcre2))
+            (term_text.startswith("!"), _compile_pattern_term(term_text.removeprefix("!"), is_pcre2))
             for term_text in pattern.split(" && ")
         ]
         has_long_line = False
@@ -127,32 +136,36 @@ def has_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) ->
     return False
 
 
-def _compile_term(text: str, is_pcre2: bool) -> LineTest:
+def _compile_pattern_term(text: str, is_pcre2: bool) -> LineTest:
     if text[:2].lower() == "r:":
-        search = _compile_search(text[2:].encode(), is_pcre2)
+        search = _compile_regex_search(text[2:].encode(), is_pcre2)
         return lambda line: search(line) is not None
     if text[:2].lower() != "n:":
         return lambda line: line.lower() == text.encode().lower()
     if (parts := _COMPARISON.fullmatch(text[2:])) is None:
         raise UndecidedRule(f"Invalid term '{text}': expected an ending such as 'compare <= 4'")
-    search, compare, bound = _compile_search(parts[1].encode(), is_pcre2), _OPERATORS[parts[2]], int(parts[3])
+    search, compare, bound = (
+        _compile_regex_search(parts[1].encode(), is_pcre2),
+        _OPERATORS[parts[2]],
+        int(parts[3]),
+    )
 
-    def test(line: bytes) -> bool:
+    def matches_comparison(line: bytes) -> bool:
         if (captures := search(line)) is None:
             return False
         if (number := re.match(rb"\s*[-+]?\d+", captures[0] if captures else b"")) is None:
             raise UndecidedRule(f"The term '{text}' captures no number")
         return bool(compare(int(number[0]), bound))
 
-    return test
+    return matches_comparison
 
 
-def _compile_search(source: bytes, is_pcre2: bool) -> Callable[[bytes], tuple[bytes, ...] | None]:
-    """A function that returns the captures in a line; None without a match."""
+def _compile_regex_search(expression: bytes, is_pcre2: bool) -> Callable[[bytes], tuple[bytes, ...] | None]:
+    """Compile a regex into a function that returns a line's captures, or None if the line does not match."""
     if is_pcre2:
-        compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_STEPS + source, jit=False)
+        compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_STEPS + expression, jit=False)
         return lambda line: tuple(match.groups(b"")) if (match := compiled.search(line)) else None
-    alternatives = osregex.parse(source)
+    alternatives = osregex.parse(expression)
 
     def search(line: bytes) -> tuple[bytes, ...] | None:
         walks = (
@@ -167,26 +180,30 @@ def _compile_search(source: bytes, is_pcre2: bool) -> Callable[[bytes], tuple[by
 
 
 class PolicyAssessor:
-    """One scan of one policy."""
+    """Evaluates the checks of one SCA policy on this host during one scan."""
 
     def __init__(self, file: PolicyFile, *, may_run_commands: bool, timeout_s: float) -> None:
         self._file = file
         self._may_run_commands = may_run_commands
         self._timeout_s = timeout_s
 
-    async def assess(self, check: PolicyRequirements) -> AssessedCheck:
-        """The result of a check or of the requirements. Rules after the deciding one are not evaluated."""
-        condition, reason = check.condition.removesuffix(" required"), ""
-        is_pcre2 = (check.regex_type or self._file.policy.regex_type).lower() == "pcre2"
+    async def evaluate_check(self, sca_check: PolicyRequirements) -> AssessedCheck:
+        """Evaluate an SCA check, or a policy's requirements, and return the result.
+
+        Evaluation stops at the first rule that decides the result.
+        """
+        condition, reason = sca_check.condition.removesuffix(" required"), ""
+        is_pcre2 = (sca_check.regex_type or self._file.policy.regex_type).lower() == "pcre2"
         targets: dict[str, list[str]] = {}
-        for text in check.rules:
+        for text in sca_check.rules:
             await asyncio.sleep(0)  # refused rules wait for nothing, and must not stop the agent's other work
             try:
                 rule = parse_rule(text, self._file.variables or {})
                 targets.setdefault(TARGET_MEMBERS[rule.kind], []).append(rule.target)
                 output = await self._run_command(rule.target) if rule.kind == "c" else b""
                 is_true = (
-                    await asyncio.to_thread(_RuleSearch(rule, is_pcre2).finds, output) != rule.is_negated
+                    await asyncio.to_thread(_RuleSearch(rule, is_pcre2).target_matches_rule, output)
+                    != rule.is_negated
                 )
             except UndecidedRule as error:
                 reason = reason or escape_invalid_utf8(str(error))[:1000]
@@ -211,40 +228,45 @@ class PolicyAssessor:
 
 
 class _RuleSearch:
-    """The blocking part of one rule."""
+    """Runs the blocking search of one SCA rule through files, processes or command output, with a time limit."""
 
     def __init__(self, rule: PolicyRule, is_pcre2: bool) -> None:
         self._rule = rule
         self._is_pcre2 = is_pcre2
-        self._ends = time.monotonic() + MAX_RULE_S
+        self._deadline = time.monotonic() + MAX_RULE_S
 
-    def finds(self, output: bytes) -> bool:
+    def target_matches_rule(self, command_output: bytes) -> bool:
         rule = self._rule
         if rule.kind == "c":
-            return not rule.pattern or self._has_line(output.splitlines(), rule.pattern)
+            return not rule.pattern or self._has_matching_line(command_output.splitlines(), rule.pattern)
         if rule.kind == "p":
             names = (os.fsencode(process.info["name"] or "") for process in psutil.process_iter(["name"]))
-            return self._has_line(names, rule.target)
+            return self._has_matching_line(names, rule.target)
         if rule.kind == "r":
             raise UndecidedRule("This host has no Windows registry")
         paths = map(Path, filter(None, rule.target.split(",")))
-        return self._any_path_matches(paths, self._file_matches if rule.kind == "f" else self._folder_matches)
+        return self._any_path_matches(
+            paths, self._file_matches_rule if rule.kind == "f" else self._folder_matches_rule
+        )
 
-    def _iter_until_deadline(self, items: Iterable[T]) -> Iterator[T]:
+    def _iter_or_raise_on_timeout(self, items: Iterable[T]) -> Iterator[T]:
         for item in items:
-            if time.monotonic() > self._ends:
+            if time.monotonic() > self._deadline:
                 raise UndecidedRule(f"The search in '{self._rule.target}' took too long")
             yield item
 
-    def _has_line(self, lines: Iterable[bytes], pattern: str) -> bool:
-        return has_line(self._iter_until_deadline(lines), pattern, is_pcre2=self._is_pcre2)
+    def _has_matching_line(self, lines: Iterable[bytes], pattern: str) -> bool:
+        return has_matching_line(self._iter_or_raise_on_timeout(lines), pattern, is_pcre2=self._is_pcre2)
 
-    def _any_path_matches(self, paths: Iterable[Path], fits: Callable[[Path], bool]) -> bool:
-        """True when one path fits, even if others are undecided."""
+    def _any_path_matches(self, paths: Iterable[Path], predicate: Callable[[Path], bool]) -> bool:
+        """Return True if any path satisfies `predicate`.
+
+        If none does and some path could not be checked, raise `UndecidedRule`.
+        """
         reason = ""
-        for path in self._iter_until_deadline(paths):
+        for path in self._iter_or_raise_on_timeout(paths):
             try:
-                if fits(path):
+                if predicate(path):
                     return True
             except FileNotFoundError:
                 reason = reason or f"Could not open file '{path}'"
@@ -258,27 +280,27 @@ class _RuleSearch:
             raise UndecidedRule(reason)
         return False
 
-    def _file_matches(self, path: Path) -> bool:
+    def _file_matches_rule(self, path: Path) -> bool:
         if self._rule.pattern:
-            return self._has_line(read_regular(path).splitlines(), self._rule.pattern)
+            return self._has_matching_line(read_regular_file(path).splitlines(), self._rule.pattern)
         if path.exists() and not path.is_file():
             raise UndecidedRule(f"'{path}' is not a regular file")
         return path.exists()
 
-    def _folder_matches(self, folder: Path) -> bool:
+    def _folder_matches_rule(self, folder: Path) -> bool:
         return (
-            self._any_path_matches(sorted(folder.iterdir()), self._entry_matches)
+            self._any_path_matches(sorted(folder.iterdir()), self._directory_entry_matches_rule)
             if self._rule.file_name
             else folder.is_dir()
         )
 
-    def _entry_matches(self, path: Path) -> bool:
+    def _directory_entry_matches_rule(self, path: Path) -> bool:
         if path.is_dir() and not path.is_symlink():
-            return self._folder_matches(path)
-        wanted = self._rule.file_name
+            return self._folder_matches_rule(path)
+        name_pattern = self._rule.file_name
         is_named = (
-            has_line([os.fsencode(path.name)], wanted)
-            if wanted[:2] == "r:"
-            else matches_pattern(wanted, path.name)
+            has_matching_line([os.fsencode(path.name)], name_pattern)
+            if name_pattern[:2] == "r:"
+            else matches_pattern(name_pattern, path.name)
         )
-        return is_named and self._file_matches(path)
+        return is_named and self._file_matches_rule(path)

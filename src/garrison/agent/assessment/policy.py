@@ -1,4 +1,4 @@
-"""A policy file as values. Pure. A manager may have pushed the file, so its size and its shape are bounded.
+"""Parses and validates SCA policy files. Pure. A manager may have pushed the file, so its size and nesting are limited.
 
 policy:        {id, file, name, description, references, regex_type}
 requirements:  {title, condition, rules}       the policy is used only on hosts that pass them
@@ -15,21 +15,21 @@ import msgspec
 import yaml
 
 MAX_DEPTH = 12
-"""Policies have six levels."""
+"""Maximum YAML nesting depth of a policy file. Normal policies have six levels."""
 
 MAX_RULES, MAX_RULE_CHARS, MAX_VARIABLES = 10_000, 8192, 200
 """Limits of one policy, which bound the CPU time and memory that a pushed file can take."""
 
 _LOADER = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
-"""These loaders keep every value a text, so that section 1.10 of a standard does not become 1.1."""
+"""A YAML loader that keeps every value a string, so that section 1.10 of a standard does not become 1.1."""
 
 
 class InvalidPolicyFile(ValueError):
-    """The file is not a policy; the message names the place."""
+    """The file is not a valid SCA policy; the message says where the error is."""
 
 
 class PolicyRequirements(msgspec.Struct, frozen=True, kw_only=True):
-    """Rules, and how many of them must be true."""
+    """A list of SCA rules, with the condition that all, any or none of them must be true."""
 
     title: str
     condition: Literal["all", "any", "none", "all required", "any required"]
@@ -40,7 +40,7 @@ class PolicyRequirements(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PolicyFileCheck(PolicyRequirements, frozen=True, kw_only=True):
-    """One check with its explanations."""
+    """One SCA check: its rules, with description, rationale, remediation and compliance references."""
 
     id: Annotated[int, msgspec.Meta(ge=1, lt=2**31)]
     description: str = ""
@@ -52,7 +52,7 @@ class PolicyFileCheck(PolicyRequirements, frozen=True, kw_only=True):
 
 
 class PolicyHeader(msgspec.Struct, frozen=True):
-    """The member `policy`."""
+    """The `policy` section of an SCA policy file, which names and describes the policy."""
 
     id: Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
     file: str
@@ -63,7 +63,7 @@ class PolicyHeader(msgspec.Struct, frozen=True):
 
 
 class PolicyFile(msgspec.Struct, frozen=True):
-    """A whole file."""
+    """A parsed SCA policy file: header, checks, requirements and variables."""
 
     policy: PolicyHeader
     checks: Annotated[tuple[PolicyFileCheck, ...], msgspec.Meta(min_length=1)]
@@ -72,9 +72,9 @@ class PolicyFile(msgspec.Struct, frozen=True):
 
 
 def decode_policy(content: bytes) -> PolicyFile:
-    """The policy in a YAML file. Raises `InvalidPolicyFile`."""
+    """Parse and validate an SCA policy from YAML. Raises `InvalidPolicyFile`."""
     try:
-        _check_shape(content)
+        _reject_aliases_and_deep_nesting(content)
         policy_file = msgspec.convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
     except (yaml.YAMLError, msgspec.ValidationError) as error:
         raise InvalidPolicyFile(" ".join(str(error).split())) from error
@@ -91,7 +91,7 @@ def decode_policy(content: bytes) -> PolicyFile:
     return policy_file
 
 
-def _check_shape(content: bytes) -> None:
+def _reject_aliases_and_deep_nesting(content: bytes) -> None:
     depth = 0
     for event in yaml.parse(content, _LOADER):
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)

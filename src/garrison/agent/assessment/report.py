@@ -1,4 +1,7 @@
-"""The results of one scan of one policy, and their messages. Pure. Source: docs/protocol/host-states.md 1.3, 5."""
+"""Encodes the results of an SCA policy scan as messages to the manager.
+
+Pure. Source: docs/protocol/host-states.md 1.3, 5.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +16,16 @@ import msgspec
 from garrison.agent.assessment.policy import PolicyFile, PolicyFileCheck
 
 
-def sca_message(kind: str, **members: object) -> bytes:
-    """A message of the type `kind`, without its empty texts."""
-    return b"p:sca:" + msgspec.json.encode({"type": kind, **_drop_empty_members(members)})
+def encode_sca_message(message_type: str, **fields: object) -> bytes:
+    """Encode an SCA message of the given type for the manager, omitting empty fields."""
+    return b"p:sca:" + msgspec.json.encode({"type": message_type, **_drop_empty_fields(fields)})
 
 
-def _drop_empty_members(members: Mapping[str, object]) -> dict[str, object]:
-    return {name: value for name, value in members.items() if value not in ("", {})}
+def _drop_empty_fields(fields: Mapping[str, object]) -> dict[str, object]:
+    return {name: value for name, value in fields.items() if value not in ("", {})}
 
 
-def _join_texts(texts: tuple[str | dict[str, str], ...] | str) -> str:
+def _join_with_commas(texts: tuple[str | dict[str, str], ...] | str) -> str:
     if isinstance(texts, str):
         return texts
     return ",".join(entry if isinstance(entry, str) else ",".join(entry.values()) for entry in texts)
@@ -30,7 +33,11 @@ def _join_texts(texts: tuple[str | dict[str, str], ...] | str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class AssessedCheck:
-    """`result` is empty for a check that is not applicable. `targets` has the examined things by their kind."""
+    """The outcome of one SCA check.
+
+    `result` is empty if the check is not applicable. `targets` lists the examined files, directories, commands and
+    processes by kind.
+    """
 
     result: Literal["passed", "failed", ""]
     targets: Mapping[str, list[str]]
@@ -39,7 +46,7 @@ class AssessedCheck:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PolicyScanReport:
-    """One scan. `results` has every check by id; times are Unix seconds."""
+    """The results of one scan of one SCA policy. `results` is keyed by check id; times are Unix seconds."""
 
     file: PolicyFile
     file_sha256: str
@@ -48,26 +55,30 @@ class PolicyScanReport:
     ended: int
     results: Mapping[int, AssessedCheck]
 
-    def news(self, before: PolicyScanReport | None) -> Iterator[bytes]:
-        """The changed checks and the summary. For a new file the summary is enough: the manager asks for a dump."""
-        if before is None or before.file_sha256 != self.file_sha256:
+    def encode_changed_results(self, previous_report: PolicyScanReport | None) -> Iterator[bytes]:
+        """Yield an SCA message for each check whose result differs from `previous_report`, followed by the scan
+        summary.
+
+        For a new or edited policy file, only the summary is sent. The manager then requests all results with `sca-dump`.
+        """
+        if previous_report is None or previous_report.file_sha256 != self.file_sha256:
             yield self._encode_summary(first_scan=1)
             return
         for check in self.file.checks:
-            if before.results[check.id].result != self.results[check.id].result:
-                yield self._encode_check(check)
+            if previous_report.results[check.id].result != self.results[check.id].result:
+                yield self._encode_check_result(check)
         yield self._encode_summary()
 
-    def dump(self, *, has_summary: bool) -> Iterator[bytes]:
-        """The answer to `sca-dump`."""
-        yield from map(self._encode_check, self.file.checks)
-        yield sca_message(
+    def encode_all_results(self, *, include_summary: bool) -> Iterator[bytes]:
+        """Yield the messages that respond to `sca-dump`: every check's result, `dump_end`, and optionally the summary."""
+        yield from map(self._encode_check_result, self.file.checks)
+        yield encode_sca_message(
             "dump_end", policy_id=self.file.policy.id, elements_sent=len(self.results), scan_id=self.scan_id
         )
-        if has_summary:
+        if include_summary:
             yield self._encode_summary(force_alert="1")
 
-    def _encode_check(self, check: PolicyFileCheck) -> bytes:
+    def _encode_check_result(self, check: PolicyFileCheck) -> bytes:
         assessed, policy = self.results[check.id], self.file.policy
         members = {
             "id": check.id,
@@ -76,13 +87,13 @@ class PolicyScanReport:
             "rationale": check.rationale,
             "remediation": check.remediation,
             "compliance": {
-                name: _join_texts(parts)
+                name: _join_with_commas(parts)
                 for standard in check.compliance or ()
                 for name, parts in standard.items()
             },
             "rules": check.rules,
             "condition": check.condition,
-            "references": _join_texts(check.references),
+            "references": _join_with_commas(check.references),
             **{member: ",".join(dict.fromkeys(targets)) for member, targets in assessed.targets.items()},
             **(
                 {"result": assessed.result}
@@ -90,25 +101,25 @@ class PolicyScanReport:
                 else {"status": "Not applicable", "reason": assessed.reason}
             ),
         }
-        return sca_message(
+        return encode_sca_message(
             "check",
             id=self.scan_id,
             policy=policy.name,
             policy_id=policy.id,
-            check=_drop_empty_members(members),
+            check=_drop_empty_fields(members),
         )
 
-    def _encode_summary(self, **marks: object) -> bytes:
+    def _encode_summary(self, **extra_fields: object) -> bytes:
         results = [self.results[number].result for number in sorted(self.results)]
         counts, policy = Counter(results), self.file.policy
-        return sca_message(
+        return encode_sca_message(
             "summary",
             scan_id=self.scan_id,
             name=policy.name,
             policy_id=policy.id,
             file=policy.file,
             description=policy.description,
-            references=_join_texts(policy.references),
+            references=_join_with_commas(policy.references),
             passed=counts["passed"],
             failed=counts["failed"],
             invalid=counts[""],
@@ -118,5 +129,5 @@ class PolicyScanReport:
             end_time=self.ended,
             hash=hashlib.sha256(":".join(results).encode()).hexdigest(),
             hash_file=self.file_sha256,
-            **marks,
+            **extra_fields,
         )

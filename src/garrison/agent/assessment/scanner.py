@@ -1,4 +1,4 @@
-"""The assessment module: it reads the policies at each scan, reports changes, and answers `sca-dump`.
+"""The agent's SCA module: reads the policies at each scan, reports changed results, and responds to `sca-dump`.
 
 Policies are those of this package, those in the home's `ruleset/sca`, and those of `<policies>`. A policy's commands
 run with the agent's rights. They need `sca.remote_commands=1` when the file lies in `etc/shared`, and also when only
@@ -14,19 +14,22 @@ from pathlib import Path
 
 from garrison.agent.assessment.assessor import PolicyAssessor
 from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
-from garrison.agent.assessment.report import PolicyScanReport, sca_message
+from garrison.agent.assessment.report import PolicyScanReport, encode_sca_message
 from garrison.agent.states.scan_module import ScanDependencies, ScanModule
-from garrison.agent.states.untrusted_files import read_regular
+from garrison.agent.states.untrusted_files import read_regular_file
 from garrison.config.model import InternalOptions
 from garrison.config.sections.scans import ScaConfig
 
 SHIPPED_POLICIES = Path(__file__).resolve().parent / "policies"
 
 
-def policy_paths(config: ScaConfig, home: Path) -> dict[Path, bool]:
-    """The files that are switched on, each with True when the host's own operator chose its content.
+def find_enabled_policies(config: ScaConfig, home: Path) -> dict[Path, bool]:
+    """Return `{path: is_trusted}` for the enabled SCA policy files.
 
-    A shipped policy counts as a file of `ruleset/sca`: a file of its name replaces it, and that path switches it off.
+    A file is trusted if the host's operator chose it, and untrusted if a manager did.
+
+    A built-in policy is treated as if it were in `ruleset/sca`. A file of the same name there overrides it, and
+    `<policies>` can disable it by that path.
     """
     local, shared = home / "ruleset/sca", os.path.realpath(home / "etc/shared")
     policy_files = {
@@ -49,15 +52,18 @@ def policy_paths(config: ScaConfig, home: Path) -> dict[Path, bool]:
 
 
 class AssessmentScanner(ScanModule):
-    """`<sca>`."""
+    """The agent module that runs periodic SCA scans, as configured in `<sca>`."""
 
     def __init__(self, config: ScaConfig, internal: InternalOptions, deps: ScanDependencies) -> None:
         super().__init__(deps, "sca")
         self._config = config
         self._internal = internal
         self._reports: dict[Path, PolicyScanReport] = {}
-        self._sending = asyncio.Lock()
-        """Keeps newer results out of a dump, whose end removes the checks of other scans."""
+        self._send_lock = asyncio.Lock()
+        """Blocks new scan results while a full result dump is being sent.
+
+        When the dump ends, the manager deletes all results that have a different scan id.
+        """
         self._scan_id = 0
 
     def wake(self) -> None:
@@ -67,42 +73,44 @@ class AssessmentScanner(ScanModule):
     async def _scan_forever(self) -> None:
         self._wake.clear()
         if not self._config.scan_on_start:
-            await self._pause(self._config.interval_s)
+            await self._sleep_unless_woken(self._config.interval_s)
         while True:
-            self._info("Starting Security Configuration Assessment scan.")
-            await self._scan()
-            self._info("Security Configuration Assessment scan finished.")
-            await self._pause(self._config.interval_s)
+            self._log_info("Starting Security Configuration Assessment scan.")
+            await self._scan_enabled_policies()
+            self._log_info("Security Configuration Assessment scan finished.")
+            await self._sleep_unless_woken(self._config.interval_s)
 
-    async def _scan(self) -> None:
-        paths = policy_paths(self._config, self._deps.home)
+    async def _scan_enabled_policies(self) -> None:
+        paths = find_enabled_policies(self._config, self._deps.home)
         self._reports = {path: report for path, report in self._reports.items() if path in paths}
         for path, is_trusted in paths.items():
             try:
-                report = await self._assess(path, is_trusted)
+                report = await self._assess_policy(path, is_trusted)
             except (OSError, InvalidPolicyFile) as error:
-                self._warn(f"The policy file '{path}' is skipped: {error}")
+                self._warn_once(f"The policy file '{path}' is skipped: {error}")
                 if not isinstance(error, FileNotFoundError):
                     continue  # its last results stay
                 report = None
-            async with self._sending:
+            async with self._send_lock:
                 before = self._reports.pop(path, None)
                 if report is not None:
                     self._reports[path] = report
-                    await self._send(report.news(before))
-        await self._send(
+                    await self._send_rate_limited(report.encode_changed_results(before))
+        await self._send_rate_limited(
             [
-                sca_message(
+                encode_sca_message(
                     "policies",
                     policies=[policy_report.file.policy.id for policy_report in self._reports.values()],
                 )
             ]
         )
 
-    async def _assess(self, path: Path, is_trusted: bool) -> PolicyScanReport | None:
-        """The results of a policy; None when the host does not meet its requirements."""
-        content = await asyncio.to_thread(read_regular, path)
-        file, started = await asyncio.to_thread(decode_policy, content), self._unix_time()
+    async def _assess_policy(self, path: Path, is_trusted: bool) -> PolicyScanReport | None:
+        """Evaluate all checks of a policy file and return the report, or None if the host does not meet the policy's
+        requirements.
+        """
+        content = await asyncio.to_thread(read_regular_file, path)
+        file, started = await asyncio.to_thread(decode_policy, content), self._current_unix_time()
         for other, report in self._reports.items():
             if other != path and report.file.policy.id == file.policy.id:
                 raise InvalidPolicyFile(f"'{other}' has the same id")
@@ -111,25 +119,27 @@ class AssessmentScanner(ScanModule):
             may_run_commands=is_trusted or bool(self._internal.sca_remote_commands),
             timeout_s=self._internal.sca_commands_timeout_s,
         )
-        if file.requirements and (met := await assessor.assess(file.requirements)).result != "passed":
-            self._info(
+        if file.requirements and (met := await assessor.evaluate_check(file.requirements)).result != "passed":
+            self._log_info(
                 f"The policy '{path}' does not apply to this host: {met.reason or file.requirements.title}"
             )
             return None
-        results = {check.id: await assessor.assess(check) for check in file.checks}
+        results = {check.id: await assessor.evaluate_check(check) for check in file.checks}
         self._scan_id = max(self._scan_id + 1, started)
         return PolicyScanReport(
             file=file,
             file_sha256=hashlib.sha256(content).hexdigest(),
             scan_id=self._scan_id % 2**31,
             started=started,
-            ended=self._unix_time(),
+            ended=self._current_unix_time(),
             results=results,
         )
 
-    async def _serve(self, order: bytes) -> None:
-        policy_id, _, is_first = order.removeprefix(b"sca-dump:").rpartition(b":")
-        async with self._sending:
+    async def _respond_to_manager_request(self, request: bytes) -> None:
+        policy_id, _, is_first = request.removeprefix(b"sca-dump:").rpartition(b":")
+        async with self._send_lock:
             for report in self._reports.values():
                 if report.file.policy.id.encode() == policy_id:
-                    await self._send(report.dump(has_summary=is_first.strip() == b"1"))
+                    await self._send_rate_limited(
+                        report.encode_all_results(include_summary=is_first.strip() == b"1")
+                    )

@@ -1,6 +1,6 @@
 """The event buffer between the log sources and the connection to the manager. Pure.
 
-    offer ──▶ [ buffer of queue_size ] ──▶ take, at most events_per_second
+    try_add ──▶ [ buffer of queue_size ] ──▶ pop_event_if_rate_allows, at most events_per_second
 
 The buffer has four levels. Changes that operators must know go to the log, and as an event to the manager, ahead of the
 waiting events:
@@ -9,8 +9,8 @@ waiting events:
        ▲                        │  ▲                     │                      │
        └──────≤ normal_level────┘  └────── < warn_level ─┴──────────────────────┘   (this way: silent)
 
-A full buffer drops new events. Sources that can wait, such as files, ask for `room` first and read no more lines than
-fit. Source: docs/protocol/agent-channel.md 5.5, 8.5.
+A full buffer drops new events. Sources that can wait, such as files, ask for `free_slots` first and read no more lines
+than fit. Source: docs/protocol/agent-channel.md 5.5, 8.5.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from typing import Generic, TypeVar
 Item = TypeVar("Item")
 
 BURST_S = 0.02
-"""An idle buffer may send the events of this time at once: ten at 500 events a second."""
+"""How many seconds' worth of events an idle buffer may send in one burst. At 500 events per second, this is 10 events."""
 
 
 class BufferLevel(Enum):
-    """Fill level of the buffer, as operators know it."""
+    """The fill level of the agent's event buffer, with the names that Wazuh uses."""
 
     NORMAL = "normal"
     WARNING = "warning"
@@ -37,7 +37,7 @@ class BufferLevel(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LevelChange:
-    """A change to report: `event` to the manager, `line` with `log_level` to the log."""
+    """A change of the buffer's fill level. `event` goes to the manager, and `line` goes to the log with `log_level`."""
 
     event: bytes
     log_level: str
@@ -49,19 +49,19 @@ class BufferSettings:
     """Settings of the buffer; defaults are those of stock agents."""
 
     enabled: bool = True
-    """False: no rate limit and no levels."""
+    """If False, the buffer has no rate limit and reports no fill levels."""
     queue_size: int = 5000
     events_per_second: int = 500
     warn_level: int = 90
-    """Percentage at which operators are warned."""
+    """Fill percentage at which the buffer reports a warning."""
     normal_level: int = 70
-    """Percentage at which a warned buffer becomes normal again."""
+    """Fill percentage at which the buffer returns from warning to normal."""
     tolerance_s: float = 15
     """A buffer that is full for this time counts as flooded."""
 
 
 class EventBuffer(Generic[Item]):
-    """Events in the order of their arrival. `now` is in monotonic seconds."""
+    """A bounded, rate-limited FIFO queue of events that wait to be sent to the manager. `now` is in monotonic seconds."""
 
     def __init__(self, settings: BufferSettings) -> None:
         self._settings = settings
@@ -77,7 +77,7 @@ class EventBuffer(Generic[Item]):
         return len(self._waiting)
 
     @property
-    def level(self) -> BufferLevel:
+    def fill_level(self) -> BufferLevel:
         return self._level
 
     @property
@@ -85,46 +85,52 @@ class EventBuffer(Generic[Item]):
         return self._settings
 
     def reconfigure(self, settings: BufferSettings) -> None:
-        """Use other limits. Waiting events stay, even when they exceed the new size."""
+        """Apply new buffer settings. Queued events stay, even if they exceed the new size."""
         self._settings = settings
         if not settings.enabled:
             self._level = BufferLevel.NORMAL
             self._changes.clear()
 
-    def room(self) -> int:
-        """The number of events that still fit."""
+    def free_slots(self) -> int:
+        """Return the number of events that still fit into the buffer."""
         return max(0, self._settings.queue_size - len(self._waiting))
 
-    def offer(self, item: Item, now: float) -> bool:
-        """True when `item` was added; False when the buffer was full and dropped it."""
+    def try_add(self, event: Item, now: float) -> bool:
+        """Add an event and return True. If the buffer is full, drop the event and return False."""
         self.offered += 1
-        fits = self.room() > 0
+        fits = self.free_slots() > 0
         if fits:
-            self._waiting.append(item)
+            self._waiting.append(event)
         else:
             self.dropped += 1
-        self._raise_level(now)
+        self._escalate_fill_level_if_needed(now)
         return fits
 
-    def empty(self) -> list[Item]:
+    def pop_all(self) -> list[Item]:
         """Remove and return all events, oldest first, without regard to the rate limit."""
         items = list(self._waiting)
         self._waiting.clear()
         return items
 
-    def put_back(self, items: list[Item]) -> None:
+    def requeue_at_front(self, events: list[Item]) -> None:
         """Insert events that could not be sent at the front, in their order."""
-        self._waiting.extendleft(reversed(items))
+        self._waiting.extendleft(reversed(events))
 
-    def next_change(self, now: float) -> LevelChange | None:
-        """The next change of level to report; it is sent before the waiting events."""
+    def pop_level_change(self, now: float) -> LevelChange | None:
+        """Remove and return the next unreported change of the fill level, or None.
+
+        Such changes are sent before the queued events.
+        """
         if self._settings.enabled:
-            self._raise_level(now)
-            self._lower_level()
+            self._escalate_fill_level_if_needed(now)
+            self._deescalate_fill_level_if_drained()
         return self._changes.popleft() if self._changes else None
 
-    def take(self, now: float) -> Item | None:
-        """Remove and return the oldest event; None when there is none or the rate limit holds it back."""
+    def pop_event_if_rate_allows(self, now: float) -> Item | None:
+        """Remove and return the oldest event.
+
+        Returns None if the buffer is empty or the rate limit allows no event yet.
+        """
         if not self._waiting or now < self.next_send_time(now):
             return None
         if self._settings.enabled:
@@ -132,13 +138,15 @@ class EventBuffer(Generic[Item]):
         return self._waiting.popleft()
 
     def next_send_time(self, now: float) -> float:
-        """The time at which the rate limit lets the next event pass."""
+        """Return the monotonic time at which the rate limit allows the next event."""
         if not self._settings.enabled or now - self._credit_at > BURST_S:
             return now
         return self._credit_at
 
     def next_deadline(self) -> float | None:
-        """The time at which a full buffer becomes a flooded one."""
+        """Return the monotonic time at which the fill level changes from `full` to `flooded`, or None if the level is
+        not `full`.
+        """
         if self._level is BufferLevel.FULL and self._settings.enabled:
             return self._full_since + self._settings.tolerance_s
         return None
@@ -146,21 +154,21 @@ class EventBuffer(Generic[Item]):
     def _fill_percent(self) -> float:
         return 100 * len(self._waiting) / self._settings.queue_size
 
-    def _raise_level(self, now: float) -> None:
+    def _escalate_fill_level_if_needed(self, now: float) -> None:
         if not self._settings.enabled:
             return
-        if self._level in (BufferLevel.NORMAL, BufferLevel.WARNING) and self.room() == 0:
+        if self._level in (BufferLevel.NORMAL, BufferLevel.WARNING) and self.free_slots() == 0:
             self._level = BufferLevel.FULL
             self._full_since = now
             self._changes.append(_FULL)
         elif self._level is BufferLevel.NORMAL and self._fill_percent() >= self._settings.warn_level:
             self._level = BufferLevel.WARNING
-            self._changes.append(_warning_level_change(self._settings.warn_level))
+            self._changes.append(_build_buffer_warning_report(self._settings.warn_level))
         elif self._level is BufferLevel.FULL and now - self._full_since >= self._settings.tolerance_s:
             self._level = BufferLevel.FLOODED
             self._changes.append(_FLOODED)
 
-    def _lower_level(self) -> None:
+    def _deescalate_fill_level_if_drained(self) -> None:
         if (
             self._level in (BufferLevel.FULL, BufferLevel.FLOODED)
             and self._fill_percent() < self._settings.warn_level
@@ -168,29 +176,33 @@ class EventBuffer(Generic[Item]):
             self._level = BufferLevel.WARNING
         if self._level is BufferLevel.WARNING and self._fill_percent() <= self._settings.normal_level:
             self._level = BufferLevel.NORMAL
-            self._changes.append(_normal_level_change(self._settings.normal_level))
+            self._changes.append(_build_buffer_recovery_report(self._settings.normal_level))
 
 
-def _encode_level_event(level: str) -> bytes:
+def _encode_buffer_level_event(level: str) -> bytes:
     return f"1:wazuh-agent:wazuh: Agent buffer: '{level}'.".encode()
 
 
-def _warning_level_change(percent: int) -> LevelChange:
+def _build_buffer_warning_report(percent: int) -> LevelChange:
     return LevelChange(
-        event=_encode_level_event(f"{percent}%"), log_level="WARNING", line=f"Agent buffer at {percent} %."
+        event=_encode_buffer_level_event(f"{percent}%"),
+        log_level="WARNING",
+        line=f"Agent buffer at {percent} %.",
     )
 
 
-def _normal_level_change(percent: int) -> LevelChange:
+def _build_buffer_recovery_report(percent: int) -> LevelChange:
     line = f"Agent buffer is under {percent} %. Working properly again."
-    return LevelChange(event=_encode_level_event("normal"), log_level="INFO", line=line)
+    return LevelChange(event=_encode_buffer_level_event("normal"), log_level="INFO", line=line)
 
 
 _FULL = LevelChange(
-    event=_encode_level_event("full"), log_level="WARNING", line="Agent buffer is full: Events may be lost."
+    event=_encode_buffer_level_event("full"),
+    log_level="WARNING",
+    line="Agent buffer is full: Events may be lost.",
 )
 _FLOODED = LevelChange(
-    event=_encode_level_event("flooded"),
+    event=_encode_buffer_level_event("flooded"),
     log_level="WARNING",
     line="Agent buffer is flooded: Producing too many events.",
 )

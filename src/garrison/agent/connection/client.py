@@ -1,4 +1,4 @@
-"""One connection to a manager over TCP or UDP. It decides nothing about the protocol.
+"""The agent's TCP or UDP connection to a manager. It only transports messages and has no protocol logic.
 
 It writes to the socket directly and not through an asyncio stream, because only then the kernel can say which bytes the
 peer's TCP acknowledged. Outside of Linux, bytes count as acknowledged once the kernel took them.
@@ -22,141 +22,153 @@ from itertools import count
 from garrison.agent.connection.outgoing import InFlight, QueuedEvent
 from garrison.config.model import ServerConfig
 from garrison.core.clock import Clock
-from garrison.core.connect import connect_first, resolve
+from garrison.core.connect import connect_to_first_responding_address, resolve_host
 from garrison.core.errors import PeerError
-from garrison.core.tasks import TaskSet, first_of, start
+from garrison.core.tasks import TaskSet, start_task, wait_for_first
 from garrison.wire.agent_frame import MAX_ENVELOPE_BYTES, FrameReader, encode_frame
 from garrison.wire.agent_message import PING, PONG
 
 CONNECT_TIMEOUT_S = 10.0
 
-NEXT_SERVER_AFTER_S = 1.0
-"""The head start of a server in a search, before the next one is asked too."""
+PROBE_STAGGER_S = 1.0
+"""The delay between probing one manager and probing the next, when the agent searches for a reachable manager."""
 
 QUICK_ROUNDS = 4
-"""A search asks each server so often without a pause, because a balancer chooses another node for each connection.
-Then it waits `retry_interval` after each round."""
+"""Number of rounds of pinging all managers before the agent starts to pause between rounds.
 
-LAST_CHANCE_S = 0.3
-"""A search holds its result back for this time. A node that continues after a stall answers all connections at once,
-and its agents should stay."""
+Quick retries help behind a load balancer, which may route each connection to a different node.
+
+Later rounds are `retry_interval` apart.
+"""
+
+FAILOVER_GRACE_S = 0.3
+"""How long the agent waits before it switches to a newly found manager.
+
+If its current node was only stalled, that node responds during this time and the agent does not switch.
+"""
 
 READ_BYTES = 65536
 
 SOCKET_BUFFER_BYTES = MAX_ENVELOPE_BYTES + 512
-"""Room for the largest message over UDP."""
+"""Minimum size of the socket's send and receive buffers, so that the largest UDP message fits."""
 
 MAX_PENDING_BYTES = 4 * 1024 * 1024
-"""A peer that reads nothing is disconnected beyond this."""
+"""Maximum number of unsent bytes. Beyond it, the manager is not reading and the connection counts as lost."""
 log = logging.getLogger(__name__)
 _LINGER_NONE = struct.pack("ii", 1, 0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectionListener:
-    """Callbacks for the events of a connection; none of them waits."""
+    """Non-blocking callbacks for the events of a connection."""
 
     envelope: Callable[[bytes], None]
     lost: Callable[[], None]
     oversize: Callable[[], None]
     writable: Callable[[], None]
     heard: Callable[[], None] = lambda: None
-    """Data arrived, which may be a part of an envelope."""
+    """Called whenever data arrives, even if it is only part of a message."""
 
 
 async def connect(
-    server: ServerConfig, local_ip: str | None = None, *, must_answer: bool = False
+    server: ServerConfig, local_ip: str | None = None, *, require_pong: bool = False
 ) -> socket.socket:
-    """A connected, non-blocking socket, bound to `local_ip` if given. Raises `OSError`, `TimeoutError` or `UnicodeError`.
+    """Connect to a manager and return the non-blocking socket, bound to `local_ip` if given.
 
-    With `must_answer`, the manager has answered a ping on it. Over UDP, a ping also chooses among several addresses.
+    Raises `OSError`, `TimeoutError` or `UnicodeError`.
+
+    With `require_pong`, the manager must also respond to a ping. Over UDP, if the host has several addresses, one that
+    responds to a ping is used.
     """
     is_udp = server.protocol == "udp"
     host = server.address
     if server.interface_index is not None and host.lower().startswith("fe80:"):
         host = f"{host}%{server.interface_index}"
 
-    def prepare(opened: socket.socket) -> None:
-        _enlarge_buffers(opened)
-        if local_ip and (":" in local_ip) == (opened.family == socket.AF_INET6):
-            opened.bind((local_ip, 0))
+    def configure_socket(sock: socket.socket) -> None:
+        _enlarge_socket_buffers(sock)
+        if local_ip and (":" in local_ip) == (sock.family == socket.AF_INET6):
+            sock.bind((local_ip, 0))
 
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
-        addresses = await resolve(host, server.port)
-        return await connect_first(
+        addresses = await resolve_host(host, server.port)
+        return await connect_to_first_responding_address(
             addresses,
             socket.SOCK_DGRAM if is_udp else socket.SOCK_STREAM,
-            prepare=prepare,
-            verify=_ping if must_answer or (is_udp and len(addresses) > 1) else None,
+            prepare=configure_socket,
+            verify=_ping if require_pong or (is_udp and len(addresses) > 1) else None,
         )
 
 
-async def _ping(opened: socket.socket) -> None:
-    """Return when the peer has answered a ping; `OSError` for another answer."""
+async def _ping(sock: socket.socket) -> None:
+    """Send a ping and wait for the pong. Raises `OSError` for any other response."""
     loop = asyncio.get_running_loop()
-    is_tcp = opened.type == socket.SOCK_STREAM
+    is_tcp = sock.type == socket.SOCK_STREAM
     ping, pong = (encode_frame(PING), encode_frame(PONG)) if is_tcp else (PING, PONG)
-    await loop.sock_sendall(opened, ping)
+    await loop.sock_sendall(sock, ping)
     while pong:
-        part = await loop.sock_recv(opened, len(pong))
+        part = await loop.sock_recv(sock, len(pong))
         if not part or not pong.startswith(part):
             raise ConnectionError("The server does not answer a ping")
         pong = pong[len(part) :]
 
 
-async def find_server(
+async def find_reachable_server(
     servers: Sequence[ServerConfig], local_ip: str | None, clock: Clock
 ) -> tuple[ServerConfig, socket.socket]:
-    """The first server that answers a ping on a new connection, and that connection. It has no time limit."""
-    answers: list[tuple[ServerConfig, socket.socket]] = []
-    has_answer = asyncio.Event()
+    """Probe the managers until one responds to a ping, and return that manager with its open socket.
+
+    There is no time limit.
+    """
+    responders: list[tuple[ServerConfig, socket.socket]] = []
+    has_responder = asyncio.Event()
     probes = TaskSet("agent.search")
 
-    async def probe(server: ServerConfig) -> None:
+    async def probe_server(server: ServerConfig) -> None:
         with contextlib.suppress(OSError, UnicodeError):  # the next round asks again
-            answers.append((server, await connect(server, local_ip, must_answer=True)))
-            has_answer.set()
+            responders.append((server, await connect(server, local_ip, require_pong=True)))
+            has_responder.set()
 
-    async def ask_in_turn() -> None:
+    async def probe_round_robin() -> None:
         for rounds in count(1):
             for server in servers:
-                probes.start(probe(server), name="probe")
-                await clock.sleep(NEXT_SERVER_AFTER_S)
+                probes.start(probe_server(server), name="probe")
+                await clock.sleep(PROBE_STAGGER_S)
             if rounds >= QUICK_ROUNDS:
                 await clock.sleep(servers[0].retry_interval_s)
 
     try:
         try:
-            await first_of(has_answer.wait(), ask_in_turn())
+            await wait_for_first(has_responder.wait(), probe_round_robin())
         finally:
-            await probes.end()
-        await clock.sleep(LAST_CHANCE_S)
-        return answers.pop(0)
+            await probes.cancel_all()
+        await clock.sleep(FAILOVER_GRACE_S)
+        return responders.pop(0)
     finally:
-        for _, unused in answers:
+        for _, unused in responders:
             unused.close()
 
 
-def _enlarge_buffers(opened: socket.socket) -> None:
+def _enlarge_socket_buffers(sock: socket.socket) -> None:
     for option in (socket.SO_RCVBUF, socket.SO_SNDBUF):
-        if opened.getsockopt(socket.SOL_SOCKET, option) < SOCKET_BUFFER_BYTES:
-            opened.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER_BYTES)
+        if sock.getsockopt(socket.SOL_SOCKET, option) < SOCKET_BUFFER_BYTES:
+            sock.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER_BYTES)
 
 
 class Connection:
-    """One open connection."""
+    """An open TCP or UDP connection to a manager, which tracks the events that are not acknowledged yet."""
 
-    def __init__(self, opened: socket.socket, listener: ConnectionListener) -> None:
-        self._socket = opened
+    def __init__(self, sock: socket.socket, listener: ConnectionListener) -> None:
+        self._socket = sock
         self._listener = listener
-        self._is_tcp = opened.type == socket.SOCK_STREAM
+        self._is_tcp = sock.type == socket.SOCK_STREAM
         self._pending = bytearray()
         self._in_flight = InFlight()
         self._is_full = False
         self._is_open = True
         self._is_refused = False
-        """True after an error of a UDP socket. It reports the refusal of an earlier datagram."""
-        self._reading = start(self._run_reader(), name="agent.read")
+        """True after an error on the UDP socket, which means that an earlier datagram was refused."""
+        self._reading = start_task(self._receive_and_report_connection_loss(), name="agent.read")
 
     @property
     def local_ip(self) -> str | None:
@@ -165,60 +177,70 @@ class Connection:
         return host.removeprefix("::ffff:") or None
 
     @property
-    def is_idle(self) -> bool:
-        """True when the kernel took all data, so that the next event may be written."""
+    def is_ready_to_send(self) -> bool:
+        """True if the connection is open and the kernel has accepted all written data, so that the next event may be
+        sent.
+        """
         return self._is_open and not self._pending
 
     @property
-    def is_settled(self) -> bool:
+    def is_fully_acknowledged(self) -> bool:
         """True when the peer acknowledged all data."""
         return not self._pending and not len(self._in_flight)
 
-    def send(self, envelope: bytes, item: QueuedEvent | None = None) -> None:
-        """Write one envelope, now or as soon as the kernel takes it."""
+    def send(self, envelope: bytes, event: QueuedEvent | None = None) -> None:
+        """Send one encrypted message, now or as soon as the socket is writable.
+
+        `event` is the event that it carries, if any.
+        """
         if not self._is_open:
             return
         if not self._is_tcp:
-            self._send_datagram(envelope, item)
+            self._send_datagram(envelope, event)
             return
         frame = encode_frame(envelope)
-        self._in_flight.wrote(len(frame), item)
+        self._in_flight.record_write(len(frame), event)
         self._pending += frame
         if len(self._pending) > MAX_PENDING_BYTES:
-            self._report_lost_soon()
+            self._schedule_connection_lost_callback()
         elif not self._is_full:
             self._flush()
 
-    def _send_datagram(self, envelope: bytes, item: QueuedEvent | None) -> None:
-        self._in_flight.wrote(1, item)
+    def _send_datagram(self, envelope: bytes, event: QueuedEvent | None) -> None:
+        self._in_flight.record_write(1, event)
         try:
             self._socket.send(envelope)
         except (BlockingIOError, InterruptedError):
             pass  # UDP may lose a datagram here as well as on the network
         except OSError:
             self._is_refused = True
-            self._report_lost_soon()
+            self._schedule_connection_lost_callback()
         if not self._is_refused:
-            self._in_flight.settle(1)
+            self._in_flight.mark_acknowledged_events(1)
 
-    def settle(self) -> None:
-        """Mark the events as sent that the peer's TCP acknowledged, or that it did not refuse over UDP."""
+    def mark_acknowledged_events(self) -> None:
+        """Mark events as sent once the manager's TCP stack has acknowledged their bytes.
+
+        Over UDP, events count as sent unless the socket reports an error.
+        """
         if not len(self._in_flight):
             return
         if self._is_tcp:
-            self._in_flight.settle(self._count_unacknowledged())
+            self._in_flight.mark_acknowledged_events(self._count_unacknowledged_bytes())
         elif self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             self._is_refused = True
-            self._report_lost_soon()
+            self._schedule_connection_lost_callback()
         elif not self._is_refused:
-            self._in_flight.settle(0)
+            self._in_flight.mark_acknowledged_events(0)
 
-    def _count_unacknowledged(self) -> int:
+    def _count_unacknowledged_bytes(self) -> int:
         return len(self._pending) + _unacknowledged_bytes(self._socket)
 
     def close(self) -> list[QueuedEvent]:
-        """Close at once and return the unacknowledged events, oldest first. The kernel drops them, so that none is sent
-        twice."""
+        """Close the connection immediately and return the unacknowledged events, oldest first.
+
+        Their bytes are discarded from the kernel's send buffer, so that resending the events creates no duplicates.
+        """
         if not self._is_open:
             return []
         self._is_open = False
@@ -226,8 +248,8 @@ class Connection:
         loop = asyncio.get_running_loop()
         if self._is_full:
             loop.remove_writer(self._socket)
-        self.settle()
-        unacknowledged = self._in_flight.take_unacknowledged()
+        self.mark_acknowledged_events()
+        unacknowledged = self._in_flight.pop_unacknowledged()
         if unacknowledged:
             with contextlib.suppress(OSError):
                 self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_NONE)
@@ -242,30 +264,30 @@ class Connection:
         except (BlockingIOError, InterruptedError):
             if not self._is_full:
                 self._is_full = True
-                asyncio.get_running_loop().add_writer(self._socket, self._on_writable)
+                asyncio.get_running_loop().add_writer(self._socket, self._resume_flushing_when_writable)
         except OSError:
-            self._report_lost_soon()
+            self._schedule_connection_lost_callback()
 
-    def _on_writable(self) -> None:
+    def _resume_flushing_when_writable(self) -> None:
         asyncio.get_running_loop().remove_writer(self._socket)
         self._is_full = False
         self._flush()
         if not self._pending and self._is_open:
             self._listener.writable()
 
-    def _report_lost_soon(self) -> None:
-        asyncio.get_running_loop().call_soon(self._report_lost)
+    def _schedule_connection_lost_callback(self) -> None:
+        asyncio.get_running_loop().call_soon(self._notify_connection_lost)
 
-    def _report_lost(self) -> None:
+    def _notify_connection_lost(self) -> None:
         if self._is_open:
             self._listener.lost()
 
-    async def _run_reader(self) -> None:
+    async def _receive_and_report_connection_loss(self) -> None:
         try:
             await self._receive_until_closed()
         except Exception:
             log.exception("processing a message of the manager failed; closing the connection")
-            self._report_lost()
+            self._notify_connection_lost()
 
     async def _receive_until_closed(self) -> None:
         loop = asyncio.get_running_loop()
@@ -275,16 +297,16 @@ class Connection:
                 data = await loop.sock_recv(self._socket, READ_BYTES)
             except OSError:
                 self._is_refused = True  # UDP reports a closed port in this way
-                self._report_lost()
+                self._notify_connection_lost()
                 return
             if not data and self._is_tcp:
-                self._report_lost()
+                self._notify_connection_lost()
                 return
             self._listener.heard()
-            if not self._receive(frames, data):
+            if not self._pass_received_messages_to_listener(frames, data):
                 return
 
-    def _receive(self, frames: FrameReader, data: bytes) -> bool:
+    def _pass_received_messages_to_listener(self, frames: FrameReader, data: bytes) -> bool:
         if not self._is_tcp:
             self._listener.envelope(data)
             return True
@@ -303,12 +325,14 @@ class Connection:
         return True
 
 
-def _unacknowledged_bytes(opened: socket.socket) -> int:
-    """Bytes that the peer's TCP did not acknowledge yet; 0 where the system cannot tell."""
+def _unacknowledged_bytes(sock: socket.socket) -> int:
+    """Return the number of sent bytes that the peer's TCP has not acknowledged yet, or 0 if the system cannot report
+    it.
+    """
     if not sys.platform.startswith("linux"):
         return 0
     try:
-        answer = fcntl.ioctl(opened.fileno(), termios.TIOCOUTQ, b"\0\0\0\0")
+        ioctl_result = fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, b"\0\0\0\0")
     except OSError:
         return 0
-    return max(0, int(struct.unpack("i", answer)[0]))
+    return max(0, int(struct.unpack("i", ioctl_result)[0]))

@@ -1,11 +1,11 @@
-"""Orders of a connected manager: pushed files, active responses, requests. Pure.
+"""Handles the messages that a connected manager sends to the agent: pushed files, active responses and requests. Pure.
 
 Source: docs/protocol/agent-channel.md 6.2, 7.1, 7.2.
 """
 
 from __future__ import annotations
 
-from garrison.agent.bundle import Transfer
+from garrison.agent.bundle import IncomingFileTransfer
 from garrison.agent.commands import (
     AgentLogLine,
     AskAgentModule,
@@ -14,49 +14,54 @@ from garrison.agent.commands import (
     RunResponse,
     SendNow,
 )
-from garrison.agent.requests import PendingAnswers, RetryRule, is_known_target
+from garrison.agent.requests import PendingResponses, RetryRule, is_known_target
 from garrison.wire import control
 
 
-class ManagerOrders:
-    """Turns orders into commands for the driver. `begin` ends the transfer and the requests of an old connection."""
+class ManagerMessageHandler:
+    """Turns a manager's messages into commands for the agent's I/O driver, and tracks the open file transfer and
+    pending requests.
+    """
 
     def __init__(self) -> None:
-        self.transfer = Transfer()
-        self.begin(RetryRule(), is_udp=False)
+        self.transfer = IncomingFileTransfer()
+        self.reset_for_new_connection(RetryRule(), is_udp=False)
 
-    def begin(self, rule: RetryRule, *, is_udp: bool) -> None:
-        """A new connection is open."""
+    def reset_for_new_connection(self, retry_rule: RetryRule, *, is_udp: bool) -> None:
+        """Suspend the file transfer and drop the pending requests of the previous connection."""
         self._is_udp = is_udp
         self.transfer.suspend()
-        self._answers = PendingAnswers(rule)
+        self._responses = PendingResponses(retry_rule)
 
     @property
     def is_receiving_file(self) -> bool:
         return self.transfer.is_open
 
     def next_deadline(self) -> float | None:
-        """The next time at which `expire` has an answer to repeat."""
-        return self._answers.next_deadline()
+        """Return the monotonic time at which the next unacknowledged UDP response must be resent, or None."""
+        return self._responses.next_deadline()
 
-    def receive_chunk(self, message: bytes) -> list[Command]:
-        """A message that is no control message: a piece of a pushed file."""
-        return self.transfer.chunk(message)
+    def receive_pushed_file_chunk(self, message: bytes) -> list[Command]:
+        """Handle a message without the control prefix, which is a chunk of a pushed file."""
+        return self.transfer.append_chunk(message)
 
-    def receive(self, order: control.FromManager) -> list[Command]:
-        """Commands for one control message; none for those that concern the connection itself."""
-        self.transfer.reset_stray_warning()
-        match order:
+    def handle_control_message(self, message: control.FromManager) -> list[Command]:
+        """Return the driver commands for one control message from the manager.
+
+        Messages about the connection itself produce no commands.
+        """
+        self.transfer.reset_unexpected_chunk_warning()
+        match message:
             case control.FileBegin(md5=md5, name=name):
-                return self.transfer.begin(md5, name)
+                return self.transfer.begin_file(md5, name)
             case control.FileEnd():
-                return self.transfer.end()
+                return self.transfer.finish_file()
             case control.Execd(payload=payload):
                 return [RunResponse(payload)]
             case control.AgentRequest(counter=counter, target=target, payload=payload):
-                return self._handle_request(counter, target, payload)
+                return self._route_request_to_agent_module(counter, target, payload)
             case control.RequestAck(counter=counter):
-                self._answers.acknowledge(counter)
+                self._responses.record_response_acknowledged(counter)
                 return []
             case control.UnknownControl():
                 self.transfer.abort()
@@ -66,27 +71,36 @@ class ManagerOrders:
             case _:
                 return []
 
-    def _handle_request(self, counter: str, target: str, payload: bytes | None) -> list[Command]:
+    def _route_request_to_agent_module(
+        self, request_id: str, target_module: str, payload: bytes | None
+    ) -> list[Command]:
         if not payload:
             return [AgentLogLine("ERROR", "Request format is incorrect [payload].")]
         acks: list[Command] = []
-        if self._is_udp and is_known_target(target):
-            acks.append(SendNow(control.encode_answer(counter, b"ack")))
-        if self._answers.knows(counter):
+        if self._is_udp and is_known_target(target_module):
+            acks.append(SendNow(control.encode_agent_response(request_id, b"ack")))
+        if self._responses.has_request(request_id):
             return acks
-        if not self._answers.open(counter):
-            return [*acks, SendNow(control.encode_answer(counter, b"err Too many requests"))]
-        return [*acks, AskAgentModule(counter, target, payload.decode("utf-8", "replace"))]
+        if not self._responses.add_request(request_id):
+            return [*acks, SendNow(control.encode_agent_response(request_id, b"err Too many requests"))]
+        return [*acks, AskAgentModule(request_id, target_module, payload.decode("utf-8", "replace"))]
 
-    def answered(self, counter: str, body: bytes, now: float) -> list[Command]:
-        """The answer to a request is ready."""
-        if not self._answers.finish(counter, body, now, self._is_udp):
+    def send_response_if_pending(self, request_id: str, response_body: bytes, now: float) -> list[Command]:
+        """Return the command that sends the response to a manager's request, or no command if the request is no longer
+        pending.
+        """
+        if not self._responses.record_response(request_id, response_body, now, self._is_udp):
             return []
-        return [SendNow(control.encode_answer(counter, body))]
+        return [SendNow(control.encode_agent_response(request_id, response_body))]
 
-    def expire(self, now: float) -> list[Command]:
-        """Repeat the answers over UDP that the manager did not acknowledge."""
-        repeated, given_up = self._answers.expire(now)
+    def resend_overdue_responses(self, now: float) -> list[Command]:
+        """Return commands that resend the UDP responses which the manager has not acknowledged in time.
+
+        A response that has used all its attempts produces an error log line instead.
+        """
+        repeated, given_up = self._responses.collect_due_resends(now)
         text = "Couldn't send response to manager: number of attempts exceeded."
-        resends: list[Command] = [SendNow(control.encode_answer(counter, body)) for counter, body in repeated]
+        resends: list[Command] = [
+            SendNow(control.encode_agent_response(counter, body)) for counter, body in repeated
+        ]
         return resends + [AgentLogLine("ERROR", text)] * given_up

@@ -1,6 +1,6 @@
 """Events that were written to a connection and are not acknowledged yet. Pure.
 
-    buffer ──take──▶ written to the kernel ──▶ acknowledged by the peer's TCP ──▶ `sent()` of its source
+    buffer ──pop───▶ written to the kernel ──▶ acknowledged by the peer's TCP ──▶ `commit_position()` of its source
                           └── connection lost: unacknowledged events return to the buffer in their order
 
 Without this, the events in the kernel's send buffer would be lost when a manager's host dies.
@@ -14,33 +14,36 @@ from typing import Protocol
 
 
 class EventSource(Protocol):
-    """The source of an event, which learns how far its events were sent."""
+    """A log source that is notified up to which position its events were delivered."""
 
-    def sent(self, end: int) -> None:
-        """Everything before `end`, such as a file offset, was sent and must not be sent again."""
+    def commit_position(self, end: int) -> None:
+        """Record that everything before `end`, such as a file offset, was delivered and must not be sent again."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class QueuedEvent:
-    """One event in its wire form; `end` is a position that only `source` understands."""
+    """An encoded event that waits to be sent to the manager.
+
+    `end` is the position in `source` just after the event, such as a file offset.
+    """
 
     message: bytes
     source: EventSource | None = None
     end: int = 0
     number: bytes = b""
-    """Given by the spool; see `wire.receipts`."""
+    """The event number that the spool assigns, and that the manager's receipts refer to (`wire.receipts`)."""
     is_urgent: bool = False
-    """No log holds the event, so an ending agent still sends it."""
+    """True if the event cannot be read again from a log, so the agent still sends it during shutdown."""
 
     def mark_sent(self) -> None:
         """Report to the source that the event was sent."""
         if self.source is not None:
-            self.source.sent(self.end)
+            self.source.commit_position(self.end)
 
 
 class InFlight:
-    """Messages that were written to one connection and may still be in the kernel of this host."""
+    """Tracks the messages that were written to a connection's socket and that the manager has not acknowledged yet."""
 
     def __init__(self) -> None:
         self._written = 0
@@ -49,20 +52,23 @@ class InFlight:
     def __len__(self) -> int:
         return len(self._items)
 
-    def wrote(self, size_bytes: int, item: QueuedEvent | None) -> None:
-        """`size_bytes` more were written; `item` is the event in them, None for other messages."""
-        self._written += size_bytes
-        self._items.append((self._written, item))
+    def record_write(self, size_bytes: int, event: QueuedEvent | None) -> None:
+        """Record that a message of `size_bytes` was written to the socket.
 
-    def settle(self, unacknowledged_bytes: int) -> None:
-        """The peer acknowledged all but the last `unacknowledged_bytes`: mark their events as sent."""
+        `event` is the event that it carries, or None for other messages.
+        """
+        self._written += size_bytes
+        self._items.append((self._written, event))
+
+    def mark_acknowledged_events(self, unacknowledged_bytes: int) -> None:
+        """Mark as sent the events that the peer has acknowledged: all except those in the last `unacknowledged_bytes`."""
         taken = self._written - unacknowledged_bytes
         while self._items and self._items[0][0] <= taken:
             _, item = self._items.popleft()
             if item is not None:
                 item.mark_sent()
 
-    def take_unacknowledged(self) -> list[QueuedEvent]:
+    def pop_unacknowledged(self) -> list[QueuedEvent]:
         """Remove and return the unacknowledged events, oldest first."""
         items = [item for _, item in self._items if item is not None]
         self._items.clear()

@@ -1,6 +1,8 @@
-"""The driver of the session: it connects, receives, and sends buffered events. It decides nothing about the protocol.
+"""The I/O driver of the agent's session: it connects, receives messages and sends buffered events.
 
-    collectors ──offer──▶ spool, buffer ──at their turn──▶ link ──▶ manager
+All protocol decisions are in `AgentSession`.
+
+    collectors ──queue──▶ spool, buffer ──rate limited───▶ link ──▶ manager
                                               session ◀── messages ──┘
 Source: docs/protocol/agent-channel.md 4, 5.
 """
@@ -14,7 +16,7 @@ from collections.abc import Awaitable, Callable, Iterator
 
 from garrison.agent.commands import AgentLogLine, CloseConnection, Command
 from garrison.agent.connection.buffer import EventBuffer
-from garrison.agent.connection.client import ConnectionListener, connect, find_server
+from garrison.agent.connection.client import ConnectionListener, connect, find_reachable_server
 from garrison.agent.connection.link import AgentLink
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.session import AgentSession, SessionPhase
@@ -22,22 +24,22 @@ from garrison.agent.connection.spool_store import AgentSpool
 from garrison.agent.log import AgentLog
 from garrison.config.model import ServerConfig
 from garrison.core.clock import Clock
-from garrison.core.tasks import TaskSet, first_of
+from garrison.core.tasks import TaskSet, wait_for_first
 from garrison.wire import control, receipts
 from garrison.wire.agent_message import PONG
 
-SETTLE_S = 0.2
-"""Interval at which the agent asks the kernel what the peer acknowledged."""
+ACK_POLL_INTERVAL_S = 0.2
+"""How often the agent asks the kernel which bytes the manager's TCP has acknowledged."""
 
-GOODBYE_S = 1.5
-"""Time for the last messages of an ending agent."""
+SHUTDOWN_FLUSH_TIMEOUT_S = 1.5
+"""How long a stopping agent waits for its last messages to be delivered."""
 
-LAST_RECEIPT_S = 3.0
+RECEIPT_DRAIN_TIMEOUT_S = 3.0
 """An agent waits this long for its receipts before a planned reconnection."""
 
 
 class AgentSessionDriver:
-    """Connects the session to the network, the clock and the event buffer."""
+    """Performs the I/O for the `AgentSession` state machine: sockets, timers and sending from the event buffer."""
 
     def __init__(
         self,
@@ -47,127 +49,137 @@ class AgentSessionDriver:
         spool: AgentSpool,
         clock: Clock,
         log: AgentLog,
-        perform: Callable[[Command], None],
+        execute_command: Callable[[Command], None],
     ) -> None:
         self.session = session
         self.link = link
         self.buffer = buffer
         self._spool = spool
-        self._leave_at: float | None = None
-        """Set while a planned reconnection waits for receipts."""
-        self._order_to_leave: bytes | None = None
-        """The manager's order to reconnect, while it waits for receipts."""
+        self._receipt_wait_deadline: float | None = None
+        """The deadline until which a planned reconnection waits for outstanding receipts; None otherwise."""
+        self._deferred_reconnect_message: bytes | None = None
+        """The manager's `force_reconnect` message, deferred until the outstanding receipts arrive."""
         self._task_set = TaskSet("agent.connection")
         self._connecting: asyncio.Task[None] | None = None
         self._searching: asyncio.Task[None] | None = None
         self._searched: tuple[ServerConfig, ...] = ()
         self._clock = clock
         self._log = log
-        self._perform = perform
+        self._perform = execute_command
         self._wake = asyncio.Event()
         self._writable = asyncio.Event()
 
-    def do(self, commands: list[Command]) -> None:
-        """Perform `commands`, then check the timers, because the session may have a new deadline even without any."""
+    def execute_commands(self, commands: list[Command]) -> None:
+        """Execute the session's commands, then wake the timer loop, because the session's deadlines may have changed."""
         for command in commands:
             self._perform(command)
         self._wake.set()
 
     # The connection
 
-    def connect(self, server: ServerConfig) -> None:
-        """Begin to open a connection to `server`; the session gets the result."""
+    def start_connecting(self, server: ServerConfig) -> None:
+        """Start connecting to `server` in the background, and report the outcome to the session."""
         self._connecting = self._task_set.start(self._connect(server), name="connect")
 
     async def _connect(self, server: ServerConfig) -> None:
         try:
-            opened = await connect(server, self.session.settings.local_ip)
+            sock = await connect(server, self.session.settings.local_ip)
         except (OSError, UnicodeError) as error:
             self._connecting = None
             reason = getattr(error, "strerror", None) or str(error) or "Connection timed out"
-            self.do(self.session.connect_failed(reason, self._clock.monotonic()))
+            self.execute_commands(
+                self.session.schedule_retry_after_connect_error(reason, self._clock.monotonic())
+            )
         else:
             self._connecting = None
-            self._attach(opened)
+            self._attach_socket(sock)
 
-    def _attach(self, opened: socket.socket) -> None:
+    def _attach_socket(self, sock: socket.socket) -> None:
         self.close_connection()
         listener = ConnectionListener(
-            envelope=self._receive,
-            lost=self._report_lost,
-            oversize=self._report_oversize,
+            envelope=self._decrypt_and_dispatch_message,
+            lost=self._report_connection_loss_to_session,
+            oversize=self._report_oversized_frame_to_session,
             writable=self._resume_sending,
-            heard=self._report_data_received,
+            heard=self._reset_silence_watchdog,
         )
-        own_ip = self.link.attach(opened, listener)
-        self.do(self.session.connected(own_ip, self._clock.monotonic()))
+        local_ip = self.link.attach_socket(sock, listener)
+        self.execute_commands(self.session.begin_handshake(local_ip, self._clock.monotonic()))
 
-    def _update_server_search(self) -> None:
-        """Start or end the search, as the session wants it."""
-        servers = self.session.wanted_servers
+    def _start_or_stop_probing_managers(self) -> None:
+        """Start or cancel the background probing of managers, to match the session's `servers_to_probe`."""
+        servers = self.session.servers_to_probe
         if servers == self._searched:
             return
         if self._searching is not None:
             self._searching.cancel()
         self._searched = servers
         self._searching = (
-            self._task_set.start(self._search_servers(servers), name="search") if servers else None
+            self._task_set.start(self._probe_managers_for_failover(servers), name="search")
+            if servers
+            else None
         )
 
-    async def _search_servers(self, servers: tuple[ServerConfig, ...]) -> None:
-        server, opened = await find_server(servers, self.session.settings.local_ip, self._clock)
+    async def _probe_managers_for_failover(self, servers: tuple[ServerConfig, ...]) -> None:
+        server, sock = await find_reachable_server(servers, self.session.settings.local_ip, self._clock)
         self._searching, self._searched = None, ()
-        commands = self.session.server_answered(server, self._clock.monotonic())
-        self.do(commands)
+        commands = self.session.decide_failover_to_reachable_server(server, self._clock.monotonic())
+        self.execute_commands(commands)
         if commands:
-            self._attach(opened)
+            self._attach_socket(sock)
         else:
-            opened.close()
+            sock.close()
 
     def close_connection(self) -> None:
-        """Close the connection, or give up opening it. Events that the manager did not take go back into the buffer."""
+        """Close the connection, or cancel the connection attempt. Unacknowledged events go back into the buffer."""
         if self._connecting is not None:
             self._connecting.cancel()
-        self.buffer.put_back(self.link.detach())
-        self._connecting = self._leave_at = self._order_to_leave = None
+        self.buffer.requeue_at_front(self.link.close_connection())
+        self._connecting = self._receipt_wait_deadline = self._deferred_reconnect_message = None
 
-    async def end(self) -> None:
-        """Close the connection and end the search."""
-        await self._task_set.end()
+    async def shutdown(self) -> None:
+        """Cancel the connecting and probing tasks, and close the connection."""
+        await self._task_set.cancel_all()
         self.close_connection()
 
-    def _receive(self, envelope: bytes) -> None:
+    def _decrypt_and_dispatch_message(self, envelope: bytes) -> None:
         now = self._clock.monotonic()
         if envelope == PONG:
-            self.link.confirm_datagrams()
-            self.do(self.session.ponged())
+            self.link.confirm_udp_events_sent_before_ping()
+            self.execute_commands(self.session.continue_handshake_after_pong())
             self._resume_sending()
-        elif (message := self.link.open(envelope)) is None:
-            self.do(self.session.undecryptable(now))
+        elif (message := self.link.decrypt_envelope(envelope)) is None:
+            self.execute_commands(self.session.report_decryption_failure(now))
         elif self.link.agreement.has_receipts and message.startswith(receipts.RECEIPT):
-            self.link.confirm(message.removeprefix(receipts.RECEIPT))
-            self.session.liveness.received(now)
+            self.link.confirm_events_up_to(message.removeprefix(receipts.RECEIPT))
+            self.session.liveness.record_data_received(now)
             self._resume_sending()
         elif message.startswith(control.FORCE_RECONNECT) and self.link.unconfirmed:
-            self.link.confirm_datagrams(is_all=True)  # the node reads its socket empty before it closes it
-            self._order_to_leave = message
+            self.link.confirm_udp_events_sent_before_ping(
+                confirm_all=True
+            )  # the node reads its socket empty before it closes it
+            self._deferred_reconnect_message = message
             self._wake.set()
         else:
-            commands = self.session.received(message, now)
+            commands = self.session.process_manager_message(message, now)
             if self.session.phase is SessionPhase.CONNECTED and self.session.agreement is not None:
                 self.link.agreement = self.session.agreement
-            self.do(commands)
+            self.execute_commands(commands)
 
-    def _report_data_received(self) -> None:
-        self.session.heard()
+    def _reset_silence_watchdog(self) -> None:
+        self.session.reset_silence_watchdog()
         self._wake.set()
 
-    def _report_lost(self) -> None:
-        now, order = self._clock.monotonic(), self._order_to_leave
-        self.do(self.session.lost(now) if order is None else self.session.received(order, now))
+    def _report_connection_loss_to_session(self) -> None:
+        now, order = self._clock.monotonic(), self._deferred_reconnect_message
+        self.execute_commands(
+            self.session.reconnect_after_connection_loss(now)
+            if order is None
+            else self.session.process_manager_message(order, now)
+        )
 
-    def _report_oversize(self) -> None:
-        self.do(self.session.oversize(self._clock.monotonic()))
+    def _report_oversized_frame_to_session(self) -> None:
+        self.execute_commands(self.session.disconnect_after_oversized_frame(self._clock.monotonic()))
 
     def _resume_sending(self) -> None:
         self._writable.set()
@@ -175,113 +187,135 @@ class AgentSessionDriver:
 
     # Events
 
-    def offer(self, item: QueuedEvent) -> bool:
-        """Put an event into the buffer; False when it was full and the event is lost."""
-        fits = self.buffer.offer(
-            self._spool.add(item) if self.buffer.room() else item, self._clock.monotonic()
+    def enqueue_event(self, event: QueuedEvent) -> bool:
+        """Add an event to the spool and the send buffer. Returns False if the buffer is full and the event is dropped."""
+        fits = self.buffer.try_add(
+            self._spool.add(event) if self.buffer.free_slots() else event, self._clock.monotonic()
         )
         self._wake.set()
         return fits
 
-    def room(self) -> int:
-        """Number of events that sources may offer now; 0 while no manager takes them."""
-        is_open = self._spool.has_room and self.session.may_send_events(self._clock.monotonic())
-        return self.buffer.room() if is_open else 0
+    def free_event_slots(self) -> int:
+        """Return how many events the log sources may enqueue now; 0 while the spool is full or no manager accepts
+        events.
+        """
+        is_open = self._spool.has_room and self.session.can_send_events(self._clock.monotonic())
+        return self.buffer.free_slots() if is_open else 0
 
     def _send_events(self, now: float) -> None:
         self._spool.commit(now)
-        while self.link.is_idle and self.session.may_send_events(now):
-            if (change := self.buffer.next_change(now)) is not None:
+        while self.link.is_ready_to_send and self.session.can_send_events(now):
+            if (change := self.buffer.pop_level_change(now)) is not None:
                 self._log.write(AgentLogLine(change.log_level, change.line))
                 self.link.send(change.event)
-            elif (item := self.buffer.take(now)) is not None:
+            elif (item := self.buffer.pop_event_if_rate_allows(now)) is not None:
                 self.link.send(item.message, item)
             else:
                 return
 
     async def close_gracefully(self) -> None:
-        """End the session and close the connection once the manager took the last messages."""
+        """Send the last events and the shutdown message, wait briefly for the manager's acknowledgement, and close the
+        connection.
+        """
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(GOODBYE_S):
-                await self._send_unrepeatable()
+            async with asyncio.timeout(SHUTDOWN_FLUSH_TIMEOUT_S):
+                await self._send_non_log_events_at_shutdown()
                 self._wake.set()
                 while self.link.unconfirmed:
                     self._writable.clear()
                     await self._writable.wait()
-        self.do([command for command in self.session.stop() if not isinstance(command, CloseConnection)])
+        self.execute_commands(
+            [command for command in self.session.stop() if not isinstance(command, CloseConnection)]
+        )
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(GOODBYE_S):
-                while not self.link.is_settled:
-                    self.link.settle()
+            async with asyncio.timeout(SHUTDOWN_FLUSH_TIMEOUT_S):
+                while not self.link.is_fully_acknowledged:
+                    self.link.mark_acknowledged_events()
                     await asyncio.sleep(0.01)
         self.close_connection()
 
-    async def _send_unrepeatable(self) -> None:
-        """Send the events that no log holds, because the agent may never start again. The spool keeps the others."""
+    async def _send_non_log_events_at_shutdown(self) -> None:
+        """During shutdown, send the buffered events that do not come from a log.
+
+        They are sent now because the agent may never start again.
+
+        Events from logs stay in the spool for the next start.
+        """
         self._spool.commit(self._clock.monotonic())
-        for item in self.buffer.empty():
+        for item in self.buffer.pop_all():
             if not item.is_urgent:
                 continue
-            if self.link.is_open and not self.link.is_idle:
+            if self.link.is_open and not self.link.is_ready_to_send:
                 self._writable.clear()
                 await self._writable.wait()
-            if not self.session.may_send_events(self._clock.monotonic()):
+            if not self.session.can_send_events(self._clock.monotonic()):
                 return
             self.link.send(item.message, item)
 
     # Timers
 
-    async def run(self, after_round: Callable[[], Awaitable[None]]) -> None:
-        """Perform what is due, send events, call `after_round`, and sleep until the next deadline; without an end."""
+    async def run(self, after_iteration: Callable[[], Awaitable[None]]) -> None:
+        """Loop forever: fire due timers, send buffered events, call `after_iteration`, and sleep until the next
+        deadline.
+        """
         while True:
             self._wake.clear()
             now = self._clock.monotonic()
-            if self._awaits_last_receipt(now):
+            if self._is_reconnect_waiting_for_receipts(now):
                 self._run_watchdog(now)
                 await self._sleep_until(
-                    min(filter(None, (self._leave_at, self.session.watchdog.next_deadline())))
+                    min(filter(None, (self._receipt_wait_deadline, self.session.watchdog.next_deadline())))
                 )
                 continue
-            if self._order_to_leave is not None:
-                self.do(self.session.received(self._order_to_leave, now))
-            for command in self.session.expire(now):
+            if self._deferred_reconnect_message is not None:
+                self.execute_commands(
+                    self.session.process_manager_message(self._deferred_reconnect_message, now)
+                )
+            for command in self.session.run_due_timers(now):
                 self._perform(command)
-            self.link.settle()
+            self.link.mark_acknowledged_events()
             self._send_events(now)
             self._run_watchdog(now)
-            await after_round()
+            await after_iteration()
             await self._sleep_until(min(self._iter_deadlines(now), default=None))
 
     def _run_watchdog(self, now: float) -> None:
-        for command in self.session.watch(now, has_unconfirmed=bool(self.link.unconfirmed)):
+        for command in self.session.run_watchdog(now, has_unconfirmed_events=bool(self.link.unconfirmed)):
             self._perform(command)
-        self._update_server_search()
+        self._start_or_stop_probing_managers()
 
-    def _awaits_last_receipt(self, now: float) -> bool:
-        """True while a planned reconnection waits, so that the next node gets no event that this one writes."""
-        if not self.link.unconfirmed or not (self._order_to_leave or self.session.is_reconnection_due(now)):
+    def _is_reconnect_waiting_for_receipts(self, now: float) -> bool:
+        """Return True while a planned reconnect is delayed until the manager confirms the events already sent.
+
+        The delay prevents sending those events again to the next node.
+        """
+        if not self.link.unconfirmed or not (
+            self._deferred_reconnect_message or self.session.is_reconnection_due(now)
+        ):
             return False
-        self._leave_at = self._leave_at or now + LAST_RECEIPT_S
-        return now < self._leave_at
+        self._receipt_wait_deadline = self._receipt_wait_deadline or now + RECEIPT_DRAIN_TIMEOUT_S
+        return now < self._receipt_wait_deadline
 
     def _iter_deadlines(self, now: float) -> Iterator[float]:
-        if (at := self.session.next_deadline()) is not None:
-            yield at
-        if (at := self.session.watchdog.next_deadline()) is not None:
-            yield at
-        if not self.link.is_open or not self.session.may_send_events(now):
+        if (deadline := self.session.next_deadline()) is not None:
+            yield deadline
+        if (deadline := self.session.watchdog.next_deadline()) is not None:
+            yield deadline
+        if not self.link.is_open or not self.session.can_send_events(now):
             return
-        if not self.link.is_settled:
-            yield now + SETTLE_S
-        if len(self.buffer) and self.link.is_idle:
+        if not self.link.is_fully_acknowledged:
+            yield now + ACK_POLL_INTERVAL_S
+        if len(self.buffer) and self.link.is_ready_to_send:
             yield self.buffer.next_send_time(now)
-        if (at := self.buffer.next_deadline()) is not None:
-            yield at
+        if (deadline := self.buffer.next_deadline()) is not None:
+            yield deadline
 
-    async def _sleep_until(self, at: float | None) -> None:
+    async def _sleep_until(self, deadline: float | None) -> None:
         if self._wake.is_set():
             await asyncio.sleep(0)
-        elif at is None:
+        elif deadline is None:
             await self._wake.wait()
         else:
-            await first_of(self._wake.wait(), self._clock.sleep(max(0.001, at - self._clock.monotonic())))
+            await wait_for_first(
+                self._wake.wait(), self._clock.sleep(max(0.001, deadline - self._clock.monotonic()))
+            )

@@ -1,4 +1,4 @@
-"""Values that the agent's session works with: its settings, and the facts that keepalives report. Pure."""
+"""The settings of the agent's session, and the host metadata that keepalives report. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from garrison.config.model import ServerConfig
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionSettings:
-    """Settings from ossec.conf and the internal options."""
+    """The agent's connection, keepalive and enrollment settings, from ossec.conf and the internal options."""
 
     servers: tuple[ServerConfig, ...]
     version: str
@@ -19,20 +19,26 @@ class SessionSettings:
     notify_time_s: float = 20
     time_reconnect_s: float = 60
     force_reconnect_interval_s: float = 0
-    """0: never."""
+    """The agent reconnects when its connection is this old; 0 disables this."""
     recv_timeout_s: float = 60
     wants_receipts: bool = False
     """False turns all extensions off: receipts, heartbeats, and the fast failover."""
     keepalive_on_connect: bool = True
-    """False works as 4.14.7 does: the timer starts with the process, and a reconnection does not reset it."""
+    """If True, a keepalive follows every handshake.
+
+    If False, the keepalive timer runs on across reconnections, as in Wazuh 4.14.7.
+    """
     enrollment_enabled: bool = True
     enrollment_address: str | None = None
     delay_after_enrollment_s: float = 20
     retry_rule: RetryRule = field(default_factory=RetryRule)
 
     @property
-    def silence_s(self) -> float:
-        """The longest silence of a manager: `time_reconnect`, or 3 notify times when that is too short."""
+    def silence_timeout_s(self) -> float:
+        """How long a manager may be silent before the agent reconnects.
+
+        This is `time_reconnect` if that exceeds `notify_time`, and otherwise three times `notify_time`.
+        """
         if self.time_reconnect_s <= self.notify_time_s:
             return 3 * self.notify_time_s
         return self.time_reconnect_s
@@ -46,11 +52,11 @@ class SessionSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AgentFacts:
-    """Content of a keepalive, except the address of the socket."""
+class KeepaliveMetadata:
+    """The host description, checksums and labels that a keepalive reports."""
 
     uname: str
     config_sum: str | None = None
     merged_sum: str | None = None
     labels: tuple[str, ...] = ()
-    """Whole lines: `"key":value`, hidden ones with `!` in front."""
+    """The agent's labels, each formatted as `"key":value`. Hidden labels start with `!`."""

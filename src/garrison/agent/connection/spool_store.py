@@ -1,4 +1,4 @@
-"""The agent's spool: numbered events in an SQLite file, until a manager confirms them.
+"""The agent's spool: stores numbered events in an SQLite file until a manager confirms them.
 
     source ──add──▶ commit: events and the positions behind them, in one transaction ──▶ sent ──▶ confirmed: deleted
 
@@ -19,12 +19,12 @@ from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.tail import Position, decode_positions, encode_positions
 from garrison.core.entropy import Entropy
-from garrison.wire.receipts import NUMBERED, encode_number, split_number
+from garrison.wire.receipts import NUMBERED, encode_sequence_number, split_sequence_number
 
 SPOOL_FORMAT = 1
 
 MAX_SPOOL_BYTES = 32 << 20
-"""Logs wait beyond this size of events, and the file ends at twice of it."""
+"""Log reading pauses when the unconfirmed events reach this size. The SQLite file is limited to twice this size."""
 
 RETRY_S = 5.0
 """Pause after a failed write."""
@@ -49,13 +49,16 @@ class SourceProgress(NamedTuple):
 
 
 class AgentSpool:
-    """The events that no manager has confirmed. While the file fails, events are sent from memory alone."""
+    """Stores events in SQLite until a manager confirms them.
+
+    While the file cannot be written, events are sent from memory only.
+    """
 
     def __init__(self, path: Path, entropy: Entropy, log: Callable[[AgentLogLine], None]) -> None:
         self._path = path
         self._log = log
         self._base = int.from_bytes(entropy.bytes(8)) >> 1
-        """Each run has numbers of its own, so that a restored or copied file gives no number twice."""
+        """A random offset for this run's event numbers, so that a restored or copied spool file never reuses a number."""
         self._database: sqlite3.Connection | None = None
         self._row = self._bytes = 0
         self._sizes: dict[int, int] = {}
@@ -63,16 +66,24 @@ class AgentSpool:
         self._confirmed: list[tuple[int]] = []
         self._retry_at: float | None = None
         self.stored: SourceProgress | None = None
-        """The progress of the last commit; None after an orderly end, which saves it elsewhere."""
+        """The log read positions that were last written to the spool file.
+
+        None after a clean shutdown, which moves the positions out of the spool.
+        """
         self.progress: Callable[[], SourceProgress] = lambda: SourceProgress([], "")
-        """Returns the progress of the sources now."""
+        """A callback that returns the log sources' current read positions."""
 
     def open(self) -> list[QueuedEvent]:
-        """Return the events that the last run left, oldest first. A damaged file is renamed."""
+        """Open the spool file and return the unconfirmed events of the previous run, oldest first.
+
+        A damaged file is renamed.
+        """
         try:
-            database = self._connect()
+            database = self._open_database()
             rows = database.execute("SELECT row, number, message FROM events ORDER BY row").fetchall()
-            if not all(split_number(NUMBERED + number + message)[0] == number for _, number, message in rows):
+            if not all(
+                split_sequence_number(NUMBERED + number + message)[0] == number for _, number, message in rows
+            ):
                 raise ValueError("an event has no valid number")
             for (cursor,) in database.execute("SELECT cursor FROM journal").fetchall():
                 paths = database.execute("SELECT generations FROM positions").fetchall()
@@ -96,7 +107,7 @@ class AgentSpool:
         self._row, self._bytes = max(self._sizes, default=0), sum(self._sizes.values())
         return [QueuedEvent(message, self, row, number) for row, number, message in rows]
 
-    def _connect(self) -> sqlite3.Connection:
+    def _open_database(self) -> sqlite3.Connection:
         self._path.touch(0o600)
         self._database = sqlite3.connect(self._path, timeout=0)
         self._database.execute("PRAGMA locking_mode = EXCLUSIVE")
@@ -114,34 +125,45 @@ class AgentSpool:
 
     @property
     def has_room(self) -> bool:
-        """False while logs must wait."""
+        """True while the spool is smaller than MAX_SPOOL_BYTES, so that the agent may read more log lines."""
         return self._bytes < MAX_SPOOL_BYTES
 
     @property
-    def is_stored(self) -> bool:
-        """True when the file has every unconfirmed event. Only then may the positions be saved elsewhere."""
+    def are_all_events_stored(self) -> bool:
+        """True if every unconfirmed event has been written to the spool file.
+
+        Saving the log read positions before that could lose events.
+        """
         return not self._unstored
 
-    def add(self, item: QueuedEvent) -> QueuedEvent:
-        """Return the event with its number, and move its source's position. Call `commit` before you send it."""
+    def add(self, event: QueuedEvent) -> QueuedEvent:
+        """Add an event to the spool, and return it with its sequence number.
+
+        The read position of the event's source advances.
+
+        Call `commit` before sending it.
+        """
         self._row = row = self._row + 1
-        number = encode_number(self._base + row)
-        self._unstored[row] = QueuedEvent(item.message, self, row, number, is_urgent=item.source is None)
-        self._sizes[row] = len(item.message)
-        self._bytes += len(item.message)
-        item.mark_sent()
+        number = encode_sequence_number(self._base + row)
+        self._unstored[row] = QueuedEvent(event.message, self, row, number, is_urgent=event.source is None)
+        self._sizes[row] = len(event.message)
+        self._bytes += len(event.message)
+        event.mark_sent()
         return self._unstored[row]
 
-    def sent(self, end: int) -> None:
-        """A manager confirmed the event in row `end` (see `outgoing.EventSource`)."""
+    def commit_position(self, end: int) -> None:
+        """Mark the event in spool row `end` as confirmed by a manager, so that the next commit deletes it."""
         self._bytes -= self._sizes.pop(end)
         if self._unstored.pop(end, None) is None:
             self._confirmed.append((end,))
 
     def commit(self, now: float, *, is_forced: bool = False) -> None:
-        """Store new events and the progress, and delete confirmed events. `now` is monotonic.
+        """Write new events and the log read positions to the spool, and delete confirmed events, in one transaction.
 
-        Deletions wait for new events or for the last confirmation, unless the commit is forced.
+        `now` is in monotonic seconds.
+
+        If there are no new events, the commit is skipped until the manager has confirmed all events. `is_forced`
+        commits in any case.
         """
         is_due = self._unstored or (self._confirmed and not self._sizes)
         if self._database is None or not (is_forced or (is_due and now >= (self._retry_at or now))):
@@ -154,7 +176,7 @@ class AgentSpool:
                 if rows := [(row, event.number, event.message) for row, event in self._unstored.items()]:
                     database.executemany("INSERT INTO events VALUES (?, ?, ?)", rows)
                 if progress != self.stored:
-                    self._store_progress(database, progress)
+                    self._store_log_read_positions(database, progress)
         except sqlite3.Error as error:
             if self._retry_at is None:
                 self._log(AgentLogLine("ERROR", f"{self._path}: {error}. Events are sent without it."))
@@ -162,10 +184,10 @@ class AgentSpool:
             return
         self.stored, self._unstored, self._confirmed, self._retry_at = progress, {}, [], None
 
-    def _store_progress(self, database: sqlite3.Connection, progress: SourceProgress) -> None:
+    def _store_log_read_positions(self, database: sqlite3.Connection, progress: SourceProgress) -> None:
         before, after = (
-            _group_by_path(self.stored.positions if self.stored else []),
-            _group_by_path(progress.positions),
+            _group_read_positions_by_path(self.stored.positions if self.stored else []),
+            _group_read_positions_by_path(progress.positions),
         )
         for path in before.keys() - after.keys():
             database.execute("DELETE FROM positions WHERE path = ?", (os.fsencode(path),))
@@ -176,13 +198,15 @@ class AgentSpool:
         if self.stored is None or self.stored.cursor != progress.cursor:
             database.execute("REPLACE INTO journal VALUES (1, ?)", (progress.cursor,))
 
-    def close(self, *, is_progress_saved: bool = False) -> None:
-        """Close the file. It forgets a progress that is saved elsewhere."""
+    def close(self, *, are_positions_saved: bool = False) -> None:
+        """Close the spool file. Pass `are_positions_saved` if the log read positions have been saved outside the spool;
+        the spool's copy of them is then deleted.
+        """
         database, self._database = self._database, None
         if database is None:
             return
         try:
-            if is_progress_saved:
+            if are_positions_saved:
                 database.executescript("BEGIN; DELETE FROM positions; DELETE FROM journal; COMMIT;")
         except sqlite3.Error as error:
             self._log(AgentLogLine("ERROR", f"{self._path}: {error}. The next start may repeat lines."))
@@ -190,5 +214,5 @@ class AgentSpool:
             database.close()
 
 
-def _group_by_path(positions: list[Position]) -> dict[str, list[Position]]:
+def _group_read_positions_by_path(positions: list[Position]) -> dict[str, list[Position]]:
     return {path: list(group) for path, group in groupby(positions, lambda one: one.path)}

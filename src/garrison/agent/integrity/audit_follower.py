@@ -1,6 +1,6 @@
-"""Finds the authors of file changes: sets rules of the Linux audit system, and follows the log of auditd.
+"""Finds out which user and process changed a file (who-data), by adding Linux audit rules and following the auditd log.
 
-The agent neither configures nor restarts auditd. It adds its rules with `auditctl` and removes them at its end.
+The agent neither configures nor restarts auditd. It adds its rules with `auditctl` and removes them when it stops.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from typing import BinaryIO, TypeVar
 from garrison.agent.inventory.system import OwnerNames
 from garrison.agent.sources.command_source import run_pipeline
 from garrison.agent.sources.shared import CommandStage
-from garrison.agent.states.untrusted_files import open_regular
+from garrison.agent.states.untrusted_files import open_regular_file
 
 AUDIT_LOG = Path("/var/log/audit/audit.log")
 
 MAX_READ_BYTES = 4 << 20
-"""The end of the log that is read after a change."""
+"""At most this much of the audit log's tail is read after a file change."""
 
 AUDITCTL_TIMEOUT_S = 5.0
 
@@ -40,11 +40,11 @@ K = TypeVar("K")
 
 AUDIT_KEY = "wazuh_fim"
 
-MAX_REMEMBERED = 10_000
-"""System calls and files, each."""
+MAX_CACHED_ENTRIES = 10_000
+"""Maximum number of cached audit entries; system calls and files each have this limit."""
 
 MAX_AGE_S = 60.0
-"""Audit records the opening of a file, not each write."""
+"""Maximum age of an audit record that is attributed to a change. Audit records the opening of a file, not each write."""
 
 _RECORD = re.compile(rb"(?:node=\S+ )?type=(SYSCALL|CWD|PATH) msg=audit\(((\d{1,12})\.\d+:\d+)\): ([^\x1d]*)")
 _NO_LOGIN = 2**32 - 1
@@ -58,23 +58,26 @@ def _decode_audit_value(value: str) -> str:
         return value.strip('"')
 
 
-def _put_bounded(table: OrderedDict[K, T], key: K, value: T) -> None:
-    table[key] = value
-    table.move_to_end(key)
-    if len(table) > MAX_REMEMBERED:
-        table.popitem(last=False)
+def _put_and_evict_oldest(cache: OrderedDict[K, T], key: K, value: T) -> None:
+    cache[key] = value
+    cache.move_to_end(key)
+    if len(cache) > MAX_CACHED_ENTRIES:
+        cache.popitem(last=False)
 
 
-class ChangeAuthors:
-    """The newest successful system call with AUDIT_KEY for each file. `user` and `group` return the name of an id."""
+class WhodataCache:
+    """Caches which user and process last changed each file, according to the Linux audit log.
 
-    def __init__(self, user: Callable[[int], str], group: Callable[[int], str]) -> None:
-        self._user, self._group = user, group
+    The two callbacks resolve user ids and group ids to names.
+    """
+
+    def __init__(self, get_user_name: Callable[[int], str], get_group_name: Callable[[int], str]) -> None:
+        self._user, self._group = get_user_name, get_group_name
         self._calls: OrderedDict[bytes, dict[str, str | int]] = OrderedDict()
         self._files: OrderedDict[tuple[str, str], tuple[int, dict[str, str | int]]] = OrderedDict()
 
     def feed(self, line: bytes) -> None:
-        """Take one line of the audit log; other records and broken lines are skipped."""
+        """Parse one line of the audit log. Unrelated records and malformed lines are skipped."""
         if (record := _RECORD.match(line)) is None:
             return
         kind, serial, seconds, text = record.groups()
@@ -85,15 +88,15 @@ class ChangeAuthors:
                 and fields.get("success") == "yes"
             )
             if is_ours and all(re.fullmatch(r"\d{1,10}", fields.get(name, "")) for name in _NUMBERS):
-                _put_bounded(self._calls, serial, self._parse_author(fields))
+                _put_and_evict_oldest(self._calls, serial, self._parse_user_and_process(fields))
         elif (author := self._calls.get(serial)) is not None:
             if kind == b"CWD":
                 author["cwd"] = _decode_audit_value(fields.get("cwd", ""))[:256]
             elif fields.get("nametype") != "PARENT":
                 name = _decode_audit_value(fields.get("name", "")).rpartition("/")[2]
-                _put_bounded(self._files, (name, fields.get("inode", "")), (int(seconds), author))
+                _put_and_evict_oldest(self._files, (name, fields.get("inode", "")), (int(seconds), author))
 
-    def _parse_author(self, fields: dict[str, str]) -> dict[str, str | int]:
+    def _parse_user_and_process(self, fields: dict[str, str]) -> dict[str, str | int]:
         uid, gid, effective, login, pid, parent = (int(fields[name]) for name in _NUMBERS)
         return {
             "user_id": str(uid),
@@ -108,8 +111,11 @@ class ChangeAuthors:
             **({} if login == _NO_LOGIN else {"audit_uid": str(login), "audit_name": self._user(login)}),
         }
 
-    def take(self, path: str, inode: str, unix_time: int) -> dict[str, str | int] | None:
-        """The member `audit` for one change of this file; None when audit told nothing."""
+    def pop_whodata_for_file(self, path: str, inode: str, unix_time: int) -> dict[str, str | int] | None:
+        """Remove and return the user and process that changed this file, as the event's `audit` field.
+
+        Returns None if there is no recent audit record.
+        """
         names = (path.rpartition("/")[2], "(null)")  # calls such as fchmod have no name
         records = [record for name in names if (record := self._files.pop((name, inode), None))]
         seconds, author = max(records, key=lambda record: record[0], default=(0, None))
@@ -117,44 +123,47 @@ class ChangeAuthors:
 
 
 class AuditFollower:
-    """The audit rules of the agent, and the `authors` that they found."""
+    """Manages the agent's Linux audit rules, and reads the audit log into the who-data cache `authors`."""
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         names = OwnerNames()
-        self.authors = ChangeAuthors(names.user, names.group)
+        self.authors = WhodataCache(names.user, names.group)
         self._warn = warn
-        self._ruled: set[str] = set()
+        self._audited_paths: set[str] = set()
         self._position = (0, 0)
-        """The inode of the log, and the offset of its first unread line."""
+        """The audit log's inode, and the offset of its first unread line."""
 
     async def add_rule(self, path: str) -> None:
-        """Have changes at and below `path` recorded. Each scan repeats this, because a restart of auditd drops rules."""
-        if not (fault := await _run_auditctl("-w", path)):
-            self._ruled.add(path)
-        elif "Rule exists" not in fault:
-            self._warn(f"Changes in '{path}' may lack their author, because auditctl failed: {fault}")
+        """Add an audit rule that records changes at and below `path`.
+
+        Each scan repeats this, because restarting auditd drops the rules.
+        """
+        if not (error_text := await _run_auditctl("-w", path)):
+            self._audited_paths.add(path)
+        elif "Rule exists" not in error_text:
+            self._warn(f"Changes in '{path}' may lack their author, because auditctl failed: {error_text}")
 
     async def remove_rules(self) -> None:
-        """Remove the rules that this object added."""
-        while self._ruled:
-            if fault := await _run_auditctl("-W", path := self._ruled.pop()):
-                self._warn(f"The audit rule for '{path}' was not removed: {fault}")
+        """Remove the audit rules that `add_rule` added."""
+        while self._audited_paths:
+            if error_text := await _run_auditctl("-W", path := self._audited_paths.pop()):
+                self._warn(f"The audit rule for '{path}' was not removed: {error_text}")
 
-    async def catch_up(self) -> None:
-        """Read the new records."""
+    async def read_new_audit_records(self) -> None:
+        """Read the new records of the audit log into the who-data cache."""
         try:
-            await asyncio.to_thread(self._read_logs)
+            await asyncio.to_thread(self._read_rotated_and_current_audit_log)
         except OSError as error:
             self._warn(f"Changes lack their author, because the audit log cannot be read: {error}")
 
-    def _read_logs(self) -> None:
+    def _read_rotated_and_current_audit_log(self) -> None:
         rotated = AUDIT_LOG.with_name(AUDIT_LOG.name + ".1")
         was_rotated = rotated.exists() and rotated.stat().st_ino == self._position[0]
         for path in [rotated, AUDIT_LOG] if was_rotated else [AUDIT_LOG]:
-            with open_regular(path) as file:
-                self._read_new_records(file)
+            with open_regular_file(path) as file:
+                self._feed_new_lines_to_whodata_cache(file)
 
-    def _read_new_records(self, file: BinaryIO) -> None:
+    def _feed_new_lines_to_whodata_cache(self, file: BinaryIO) -> None:
         status, (inode, offset) = os.fstat(file.fileno()), self._position
         if inode != status.st_ino or offset > status.st_size:
             offset = 0
@@ -170,7 +179,10 @@ class AuditFollower:
 
 
 async def _run_auditctl(option: str, path: str) -> str:
-    """The reason of a failure; empty after a success."""
+    """Run `auditctl` to add (`-w`) or remove (`-W`) a watch on `path`.
+
+    Returns the error text, or an empty string on success.
+    """
     stage = CommandStage(("auditctl", option, path, "-p", "wa", "-k", AUDIT_KEY), joins_errors=True)
     try:
         output, status = await run_pipeline([stage], AUDITCTL_TIMEOUT_S)

@@ -1,4 +1,7 @@
-"""The watched files as the agent last reported them, in an SQLite file. A start compares the host with them."""
+"""Stores the FIM baseline (the last reported state of each monitored file) in SQLite.
+
+At startup, the agent compares the host with it.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +28,16 @@ _decode_row = msgspec.msgpack.Decoder(ScannedRow).decode
 
 
 class Baseline(NamedTuple):
-    """The rows by path, sorted, and the options of the last complete scan; None before the first one."""
+    """The saved FIM state: file rows sorted by path, and the configuration of the last complete scan (None before the
+    first scan).
+    """
 
     rows: dict[str, ScannedRow]
     config: SyscheckConfig | None
 
 
 class BaselineStore:
-    """The file below the home folder `home`. All calls block and raise `StoreError`."""
+    """Loads and saves the FIM baseline in `queue/fim/baseline.db`. All calls block, and raise `StoreError` on failure."""
 
     def __init__(self, home: Path) -> None:
         self.path = home / "queue/fim/baseline.db"
@@ -48,7 +53,7 @@ class BaselineStore:
             )
 
     def save(self, rows: Mapping[str, ScannedRow | None], config: SyscheckConfig | None) -> None:
-        """Store changed rows, with None for a deleted file. `config` is set after a complete scan."""
+        """Store the changed file rows; a row of None deletes the path. Pass `config` after a complete scan."""
         with self._transaction() as database:
             for path, row in rows.items():
                 if row is None:
@@ -58,8 +63,8 @@ class BaselineStore:
             if config is not None:
                 database.execute("REPLACE INTO options VALUES (1, ?)", (_encode(config),))
 
-    def discard(self) -> None:
-        """Move an unreadable file aside."""
+    def set_aside_damaged_file(self) -> None:
+        """Rename an unreadable baseline file to `baseline.damaged`."""
         try:
             self.path.replace(self.path.with_suffix(".damaged"))
         except OSError as error:

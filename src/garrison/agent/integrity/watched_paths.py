@@ -19,18 +19,20 @@ import psutil
 from garrison.agent.integrity.changes import ExaminedFile
 from garrison.agent.inventory.system import OwnerNames
 from garrison.agent.states.table import escape_invalid_utf8
-from garrison.agent.states.untrusted_files import open_regular
+from garrison.agent.states.untrusted_files import open_regular_file
 from garrison.config.agent_conf import matches_pattern
 from garrison.config.sections.scans import HASH_CHECKS, DirectoryConfig, PathFilterConfig, SyscheckConfig
 
 MAX_HASHED_BYTES = 1 << 30
-"""Larger files have no hashes, as with stock agents."""
+"""Files larger than this are not hashed, as in Wazuh agents."""
 
 MAX_COPY_BYTES = 256 << 10
-"""Larger files have no diff."""
+"""Files of this size or larger get no `report_changes` diff."""
 
-MAX_EXPANDED = 200_000
-"""Paths that one pattern may visit; links to folders make their number endless."""
+MAX_EXPANDED_PATHS = 200_000
+"""Maximum number of paths visited while expanding one wildcard pattern; symbolic links to folders could make it
+endless.
+"""
 
 _FILE_SYSTEMS = {
     "nfs": "nfs",
@@ -43,18 +45,23 @@ _FILE_SYSTEMS = {
 }
 
 WalkStep = tuple[str, ExaminedFile | OSError | None]
-"""A path with its file, with the reason why it is unreadable, or with None for anything else."""
+"""One result of the FIM file system walk, as (path, outcome).
+
+The outcome is the file's attributes, a read error, or None if the path is not a monitored file.
+"""
 
 
-def _is_filtered(config: PathFilterConfig, path: str) -> bool:
+def _matches_path_filter(config: PathFilterConfig, path: str) -> bool:
     return path.startswith(config.prefixes) or any(
         matches_pattern(pattern, path) for pattern in config.patterns
     )
 
 
-def _expand_pattern(pattern: str) -> list[str] | None:
-    """The paths that match an absolute pattern; None when the search visits more than MAX_EXPANDED."""
-    paths, left = ["/"], MAX_EXPANDED
+def _expand_glob(pattern: str) -> list[str] | None:
+    """Return the paths that match an absolute wildcard pattern, or None if the search visits more than
+    MAX_EXPANDED_PATHS.
+    """
+    paths, left = ["/"], MAX_EXPANDED_PATHS
     for part in filter(None, pattern.split("/")):
         below = (
             glob.iglob(posixpath.join(glob.escape(parent), part), include_hidden=True) for parent in paths
@@ -66,16 +73,19 @@ def _expand_pattern(pattern: str) -> list[str] | None:
 
 
 class WatchedPaths:
-    """The configured paths as they are now, with wildcards expanded. `watch` gets each folder with `realtime`."""
+    """The paths that `<syscheck>` monitors, with wildcards expanded.
 
-    def __init__(self, config: SyscheckConfig, watch: Callable[[str], None]) -> None:
+    `add_watch` is called for each folder that needs real-time monitoring.
+    """
+
+    def __init__(self, config: SyscheckConfig, add_watch: Callable[[str], None]) -> None:
         self._config = config
-        self._watch = watch
+        self._watch = add_watch
         self.roots: dict[str, DirectoryConfig] = {}
         self.too_broad: list[str] = []
         for directory in config.directories:
             if directory.path.startswith("/"):
-                if (paths := _expand_pattern(directory.path)) is None:
+                if (paths := _expand_glob(directory.path)) is None:
                     self.too_broad.append(directory.path)
                 for path in paths or [directory.path]:
                     self.roots[
@@ -88,37 +98,43 @@ class WatchedPaths:
         ]
         self._skipped = tuple(mount.mountpoint.rstrip("/") + "/" for mount in mounts)
 
-    def options(self, path: str, *, is_folder: bool = False) -> DirectoryConfig | None:
-        """The options of the nearest configured path above `path`; None when `path` is not watched."""
+    def find_directory_config(self, path: str, *, is_folder: bool = False) -> DirectoryConfig | None:
+        """Return the `<directories>` options that apply to `path`, or None if the path is not monitored.
+
+        The closest configured ancestor, or the path itself, provides the options.
+        """
         root, level = path, 0 if is_folder else -1
         while root not in self.roots:
             if not root.strip("/"):
                 return None
             root, level = posixpath.dirname(root), level + 1
-        if f"{path}/".startswith(self._skipped) or _is_filtered(
+        if f"{path}/".startswith(self._skipped) or _matches_path_filter(
             self._config.ignore, escape_invalid_utf8(path)
         ):
             return None
         return self.roots[root] if level <= self.roots[root].recursion_level else None
 
-    def watches(self, path: str) -> bool:
-        """True when a walk examines a file at `path`."""
-        options = self.options(path)
+    def is_file_monitored(self, path: str) -> bool:
+        """Return True if a scan would examine a file at `path`."""
+        options = self.find_directory_config(path)
         return options is not None and matches_pattern(options.restrict, escape_invalid_utf8(path))
 
-    def walk(self, tops: list[str]) -> Iterator[WalkStep]:
-        """Everything at and below `tops`, once. Missing paths are left out."""
-        names, waiting, starts = OwnerNames(), sorted(tops, reverse=True), set(tops)
+    def walk(self, start_paths: list[str]) -> Iterator[WalkStep]:
+        """Yield each monitored path at and below `start_paths` once, with its attributes or read error.
+
+        Missing paths are skipped.
+        """
+        names, waiting, starts = OwnerNames(), sorted(start_paths, reverse=True), set(start_paths)
         while waiting:
             path = waiting.pop()
-            if (options := self.options(path)) is None:
+            if (options := self.find_directory_config(path)) is None:
                 continue
             is_live, examined = options.realtime or options.whodata, None
             try:
                 if is_live and path in self.roots:
                     self._watch(posixpath.dirname(path))  # the path itself may be replaced, or appear later
                 status = os.lstat(path)
-                if stat.S_ISDIR(status.st_mode) and self.options(path, is_folder=True):
+                if stat.S_ISDIR(status.st_mode) and self.find_directory_config(path, is_folder=True):
                     if is_live:
                         self._watch(path)
                     waiting += sorted(
@@ -126,7 +142,7 @@ class WatchedPaths:
                     )
                 elif stat.S_IFMT(status.st_mode) in (stat.S_IFREG, stat.S_IFLNK):
                     if matches_pattern(options.restrict, escape_invalid_utf8(path)):
-                        examined = self._examine(path, status, options, names)
+                        examined = self._read_file_attributes(path, status, options, names)
             except (FileNotFoundError, NotADirectoryError):
                 continue
             except OSError as error:
@@ -134,7 +150,7 @@ class WatchedPaths:
             else:
                 yield path, examined
 
-    def _examine(
+    def _read_file_attributes(
         self, path: str, status: os.stat_result, options: DirectoryConfig, names: OwnerNames
     ) -> ExaminedFile:
         by_check: dict[str, dict[str, str | int]] = {
@@ -172,15 +188,20 @@ class WatchedPaths:
         is_text = options.report_changes and status.st_size < MAX_COPY_BYTES and b"\0" not in part
         return ExaminedFile(
             attributes,
-            part if is_text and not _is_filtered(self._config.nodiff, escape_invalid_utf8(path)) else None,
+            part
+            if is_text and not _matches_path_filter(self._config.nodiff, escape_invalid_utf8(path))
+            else None,
         )
 
 
 def _read_chunks(path: str, status: os.stat_result) -> Iterator[bytes]:
-    """The content in parts of MAX_COPY_BYTES. A file that grows meanwhile cannot prolong the reading."""
+    """Yield a file's content in chunks of MAX_COPY_BYTES, or a symbolic link's target.
+
+    The file's size in `status` limits the number of chunks, so the read ends even if the file keeps growing.
+    """
     if stat.S_ISLNK(status.st_mode):
         yield bytes(Path(path).readlink())
         return
-    with open_regular(path, follows_links=False) as file:
+    with open_regular_file(path, follows_links=False) as file:
         for _ in range(status.st_size // MAX_COPY_BYTES + 1):
             yield file.read(MAX_COPY_BYTES) or b""

@@ -1,4 +1,6 @@
-"""Reads the local users and groups. Only the kind of a password's hash leaves the host, never the hash.
+"""Reads the local users and groups for the inventory.
+
+Only the algorithm of a password hash is reported, never the hash.
 
 Sources: docs/protocol/host-states.md 1.1; passwd(5), group(5), shadow(5), crypt(5).
 """
@@ -22,16 +24,16 @@ _AGING = (
 _SUDO_GROUPS = {"sudo", "wheel", "admin"}
 
 
-def _parse_entries(text: str, width: int) -> list[list[str]]:
+def _parse_colon_separated(text: str, field_count: int) -> list[list[str]]:
     lines = (line.split(":") for line in text.split("\n") if line[:1] not in "#+-:")
-    return [fields for fields in lines if len(fields) == width]
+    return [fields for fields in lines if len(fields) == field_count]
 
 
 def read_passwd_entries(root: Path) -> list[list[str]]:
-    """The seven fields of each valid line of etc/passwd. Raises `OSError`."""
+    """Return the seven fields of each valid line of etc/passwd. Raises `OSError`."""
     return [
         entry
-        for entry in _parse_entries(read_required_text(root / "etc/passwd"), 7)
+        for entry in _parse_colon_separated(read_required_text(root / "etc/passwd"), 7)
         if None not in map(parse_whole_number, entry[2:4])
     ]
 
@@ -39,13 +41,13 @@ def read_passwd_entries(root: Path) -> list[list[str]]:
 def _read_group_entries(root: Path) -> list[list[str]]:
     return [
         entry
-        for entry in _parse_entries(read_required_text(root / "etc/group"), 4)
+        for entry in _parse_colon_separated(read_required_text(root / "etc/group"), 4)
         if parse_whole_number(entry[2]) is not None
     ]
 
 
 def read_groups(root: Path) -> Iterator[Columns]:
-    """The rows of the table `groups`. Members include the users who have the group as their primary one."""
+    """Yield an inventory row for each local group. Its members include the users whose primary group it is."""
     primary = defaultdict(list)
     for entry in read_passwd_entries(root):
         primary[entry[3]].append(entry[0])
@@ -62,12 +64,14 @@ def read_groups(root: Path) -> Iterator[Columns]:
 
 
 def read_users(root: Path) -> Iterator[Columns]:
-    """The rows of the table `users`, with the newest session of each user who is logged in."""
+    """Yield an inventory row for each local user, with the newest login session of those who are logged in."""
     groups = defaultdict(list)
     for group in read_groups(root):
         for member in str(group["group_users"]).split(":"):
             groups[member].append(str(group["group_name"]))
-    shadow = {record[0]: record for record in _parse_entries(read_optional_text(root / "etc/shadow"), 9)}
+    shadow = {
+        record[0]: record for record in _parse_colon_separated(read_optional_text(root / "etc/shadow"), 9)
+    }
     sessions = {record.name: record for record in sorted(psutil.users(), key=lambda record: record.started)}
     for name, _, uid, gid, full_name, home, shell in read_passwd_entries(root):
         row: Columns = {
@@ -93,13 +97,13 @@ def read_users(root: Path) -> Iterator[Columns]:
                 "process_pid": session.pid or 0,
                 "user_last_login": int(session.started),
             }
-        yield row | (_password_columns(shadow[name]) if name in shadow else {})
+        yield row | (_shadow_entry_to_password_columns(shadow[name]) if name in shadow else {})
 
 
-def _password_columns(entry: list[str]) -> Columns:
-    secret = entry[1]
+def _shadow_entry_to_password_columns(shadow_entry: list[str]) -> Columns:
+    secret = shadow_entry[1]
     changed, *aging, expires = (
-        -1 if (days := parse_whole_number(text)) is None else days for text in entry[2:8]
+        -1 if (days := parse_whole_number(text)) is None else days for text in shadow_entry[2:8]
     )
     parts = secret.lstrip("!").split("$")
     return {

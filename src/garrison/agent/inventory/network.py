@@ -30,7 +30,7 @@ _COUNTERS = [f"{way}_{unit}" for way in ("rx", "tx") for unit in ("packets", "by
 
 
 def read_interfaces() -> Iterator[Columns]:
-    """The rows of the table `network_iface`."""
+    """Yield a `network_iface` inventory row for each network interface except loopback."""
     for name in (name for _, name in socket.if_nameindex() if name != "lo"):
         folder = Path("/sys/class/net", name)
         yield {
@@ -47,7 +47,7 @@ def read_interfaces() -> Iterator[Columns]:
 
 
 def read_addresses() -> Iterator[Columns]:
-    """The rows of the table `network_address`."""
+    """Yield a `network_address` inventory row for each IPv4 and IPv6 address, except those of loopback."""
     for name, addresses in psutil.net_if_addrs().items():
         for address in addresses:
             if name != "lo" and address.family in (socket.AF_INET, socket.AF_INET6):
@@ -60,13 +60,16 @@ def read_addresses() -> Iterator[Columns]:
                 }
 
 
-def read_protocols() -> Iterator[Columns]:
-    """The rows of the table `network_protocol`, with the default routes. The kernel does not know of DHCP."""
+def read_default_gateways() -> Iterator[Columns]:
+    """Yield `network_protocol` inventory rows with each interface's default gateway.
+
+    DHCP is reported as unknown, because the kernel has no such information.
+    """
     routes: dict[tuple[object, object], tuple[str, str]] = {}
-    for fields in _read_kernel_table("route"):
+    for fields in _read_proc_net_table("route"):
         if fields[1] == fields[7] == "00000000":
             routes.setdefault((fields[0], 0), (_parse_kernel_address(fields[2]), fields[6]))
-    for fields in _read_kernel_table("ipv6_route"):
+    for fields in _read_proc_net_table("ipv6_route"):
         if fields[1] == "00":
             routes.setdefault(
                 (fields[-1], 1), (str(ip_address(bytes.fromhex(fields[4]))), str(int(fields[5], 16)))
@@ -77,14 +80,16 @@ def read_protocols() -> Iterator[Columns]:
         yield {"iface": row["iface"], "type": kind, "gateway": gateway, "metric": metric, "dhcp": "unknown"}
 
 
-def read_ports(*, has_connections: bool) -> Iterator[Columns]:
-    """The rows of the table `ports`: sockets that wait for peers, and with `has_connections` all others too."""
+def read_ports(*, include_connections: bool) -> Iterator[Columns]:
+    """Yield a `ports` inventory row for each listening socket, and with `include_connections` for all other TCP and UDP
+    sockets too.
+    """
     owners = _find_socket_owners()
     for protocol in ("tcp", "tcp6", "udp", "udp6"):
-        for fields in _read_kernel_table(protocol):
-            if fields[0] == "sl" or not (has_connections or fields[2].endswith(":0000")):
+        for fields in _read_proc_net_table(protocol):
+            if fields[0] == "sl" or not (include_connections or fields[2].endswith(":0000")):
                 continue
-            local, remote, queues = (fields[at].split(":") for at in (1, 2, 4))
+            local, remote, queues = (fields[index].split(":") for index in (1, 2, 4))
             pid = owners.get(f"socket:[{fields[9]}]", 0)
             yield {
                 "protocol": protocol,
@@ -101,8 +106,8 @@ def read_ports(*, has_connections: bool) -> Iterator[Columns]:
             }
 
 
-def _read_kernel_table(table: str) -> Iterator[list[str]]:
-    """The fields of each line of a table of the kernel; none on a host without that protocol."""
+def _read_proc_net_table(table: str) -> Iterator[list[str]]:
+    """Yield the fields of each line of a table in /proc/net. Yields nothing if the host lacks that protocol."""
     with (
         contextlib.suppress(FileNotFoundError),
         Path("/proc/net", table).open(errors="surrogateescape") as file,
@@ -110,14 +115,19 @@ def _read_kernel_table(table: str) -> Iterator[list[str]]:
         yield from map(str.split, file)
 
 
-def _parse_kernel_address(digits: str) -> str:
-    """The address that the kernel prints as words of 32 bits in the host's byte order."""
-    packed = b"".join(struct.pack("=I", int(digits[at : at + 8], 16)) for at in range(0, len(digits), 8))
+def _parse_kernel_address(hex_digits: str) -> str:
+    """Convert an IP address from the hex format of /proc/net (32-bit words in host byte order) to its usual text form."""
+    packed = b"".join(
+        struct.pack("=I", int(hex_digits[offset : offset + 8], 16)) for offset in range(0, len(hex_digits), 8)
+    )
     return socket.inet_ntop(socket.AF_INET if len(packed) == 4 else socket.AF_INET6, packed)
 
 
 def _find_socket_owners() -> dict[str, int]:
-    """The lowest pid that holds each socket. Processes may end meanwhile, and those of other users may be closed."""
+    """Map each socket to the lowest pid that has it open.
+
+    Processes that exit meanwhile or cannot be inspected are skipped.
+    """
     owners: dict[str, int] = {}
     for pid in psutil.pids():
         with contextlib.suppress(OSError):

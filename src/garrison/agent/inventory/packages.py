@@ -1,4 +1,4 @@
-"""Rows of packages from the records of dpkg, rpm, apk, pip and npm. Pure.
+"""Parses the package records of dpkg, rpm, apk, pip and npm into inventory rows. Pure.
 
 `source` has dpkg's form for all three package managers: blank when the source has the package's name and version, else
 `NAME` or `NAME (VERSION)`. Stock agents send none for rpm and apk, although advisories name source packages.
@@ -18,24 +18,35 @@ RPM_QUERY_FORMAT = "\x1f".join(f"%{{{tag}}}" for tag in _RPM_TAGS) + "\x1e"
 _TEXTS = "architecture description groups install_time location priority source vendor version".split()
 
 
-def package_row(kind: str, name: str, size_bytes: int, /, **texts: str | None) -> Columns:
-    """A row of the format `kind`, with UNKNOWN for missing texts."""
-    known = {column: text for column, text in texts.items() if text}
-    return {**dict.fromkeys(_TEXTS, UNKNOWN), **known, "format": kind, "name": name, "size": size_bytes}
+def build_package_row(package_format: str, name: str, size_bytes: int, /, **texts: str | None) -> Columns:
+    """Build a `packages` inventory row, with UNKNOWN in the missing text columns."""
+    filled_columns = {column: text for column, text in texts.items() if text}
+    return {
+        **dict.fromkeys(_TEXTS, UNKNOWN),
+        **filled_columns,
+        "format": package_format,
+        "name": name,
+        "size": size_bytes,
+    }
 
 
 def parse_paragraphs(text: str, separator: str = ":") -> Iterator[dict[str, str]]:
-    """The fields of each paragraph. A field keeps only its first line."""
+    """Yield the `name: value` fields of each blank-line-separated paragraph.
+
+    Only the first line of a multi-line field is retained.
+    """
     for paragraph in text.split("\n\n"):
         lines = (line.partition(separator) for line in paragraph.split("\n") if line[:1] not in " \t")
         yield {name: value.strip() for name, _, value in lines}
 
 
-def parse_dpkg_packages(status: str) -> Iterator[Columns]:
-    """The packages in dpkg's status file whose files are on the disk, also in the middle of an upgrade."""
-    for fields in parse_paragraphs(status):
+def parse_dpkg_packages(status_text: str) -> Iterator[Columns]:
+    """Yield an inventory row for each package in dpkg's status file whose files are on disk, even in the middle of an
+    upgrade.
+    """
+    for fields in parse_paragraphs(status_text):
         if "Package" in fields and not fields.get("Status", "").endswith(("not-installed", "config-files")):
-            yield package_row(
+            yield build_package_row(
                 "deb",
                 fields["Package"],
                 1024 * (parse_whole_number(fields.get("Installed-Size", "")) or 0),
@@ -50,11 +61,11 @@ def parse_dpkg_packages(status: str) -> Iterator[Columns]:
             )
 
 
-def parse_apk_packages(installed: str) -> Iterator[Columns]:
-    """The packages in apk's database."""
-    for fields in parse_paragraphs(installed):
+def parse_apk_packages(database_text: str) -> Iterator[Columns]:
+    """Yield an inventory row for each package in apk's database of installed packages."""
+    for fields in parse_paragraphs(database_text):
         if "P" in fields:
-            yield package_row(
+            yield build_package_row(
                 "apk",
                 fields["P"],
                 parse_whole_number(fields.get("I", "")) or 0,
@@ -67,7 +78,10 @@ def parse_apk_packages(installed: str) -> Iterator[Columns]:
 
 
 def parse_rpm_packages(output: str) -> Iterator[Columns]:
-    """The packages in the output for RPM_QUERY_FORMAT, without the signing keys that rpm lists among them."""
+    """Yield an inventory row for each package that rpm printed in RPM_QUERY_FORMAT.
+
+    The signing keys that rpm also lists are skipped.
+    """
     for record in output.split("\x1e"):
         values = ["" if field == "(none)" else field for field in record.split("\x1f", len(_RPM_TAGS) - 1)]
         if len(values) < len(_RPM_TAGS) or values[0] == "gpg-pubkey":
@@ -76,7 +90,7 @@ def parse_rpm_packages(output: str) -> Iterator[Columns]:
         source, *source_version = file.rsplit(".", 2)[0].rsplit("-", 2)
         if source_version not in ([], [version, release]):
             source += f" ({'-'.join(source_version)})"
-        yield package_row(
+        yield build_package_row(
             "rpm",
             name,
             parse_whole_number(size) or 0,

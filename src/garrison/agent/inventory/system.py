@@ -17,7 +17,7 @@ from pathlib import Path
 
 import psutil
 
-from garrison.agent.identity import decode_os_release, os_release_values
+from garrison.agent.identity import decode_os_release, parse_os_release_variables
 from garrison.agent.inventory.packages import parse_paragraphs
 from garrison.agent.inventory.tables import MAX_TEXT_CHARS, UNKNOWN, Columns
 from garrison.agent.states.untrusted_files import read_optional_text, read_required_text
@@ -60,26 +60,29 @@ SHOW_SERVICES = (
 
 
 class OwnerNames:
-    """Names of users and groups, looked up once for each scan. An id without a name stays a number."""
+    """Resolves user and group ids to names, with a cache that lasts for one scan.
+
+    An id without a name is returned as digits.
+    """
 
     def __init__(self) -> None:
-        self.user, self.group = cache(self._look_up_user), cache(self._look_up_group)
+        self.user, self.group = cache(self._look_up_user_name), cache(self._look_up_group_name)
 
     @staticmethod
-    def _look_up_user(uid: int) -> str:
+    def _look_up_user_name(uid: int) -> str:
         with contextlib.suppress(KeyError, OverflowError):
             return pwd.getpwuid(uid).pw_name
         return str(uid)
 
     @staticmethod
-    def _look_up_group(gid: int) -> str:
+    def _look_up_group_name(gid: int) -> str:
         with contextlib.suppress(KeyError, OverflowError):
             return grp.getgrgid(gid).gr_name
         return str(gid)
 
 
 def read_hardware() -> Iterator[Columns]:
-    """The row of the table `hwinfo`."""
+    """Yield the `hwinfo` inventory row: board serial, CPU and memory."""
     cpu = next(parse_paragraphs(read_optional_text("/proc/cpuinfo").replace("\t", "")))
     memory = psutil.virtual_memory()
     yield {
@@ -93,10 +96,10 @@ def read_hardware() -> Iterator[Columns]:
     }
 
 
-def read_release(root: Path) -> Iterator[Columns]:
-    """The row of the table `osinfo`."""
+def read_os_info(root: Path) -> Iterator[Columns]:
+    """Yield the `osinfo` inventory row: distribution, kernel and host name."""
     text = read_optional_text(root / "etc/os-release") or read_optional_text(root / "usr/lib/os-release")
-    values, distribution, kernel = os_release_values(text), decode_os_release(text), os.uname()
+    values, distribution, kernel = parse_os_release_variables(text), decode_os_release(text), os.uname()
     yield {
         "os_name": values.get("NAME") or kernel.sysname,
         "os_platform": values.get("ID", "linux"),
@@ -114,23 +117,23 @@ def read_release(root: Path) -> Iterator[Columns]:
 
 
 def read_processes() -> Iterator[Columns]:
-    """The rows of the table `processes`."""
+    """Yield a `processes` inventory row for each running process."""
     names, booted = OwnerNames(), int(psutil.boot_time())
     for pid in psutil.pids():
         # it ended, or is hidden
         with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError):
-            yield _read_process(pid, names, booted)
+            yield _read_process_inventory_row(pid, names, booted)
 
 
-def _read_process(pid: int, names: OwnerNames, booted: int) -> Columns:
+def _read_process_inventory_row(pid: int, owner_names: OwnerNames, boot_time: int) -> Columns:
     head, _, tail = read_required_text(f"/proc/{pid}/stat").rpartition(")")  # the name may hold parentheses
     fields = dict(enumerate(tail.split(), 3))
     status = next(parse_paragraphs(read_required_text(f"/proc/{pid}/status")))
     size, resident, share = map(int, read_required_text(f"/proc/{pid}/statm").split()[:3])
     with Path(f"/proc/{pid}/cmdline").open("rb") as file:
         command, *arguments = os.fsdecode(file.read(MAX_TEXT_CHARS)).rstrip("\0").split("\0")
-    users = (names.user(int(uid)) for uid in status["Uid"].split())
-    groups = (names.group(int(gid)) for gid in status["Gid"].split())
+    users = (owner_names.user(int(uid)) for uid in status["Uid"].split())
+    groups = (owner_names.group(int(gid)) for gid in status["Gid"].split())
     page_kib = os.sysconf("SC_PAGE_SIZE") // 1024
     return {
         "pid": str(pid),
@@ -139,7 +142,7 @@ def _read_process(pid: int, names: OwnerNames, booted: int) -> Columns:
         "state": fields[3],
         "cmd": command,
         "argvs": " ".join(arguments),
-        "start_time": booted + int(fields[22]) // os.sysconf("SC_CLK_TCK"),
+        "start_time": boot_time + int(fields[22]) // os.sysconf("SC_CLK_TCK"),
         "size": size,
         "share": share,
         "vm_size": size * page_kib,
@@ -151,7 +154,7 @@ def _read_process(pid: int, names: OwnerNames, booted: int) -> Columns:
 
 
 def parse_systemd_services(output: str) -> Iterator[Columns]:
-    """The rows of the table `services` in the output of SHOW_SERVICES."""
+    """Yield a `services` inventory row for each service in the output of `systemctl show`."""
     for unit in parse_paragraphs(output, "="):
         if unit.get("Id") and unit.get("LoadState") != "not-found":
             name, program = (

@@ -15,10 +15,13 @@ from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, 
 Columns = dict[str, str | int | float]
 
 UNKNOWN = " "
-"""The value of a text column that the host does not tell."""
+"""The placeholder for a text column whose value is not available on the host."""
 
 MAX_TEXT_CHARS = 4096
-"""Length of one column, so that a row fits into one message. A longer text ends with `...`."""
+"""Maximum length of one inventory column, so that a row fits into one message.
+
+A longer text is cut and ends with `...`.
+"""
 
 KEY_COLUMNS = {
     "hwinfo": ("board_serial",),
@@ -37,55 +40,67 @@ KEY_COLUMNS = {
         "browser_name user_id browser_profile_path package_name package_version".split()
     ),
 }
-"""The tables in the order of their integrity checks. A key of several columns travels as their hash, `item_id`."""
+"""The key columns of each inventory table, in the order of the integrity checks.
+
+A key of several columns is sent as their hash, `item_id`.
+"""
 
 
-def format_scan_time(at: datetime) -> str:
-    """The text for a moment in UTC."""
-    return at.strftime("%Y/%m/%d %H:%M:%S")
+def format_scan_time(scan_time: datetime) -> str:
+    """Format a UTC time as `YYYY/MM/DD HH:MM:SS` for the `scan_time` field of inventory events."""
+    return scan_time.strftime("%Y/%m/%d %H:%M:%S")
 
 
 def _truncate_text(text: str) -> str:
     return text if len(text) <= MAX_TEXT_CHARS else text[: MAX_TEXT_CHARS - 3] + "..."
 
 
-def keyed_rows(table: str, found: Iterable[Columns]) -> dict[str, ScannedRow]:
-    """The rows by key. Empty texts count for the checksum and are left out of the row."""
+def index_rows_by_key(table_name: str, raw_rows: Iterable[Columns]) -> dict[str, ScannedRow]:
+    """Return an inventory table's rows by key, each with its checksum.
+
+    Empty strings count toward the checksum but are omitted from the row.
+    """
     rows = {}
-    for raw in found:
+    for raw in raw_rows:
         columns = {
             name: _truncate_text(escape_invalid_utf8(value)) if isinstance(value, str) else value
             for name, value in raw.items()
         }
         sent = {name: value for name, value in columns.items() if value != ""}
-        key = "".join(str(columns.get(name, "")) for name in KEY_COLUMNS[table])
-        if len(KEY_COLUMNS[table]) > 1:
+        key = "".join(str(columns.get(name, "")) for name in KEY_COLUMNS[table_name])
+        if len(KEY_COLUMNS[table_name]) > 1:
             sent["item_id"] = key = sha1_hex(key.encode())
         rows[key] = ScannedRow(sha1_hex(compact_json(columns)), compact_json(sent))
     return rows
 
 
 class ScannedInventoryTable(ScannedTable):
-    """One of KEY_COLUMNS. `is_scanned` is False until the first scan, which sends no events."""
+    """The agent's copy of one inventory table, such as `packages`.
+
+    The first scan only fills the table and sets `is_scanned`. Later scans produce change events.
+    """
 
     def __init__(self, name: str) -> None:
         super().__init__(f"syscollector_{name}", "syscollector")
         self.name = name
         self.is_scanned = False
 
-    def apply_scan(self, rows: Mapping[str, ScannedRow], at: datetime) -> Iterator[bytes]:
-        """The events that make the table equal to `rows`. Each change happens when the caller takes its event."""
+    def apply_scan(self, rows: Mapping[str, ScannedRow], scan_time: datetime) -> Iterator[bytes]:
+        """Update the table to match `rows`, yielding an INSERTED, MODIFIED or DELETED event for each change.
+
+        Changes are applied lazily, as the caller iterates.
+        """
         for key, row in rows.items():
             if (old := self.rows.get(key)) != row:
                 self.put(key, row)
                 if self.is_scanned:
-                    yield self._encode_event("INSERTED" if old is None else "MODIFIED", row, at)
+                    yield self._encode_event("INSERTED" if old is None else "MODIFIED", row, scan_time)
         for key in [key for key in self.rows if key not in rows]:
-            yield self._encode_event("DELETED", self.remove(key), at)
+            yield self._encode_event("DELETED", self.remove(key), scan_time)
         self.is_scanned = True
 
-    def _encode_event(self, operation: str, row: ScannedRow, at: datetime) -> bytes:
-        data = row.attributes | {"scan_time": format_scan_time(at)}
+    def _encode_event(self, operation: str, row: ScannedRow, scan_time: datetime) -> bytes:
+        data = row.attributes | {"scan_time": format_scan_time(scan_time)}
         return b"d:syscollector:" + compact_json(
             {"data": data, "operation": operation, "type": f"dbsync_{self.name}"}
         )

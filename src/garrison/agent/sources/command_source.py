@@ -13,7 +13,7 @@ from collections import deque
 
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
-from garrison.agent.sources.formats import OutFormatValues, apply_out_format, command_texts
+from garrison.agent.sources.formats import OutFormatValues, apply_out_format, format_command_events
 from garrison.agent.sources.shared import (
     LOGCOLLECTOR,
     CommandStage,
@@ -28,16 +28,16 @@ from garrison.wire.event_line import WireEvent, encode_event
 CHUNK_BYTES = 65536
 
 MAX_OUTPUT_BYTES = 1024 * 1024
-"""Output of one run. The command is then killed, and the agent reports the loss."""
+"""Maximum output of one command run. At this size the command is killed, and the agent reports the loss."""
 
-ROOM_POLL_S = 0.25
-"""Output that finds the event buffer full waits this long before the next try."""
+BUFFER_FULL_RETRY_S = 0.25
+"""How long command output waits before it retries when the event buffer is full."""
 
 COMMAND_TIMEOUT_S = 60.0
 
 
 class CommandSource:
-    """One command, run every `frequency`."""
+    """A log source that runs a command every `frequency` seconds and turns its output into events."""
 
     def __init__(self, config: LocalfileConfig, deps: SourceDependencies) -> None:
         assert config.command is not None
@@ -52,7 +52,7 @@ class CommandSource:
         self.due_at = float("-inf")
 
     async def run(self, now: float) -> None:
-        """Run the command once and offer its output, as fast as the buffer has room."""
+        """Run the command once and queue its output as events, waiting whenever the event buffer is full."""
         self.due_at = now + max(1.0, self.config.frequency_s)
         try:
             output, status = await run_pipeline(self._stages)
@@ -62,26 +62,32 @@ class CommandSource:
             return
         if status is None:
             limits = f"{COMMAND_TIMEOUT_S:g} s or {MAX_OUTPUT_BYTES} bytes"
-            self._losses.report_once(f"The output of command '{self.name}' is cut at {limits}.")
-        texts = deque(filter(self._filter.passes, command_texts(self.config.log_format, self.name, output)))
+            self._losses.report_loss_once(f"The output of command '{self.name}' is cut at {limits}.")
+        texts = deque(
+            filter(
+                self._filter.accepts_line, format_command_events(self.config.log_format, self.name, output)
+            )
+        )
         try:
             while texts:
                 if self._deps.room() > 0:
-                    self._offer(texts.popleft())
+                    self._enqueue_event(texts.popleft())
                 else:
-                    await self._deps.clock.sleep(ROOM_POLL_S)
+                    await self._deps.clock.sleep(BUFFER_FULL_RETRY_S)
         finally:
-            for printed in texts:  # the agent ends, and its spool keeps those that fit into the buffer
-                self._offer(printed)
+            for (
+                printed
+            ) in texts:  # the agent is stopping; its spool stores the events that fit into the buffer
+                self._enqueue_event(printed)
 
-    def _offer(self, text: bytes) -> None:
+    def _enqueue_event(self, text: bytes) -> None:
         if self.config.out_format:
             stamp = self._deps.clock.now().astimezone().strftime("%b %d %H:%M:%S")
             place = OutFormatValues(
                 location=self.name, hostname=self._deps.hostname, timestamp=stamp, command=self.name
             )
             text = apply_out_format(self.config.out_format, text, place)
-        self._losses.note_event(self.name, text)
+        self._losses.warn_if_truncated(self.name, text)
         self.events += 1
         self.bytes += len(text)
         location = self.name.encode("utf-8", "surrogateescape")
@@ -91,12 +97,15 @@ class CommandSource:
 async def run_pipeline(
     stages: list[CommandStage], timeout_s: float = COMMAND_TIMEOUT_S, max_bytes: int = MAX_OUTPUT_BYTES
 ) -> tuple[bytes, int | None]:
-    """The output and the exit status of the last program; the status is None at a limit. Raises `OSError`."""
+    """Run programs connected by pipes, and return the last one's output and exit status.
+
+    The status is None if the time or size limit was reached. Raises `OSError`.
+    """
     processes: list[asyncio.subprocess.Process] = []
     source: int = asyncio.subprocess.DEVNULL
     try:
-        for at, stage in enumerate(stages):
-            is_last = at == len(stages) - 1
+        for index, stage in enumerate(stages):
+            is_last = index == len(stages) - 1
             reading, writing = (-1, asyncio.subprocess.PIPE) if is_last else os.pipe()
             try:
                 process = await asyncio.create_subprocess_exec(

@@ -1,4 +1,4 @@
-"""One followed log file with its rotations, truncations and restarts. It drives `tail` and `formats`.
+"""Tails one log file across rotations, truncations and agent restarts, using the `tail` and `formats` modules.
 
 Files are followed by inode. After a rotation the old file is read to its end first, and several old generations in their
 order. A truncated file is read from its start.
@@ -16,17 +16,23 @@ from pathlib import Path
 
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
-from garrison.agent.sources.formats import EventText, Format, OutFormatValues, apply_out_format, make_format
+from garrison.agent.sources.formats import (
+    EventText,
+    LogFormat,
+    OutFormatValues,
+    apply_out_format,
+    make_log_format,
+)
 from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
+    LineSplitter,
     Position,
-    Splitter,
-    is_continued_by,
-    is_rotated_name,
-    is_text,
-    make_position,
-    too_long_text,
+    format_line_too_long_error,
+    is_rotated_log_file_name,
+    is_same_log_file,
+    is_utf8_text,
+    make_read_position,
 )
 from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
@@ -34,41 +40,43 @@ from garrison.wire.event_line import WireEvent, encode_event
 CHUNK_BYTES = 65536
 
 MAX_GENERATIONS = 16
-"""Rotated files that wait to be read."""
+"""Maximum number of rotated versions of one log file that may wait to be read."""
 
 LINGER_S = 10.0
-"""A rotated file is still read for this time."""
+"""A rotated log file stays open until it has been quiet for this long, in case the writer still appends to it."""
 
-IDLE_S = 600.0
-"""A file that matches no pattern any more is closed after this time."""
+IDLE_CLOSE_S = 600.0
+"""A log file that no longer matches any pattern is closed after it has been idle for this long."""
 
 
-class Generation:
-    """One inode of a followed path, with the offsets up to which it was sent, offered and read."""
+class LogFileGeneration:
+    """One version (inode) of a rotating log file, with the offsets up to which it was read, queued and sent."""
 
-    def __init__(self, descriptor: int, start: int, collect: Format, target: str) -> None:
+    def __init__(
+        self, descriptor: int, start_offset: int, log_format: LogFormat, symlink_target: str
+    ) -> None:
         status = os.fstat(descriptor)
-        self.target = target
+        self.target = symlink_target
         self.descriptor = descriptor
         self.device, self.inode = status.st_dev, status.st_ino
         self.head = os.pread(descriptor, HEAD_BYTES, 0)
-        self.sent_to = start
-        self.offered_to = start
-        self.splitter = Splitter(start)
-        self.format = collect
+        self.sent_to = start_offset
+        self.offered_to = start_offset
+        self.splitter = LineSplitter(start_offset)
+        self.format = log_format
         self.ready: deque[EventText] = deque()
         self.superseded_at: float | None = None
         self.read_at = 0.0
         self.size = status.st_size
-        """The size at the last check that found no truncation."""
+        """The file size at the last check that found no truncation."""
         self._mtime_ns = status.st_mtime_ns
         self._position: Position | None = None
 
-    def sent(self, end: int) -> None:
-        """Everything before `end` was sent (see `outgoing.EventSource`)."""
+    def commit_position(self, end: int) -> None:
+        """Record that all events before the file offset `end` were delivered."""
         self.sent_to = max(self.sent_to, end)
 
-    def was_cut(self, status: os.stat_result) -> bool:
+    def was_truncated(self, status: os.stat_result) -> bool:
         """True when the file was truncated or rewritten: it is shorter than before, or begins differently."""
         if status.st_size < self.splitter.offset:
             return True
@@ -76,37 +84,37 @@ class Generation:
             return False
         self._mtime_ns = status.st_mtime_ns
         head = os.pread(self.descriptor, HEAD_BYTES, 0)
-        known = min(len(self.head), self.splitter.offset)
-        is_other = head[:known] != self.head[:known]
+        compared_bytes = min(len(self.head), self.splitter.offset)
+        is_other = head[:compared_bytes] != self.head[:compared_bytes]
         self.head = head
         return is_other
 
-    def read(self) -> bytes:
-        """The next bytes, empty at the end of the file."""
+    def read_chunk(self) -> bytes:
+        """Return the next chunk of the file, or empty bytes at its end."""
         return os.pread(self.descriptor, CHUNK_BYTES, self.splitter.offset)
 
-    def has_more(self) -> bool:
-        """True while the file holds data that was not offered."""
+    def has_pending_data(self) -> bool:
+        """Return True if the file has data that has not been queued as events yet."""
         return bool(self.ready) or os.fstat(self.descriptor).st_size > self.splitter.offset
 
-    def is_overdue(self, now: float) -> bool:
-        """True when an incomplete event waited long enough for further lines."""
+    def is_multiline_flush_due(self, now: float) -> bool:
+        """Return True if an incomplete multi-line event has waited long enough for further lines."""
         quiet_s = self.format.quiet_s
         return quiet_s is not None and now - self.read_at >= quiet_s
 
-    def start_at(self, offset: int) -> None:
-        """Continue at `offset`, as if everything before it had been sent."""
+    def skip_to_offset(self, offset: int) -> None:
+        """Move the read position to the file offset `offset`, and treat all earlier lines as already sent."""
         self.sent_to = self.offered_to = offset
-        self.splitter = Splitter(offset)
+        self.splitter = LineSplitter(offset)
 
-    def change_format(self, collect: Format) -> None:
-        """Use the format `collect` for all lines that were not offered yet."""
+    def change_format(self, log_format: LogFormat) -> None:
+        """Switch to `log_format` for all lines that have not been queued yet."""
         self.ready.clear()
-        self.splitter = Splitter(self.offered_to)
-        self.format = collect
+        self.splitter = LineSplitter(self.offered_to)
+        self.format = log_format
 
-    def position(self, path: str) -> Position:
-        """The position to continue from after a restart."""
+    def resume_position(self, path: str) -> Position:
+        """Return the position from which reading must resume after an agent restart."""
         if self._position is not None and (self._position.path, self._position.offset) == (
             path,
             self.sent_to,
@@ -114,7 +122,9 @@ class Generation:
             return self._position  # the spool asks for all files at each commit
         if len(self.head) < HEAD_BYTES:
             self.head = os.pread(self.descriptor, HEAD_BYTES, 0)
-        self._position = make_position(path, self.device, self.inode, self.sent_to, self.head, self.target)
+        self._position = make_read_position(
+            path, self.device, self.inode, self.sent_to, self.head, self.target
+        )
         return self._position
 
     def close(self) -> None:
@@ -122,120 +132,152 @@ class Generation:
 
 
 class FollowedFile:
-    """One path, and its generations that still have data to read."""
+    """Tails one log file path, including its rotated generations that still have unread data."""
 
-    def __init__(self, path: str, config: LocalfileConfig, deps: SourceDependencies, owners: Owners) -> None:
+    def __init__(
+        self, path: str, config: LocalfileConfig, deps: SourceDependencies, followers_by_inode: Owners
+    ) -> None:
         self.path = path
         self.config = config
         self.events = 0
         self.bytes = 0
         self._deps = deps
-        self._owners = owners
+        self._owners = followers_by_inode
         self._filter = LineFilter(config, self._deps.log)
         self._location = os.fsencode(path)
-        self._generations: deque[Generation] = deque()
+        self._generations: deque[LogFileGeneration] = deque()
         self._last_error = ""
         self._losses = LossReporter(deps.log)
 
     # Where to start
 
-    def resume(self, saved: list[Position]) -> None:
-        """Open the files of the `saved` positions, wherever a rotation has moved them. Call `begin` afterwards."""
+    def resume_from_positions(self, saved_positions: list[Position]) -> None:
+        """Reopen the files of the saved read positions, even if a rotation has renamed them.
+
+        Call `open_current_file` afterwards.
+        """
         now = self._deps.clock.monotonic()
-        for one in saved:
-            if (one.device, one.inode) in self._owners:
+        for position in saved_positions:
+            if (position.device, position.inode) in self._owners:
                 continue
-            if (descriptor := self._open_saved_file(one)) is None:
-                descriptor = self._find_copy(one)
+            if (descriptor := self._open_saved_file(position)) is None:
+                descriptor = self._open_copytruncate_copy(position)
             if descriptor is not None:
-                self._add_generation(Generation(descriptor, one.offset, self._make_format(), one.target), now)
+                self._track_log_file_generation(
+                    LogFileGeneration(
+                        descriptor, position.offset, self._make_log_format_parser(), position.target
+                    ),
+                    now,
+                )
             else:
-                self._losses.report(
-                    f"The lines of file '{self.path}' after byte {one.offset} are lost: "
+                self._losses.report_loss(
+                    f"The lines of file '{self.path}' after byte {position.offset} are lost: "
                     "the file was removed or rewritten before the agent could read them.",
                 )
 
-    def begin(self, *, is_new_source: bool) -> None:
-        """Open the present file. Only a new source with `only-future-events` starts at its end."""
+    def open_current_file(self, *, is_new_source: bool) -> None:
+        """Open the log file that is currently at this path.
+
+        Reading starts at the end of the file only if the source is newly configured and has `only-future-events`.
+        """
         now = self._deps.clock.monotonic()
-        self._open_unseen_rotations(now)
-        self._check_rotation(now, is_first=is_new_source)
+        self._open_missed_rotations(now)
+        self._follow_rotation_or_truncation(now, is_new_source=is_new_source)
         self._skip_large_backlog()
 
     def reconfigure(self, config: LocalfileConfig) -> None:
-        """Use another configuration from the next line on."""
+        """Apply a new `<localfile>` configuration from the next line on."""
         old, self.config = self.config, config
         self._filter = LineFilter(config, self._deps.log)
-        if _grouping_options(old) != _grouping_options(config):
+        if _line_grouping_options(old) != _line_grouping_options(config):
             for generation in self._generations:
-                generation.change_format(self._make_format())
+                generation.change_format(self._make_log_format_parser())
 
     def _symlink_target(self) -> str:
         return os.path.realpath(self.path) if Path(self.path).is_symlink() else ""
 
-    def _writer_paths(self, former_target: str) -> list[Path]:
-        """The names under which the writer creates the file."""
+    def _paths_and_symlink_targets(self, former_target: str) -> list[Path]:
+        """Return the paths where the logging program may create the file: the followed path, and its former and current
+        symlink targets.
+        """
         return [
             Path(name) for name in dict.fromkeys((self.path, former_target, self._symlink_target())) if name
         ]
 
-    def _candidate_paths(self, saved: Position) -> Iterator[Path]:
-        places = self._writer_paths(saved.target)
+    def _possible_paths_of_saved_file(self, saved_position: Position) -> Iterator[Path]:
+        places = self._paths_and_symlink_targets(saved_position.target)
         yield from places
         for place in places:
             for entry in _list_folder(place.parent):
                 # An empty file has no first bytes to prove that its inode was not used again.
-                if entry.name.startswith(place.name) or (saved.head_bytes and entry.inode() == saved.inode):
+                if entry.name.startswith(place.name) or (
+                    saved_position.head_bytes and entry.inode() == saved_position.inode
+                ):
                     yield Path(entry.path)
 
-    def _open_unseen_rotations(self, now: float) -> None:
-        """Open the generations that began and ended while the agent did not run, oldest first."""
+    def _open_missed_rotations(self, now: float) -> None:
+        """Open the log files that were created and rotated away while the agent was not running, oldest first."""
         if not self._generations:
             return
         newest = self._generations[-1]
         written_ns, unseen = os.fstat(newest.descriptor).st_mtime_ns, []
-        if (present := read_head(self.path)) and present[0].st_ino == newest.inode:
+        if (present := read_stat_and_head(self.path)) and present[0].st_ino == newest.inode:
             return
-        for place in self._writer_paths(newest.target):
+        for place in self._paths_and_symlink_targets(newest.target):
             for entry in _list_folder(place.parent):
-                if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
+                if is_rotated_log_file_name(entry.name, place.name) and (
+                    rotated := read_stat_and_head(entry.path)
+                ):
                     status, head = rotated
-                    if status.st_mtime_ns > written_ns and is_text(head):
+                    if status.st_mtime_ns > written_ns and is_utf8_text(head):
                         unseen.append((status.st_mtime_ns, entry.path, (status.st_dev, status.st_ino)))
         for _, path, identity in sorted(unseen):
-            if identity not in self._owners and (descriptor := _open_regular(Path(path))) is not None:
-                self._add_generation(Generation(descriptor, 0, self._make_format(), newest.target), now)
+            if identity not in self._owners and (descriptor := _open_regular_file(Path(path))) is not None:
+                self._track_log_file_generation(
+                    LogFileGeneration(descriptor, 0, self._make_log_format_parser(), newest.target), now
+                )
 
-    def _open_saved_file(self, saved: Position) -> int | None:
-        for candidate in self._candidate_paths(saved):
-            descriptor = _open_regular(candidate)
+    def _open_saved_file(self, saved_position: Position) -> int | None:
+        for candidate in self._possible_paths_of_saved_file(saved_position):
+            descriptor = _open_regular_file(candidate)
             if descriptor is None:
                 continue
             status = os.fstat(descriptor)
             head = os.pread(descriptor, HEAD_BYTES, 0)
-            if is_continued_by(
-                saved, device=status.st_dev, inode=status.st_ino, size=status.st_size, head=head
+            if is_same_log_file(
+                saved_position, device=status.st_dev, inode=status.st_ino, size=status.st_size, head=head
             ):
                 return descriptor
             os.close(descriptor)
         return None
 
-    def _find_copy(self, saved: Position) -> int | None:
-        """Open the copy that a rotation made before it truncated the file; None unless exactly one file fits."""
+    def _open_copytruncate_copy(self, saved_position: Position) -> int | None:
+        """Open the copy that a copytruncate rotation made, and return its descriptor.
+
+        Returns None unless exactly one file matches.
+        """
         copies = []
-        for place in self._writer_paths(saved.target) if saved.head_bytes else ():
+        for place in (
+            self._paths_and_symlink_targets(saved_position.target) if saved_position.head_bytes else ()
+        ):
             for entry in _list_folder(place.parent):
-                if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
+                if is_rotated_log_file_name(entry.name, place.name) and (
+                    rotated := read_stat_and_head(entry.path)
+                ):
                     status, head = rotated
                     is_free = (status.st_dev, status.st_ino) not in self._owners
-                    if is_free and is_continued_by(
-                        saved, device=saved.device, inode=saved.inode, size=status.st_size, head=head
+                    if is_free and is_same_log_file(
+                        saved_position,
+                        device=saved_position.device,
+                        inode=saved_position.inode,
+                        size=status.st_size,
+                        head=head,
                     ):
                         copies.append(Path(entry.path))
-        return _open_regular(copies[0]) if len(copies) == 1 else None
+        return _open_regular_file(copies[0]) if len(copies) == 1 else None
 
     def _skip_large_backlog(self) -> None:
-        """Skip the beginning of files that grew by more than `max-size` while the agent did not run."""
+        """Skip old unread lines in files that grew by more than `max-size` while the agent was not running."""
         maximum = self.config.max_size
         for generation in self._generations:
             behind = os.fstat(generation.descriptor).st_size - generation.splitter.offset
@@ -244,62 +286,71 @@ class FollowedFile:
             end = os.fstat(generation.descriptor).st_size
             start = _last_line_boundary(generation.descriptor, end - maximum)
             skipped = start - generation.splitter.offset
-            generation.start_at(start)
+            generation.skip_to_offset(start)
             text = (
                 f"File '{self.path}' grew by more than max-size ({maximum} bytes) while the agent did not run. "
                 f"Skipping {skipped} bytes."
             )
-            self._losses.report(text)
+            self._losses.report_loss(text)
 
     # Looking and reading
 
-    def check(self, now: float) -> bool:
-        """Detect rotation and truncation without reading; True when there may be data to read."""
-        status = self._check_rotation(now, is_first=False)
+    def check_for_new_data(self, now: float) -> bool:
+        """Detect rotation and truncation without reading events, and return True if there may be data to read."""
+        status = self._follow_rotation_or_truncation(now, is_new_source=False)
         if status is None or len(self._generations) != 1:
             return bool(self._generations)
         newest = self._generations[0]
-        return bool(newest.ready) or status.st_size != newest.splitter.offset or newest.is_overdue(now)
+        return (
+            bool(newest.ready)
+            or status.st_size != newest.splitter.offset
+            or newest.is_multiline_flush_due(now)
+        )
 
-    def _check_rotation(self, now: float, *, is_first: bool) -> os.stat_result | None:
-        """The status of the file when the path still names the followed one, else None."""
+    def _follow_rotation_or_truncation(self, now: float, *, is_new_source: bool) -> os.stat_result | None:
+        """Open the new log file after a rotation, or restart from the beginning after a truncation.
+
+        Returns the `stat` result if the path still names the file that was already open, and None otherwise.
+        """
         newest = self._generations[-1] if self._generations else None
         try:
             status = os.stat(self.path)
         except OSError as error:
-            self._report_unreadable(error)
+            self._log_file_open_error(error)
             if newest is not None and newest.superseded_at is None:
                 newest.superseded_at = now
             return None
         if newest is not None and (newest.device, newest.inode) == (status.st_dev, status.st_ino):
             newest.superseded_at = None
-            if newest.was_cut(status):
+            if newest.was_truncated(status):
                 self._restart_after_truncation(newest)
             else:
                 newest.size = status.st_size
             return status
         if newest is not None and newest.superseded_at is None:
             newest.superseded_at = now
-        self._open_new(now, at_end=is_first and self.config.only_future_events)
+        self._open_new_file_at_path(now, start_at_end=is_new_source and self.config.only_future_events)
         return None
 
-    def _open_new(self, now: float, *, at_end: bool) -> None:
-        descriptor = _open_regular(Path(self.path))
+    def _open_new_file_at_path(self, now: float, *, start_at_end: bool) -> None:
+        descriptor = _open_regular_file(Path(self.path))
         if descriptor is None:
-            self._report_unreadable(None)
+            self._log_file_open_error(None)
             return
         self._last_error = ""
         status = os.fstat(descriptor)
         owner = self._owners.get((status.st_dev, status.st_ino))
         if owner is not None:
             os.close(descriptor)
-            if (moved := owner.release(status.st_dev, status.st_ino)) is not None:
-                self._add_generation(moved, now)
+            if (moved := owner.hand_over_renamed_file(status.st_dev, status.st_ino)) is not None:
+                self._track_log_file_generation(moved, now)
             return
-        start = _last_line_boundary(descriptor, status.st_size) if at_end else 0
-        self._add_generation(Generation(descriptor, start, self._make_format(), self._symlink_target()), now)
+        start = _last_line_boundary(descriptor, status.st_size) if start_at_end else 0
+        self._track_log_file_generation(
+            LogFileGeneration(descriptor, start, self._make_log_format_parser(), self._symlink_target()), now
+        )
 
-    def _add_generation(self, generation: Generation, now: float) -> None:
+    def _track_log_file_generation(self, generation: LogFileGeneration, now: float) -> None:
         for older in self._generations:
             if older.superseded_at is None:
                 older.superseded_at = now
@@ -307,19 +358,23 @@ class FollowedFile:
         self._owners[generation.device, generation.inode] = self
         self._generations.append(generation)
         if len(self._generations) > MAX_GENERATIONS:
-            self._losses.report(
+            self._losses.report_loss(
                 f"File '{self.path}' was rotated {MAX_GENERATIONS} times before its lines could be sent. "
                 "The oldest lines are lost.",
             )
-            self._drop_generation(self._generations[0])
+            self._close_log_file_generation(self._generations[0])
 
-    def _drop_generation(self, generation: Generation) -> None:
+    def _close_log_file_generation(self, generation: LogFileGeneration) -> None:
         self._generations.remove(generation)
         self._owners.pop((generation.device, generation.inode), None)
         generation.close()
 
-    def release(self, device: int, inode: int) -> Generation | None:
-        """Give up an inode that was moved to another followed path; None while this path still names it."""
+    def hand_over_renamed_file(self, device: int, inode: int) -> LogFileGeneration | None:
+        """Stop tracking the open log file with this inode and return it, because it was renamed to another followed
+        path.
+
+        Returns None if this path still refers to that inode.
+        """
         with contextlib.suppress(OSError):
             status = os.stat(self.path)
             if (status.st_dev, status.st_ino) == (device, inode):
@@ -330,111 +385,128 @@ class FollowedFile:
                 return generation
         return None
 
-    def _restart_after_truncation(self, cut: Generation) -> None:
+    def _restart_after_truncation(self, truncated: LogFileGeneration) -> None:
         self._log("INFO", f"File '{self.path}' was truncated. Reading it from its start.")
-        if cut.ready or cut.size > cut.splitter.offset:
-            self._losses.report(f"File '{self.path}' was truncated before all of its lines could be sent.")
-        descriptor = os.dup(cut.descriptor)
-        cut.close()
-        self._generations[-1] = Generation(descriptor, 0, self._make_format(), cut.target)
+        if truncated.ready or truncated.size > truncated.splitter.offset:
+            self._losses.report_loss(
+                f"File '{self.path}' was truncated before all of its lines could be sent."
+            )
+        descriptor = os.dup(truncated.descriptor)
+        truncated.close()
+        self._generations[-1] = LogFileGeneration(
+            descriptor, 0, self._make_log_format_parser(), truncated.target
+        )
 
-    def read(self, now: float, room: int) -> int:
-        """Offer at most `room` events from one chunk of each generation; returns their number."""
-        offered = 0
+    def read_events(self, now: float, max_events: int) -> int:
+        """Read new log lines and queue at most `max_events` of them as events.
+
+        Rotated files are read before the current file.
+
+        Returns the number of queued events.
+        """
+        queued_count = 0
         for generation in list(self._generations):
-            offered += self._read_generation(generation, now, room - offered)
-            if self._is_done(generation, now):
-                self._drop_generation(generation)
-            elif offered >= room or generation.has_more():
+            queued_count += self._queue_events_from_generation(generation, now, max_events - queued_count)
+            if self._can_close_rotated_file(generation, now):
+                self._close_log_file_generation(generation)
+            elif queued_count >= max_events or generation.has_pending_data():
                 break  # lines of an older generation are sent first
-        return offered
+        return queued_count
 
-    def _read_generation(self, generation: Generation, now: float, room: int) -> int:
+    def _queue_events_from_generation(
+        self, generation: LogFileGeneration, now: float, max_events: int
+    ) -> int:
         if not generation.ready:
-            data = generation.read()
+            data = generation.read_chunk()
             if data:
                 generation.read_at = now
                 for line in generation.splitter.feed(data):
                     if line.was_cut:
-                        self._log("ERROR", too_long_text(self.path, line))
+                        self._log("ERROR", format_line_too_long_error(self.path, line))
                     events = generation.format.feed(line)
                     if not events and self.config.log_format == "json" and line.text.strip():
-                        self._losses.report_once(
+                        self._losses.report_loss_once(
                             f"File '{self.path}' has lines that are no whole JSON object. These lines are not sent."
                         )
                     generation.ready.extend(events)
-            elif self._is_done(generation, now):
+            elif self._can_close_rotated_file(generation, now):
                 for line in generation.splitter.finish():
                     generation.ready.extend(generation.format.feed(line))
                 generation.ready.extend(generation.format.finish())
-            elif generation.is_overdue(now):
+            elif generation.is_multiline_flush_due(now):
                 generation.ready.extend(generation.format.finish())
         if generation.splitter.dropped:
-            self._losses.report_once(
+            self._losses.report_loss_once(
                 f"File '{self.path}' has lines with a NUL byte. These lines are not sent."
             )
-        offered = 0
-        while generation.ready and offered < room:
+        queued_count = 0
+        while generation.ready and queued_count < max_events:
             text = generation.ready.popleft()
-            if self._filter.passes(text.text):
-                self._offer(generation, text)
-                offered += 1
-        return offered
+            if self._filter.accepts_line(text.text):
+                self._enqueue_event(generation, text)
+                queued_count += 1
+        return queued_count
 
-    def _is_done(self, generation: Generation, now: float) -> bool:
+    def _can_close_rotated_file(self, generation: LogFileGeneration, now: float) -> bool:
         if generation.superseded_at is None or generation.ready or generation.sent_to < generation.offered_to:
             return False  # a restart finds unsent events only by the position of this generation
         quiet_since = max(generation.superseded_at, generation.read_at)
         is_at_end = os.fstat(generation.descriptor).st_size <= generation.splitter.offset
         return is_at_end and now - quiet_since >= LINGER_S
 
-    def _offer(self, generation: Generation, text: EventText) -> None:
+    def _enqueue_event(self, generation: LogFileGeneration, text: EventText) -> None:
         shown = text.text
         generation.offered_to = text.end
         if self.config.out_format:
-            shown = apply_out_format(self.config.out_format, shown, self._out_format_values())
-        self._losses.note_event(self.path, shown)
+            shown = apply_out_format(self.config.out_format, shown, self._build_out_format_variables())
+        self._losses.warn_if_truncated(self.path, shown)
         self.events += 1
         self.bytes += len(shown)
         event = encode_event(WireEvent(queue="1", location=self._location, text=shown))
         self._deps.offer(QueuedEvent(event, generation, text.end))
 
-    def _out_format_values(self) -> OutFormatValues:
+    def _build_out_format_variables(self) -> OutFormatValues:
         stamp = self._deps.clock.now().astimezone().strftime("%b %d %H:%M:%S")
         return OutFormatValues(location=self.path, hostname=self._deps.hostname, timestamp=stamp)
 
-    def has_more(self) -> bool:
-        """True when there is data that `read` did not offer yet."""
-        return any(generation.has_more() for generation in self._generations)
+    def has_pending_data(self) -> bool:
+        """Return True if the log file, or a rotated version of it, has data that has not been queued as events yet."""
+        return any(generation.has_pending_data() for generation in self._generations)
 
-    def positions(self) -> list[Position]:
-        """The position in each generation, oldest first."""
-        return [generation.position(self.path) for generation in self._generations]
+    def resume_positions(self) -> list[Position]:
+        """Return the positions from which reading must resume after a restart: one for each open rotated file, oldest
+        first, and one for the current file.
+        """
+        return [generation.resume_position(self.path) for generation in self._generations]
 
     @property
-    def is_gone(self) -> bool:
-        """True when the path has no file and no old generation left."""
+    def has_no_open_files(self) -> bool:
+        """True if neither the log file nor any rotated version of it is open."""
         return not self._generations
 
-    def written_at(self) -> float:
-        """The Unix time of the last write to an open generation; 0 without any."""
+    def last_modified_at(self) -> float:
+        """Return the latest modification time (Unix time) of the log file and its open rotated versions, or 0 if none
+        is open.
+        """
         return max((os.fstat(one.descriptor).st_mtime for one in self._generations), default=0.0)
 
     def is_idle(self, now: float) -> bool:
-        """True when nothing was read for IDLE_S and no data waits."""
-        return not self.has_more() and all(now - one.read_at > IDLE_S for one in self._generations)
+        """Return True if nothing was read for IDLE_CLOSE_S and no data is pending."""
+        return not self.has_pending_data() and all(
+            now - one.read_at > IDLE_CLOSE_S for one in self._generations
+        )
 
     def close(self) -> None:
-        """Close all its files."""
+        """Close the log file and all its open rotated versions."""
         for generation in list(self._generations):
-            self._drop_generation(generation)
+            self._close_log_file_generation(generation)
 
-    def _make_format(self) -> Format:
-        collect = make_format(self.config)
+    def _make_log_format_parser(self) -> LogFormat:
+        collect = make_log_format(self.config)
         assert collect is not None, "the collector refuses sources with unknown formats"
         return collect
 
-    def _report_unreadable(self, error: OSError | None) -> None:
+    def _log_file_open_error(self, error: OSError | None) -> None:
         text = f"[({error.errno})-({error.strerror})]" if error else "[not a regular file, or not readable]"
         if text != self._last_error:
             self._last_error = text
@@ -444,13 +516,13 @@ class FollowedFile:
         self._deps.log(AgentLogLine(level, text, LOGCOLLECTOR))
 
 
-def _grouping_options(config: LocalfileConfig) -> tuple[object, ...]:
-    """The options that decide how lines become events."""
+def _line_grouping_options(config: LocalfileConfig) -> tuple[object, ...]:
+    """Return the `<localfile>` options that decide how lines are grouped into events."""
     multiline = (config.multiline_regex, config.multiline_match, config.multiline_replace)
     return (config.log_format, config.labels, *multiline, config.multiline_timeout_s)
 
 
-def _open_regular(path: Path) -> int | None:
+def _open_regular_file(path: Path) -> int | None:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
     except OSError:
@@ -462,7 +534,7 @@ def _open_regular(path: Path) -> int | None:
 
 
 def _list_folder(folder: Path) -> list[os.DirEntry[str]]:
-    """The entries of a folder; none if it cannot be listed."""
+    """Return the entries of a folder, or an empty list if it cannot be listed."""
     try:
         with os.scandir(folder) as entries:
             return list(entries)
@@ -470,9 +542,9 @@ def _list_folder(folder: Path) -> list[os.DirEntry[str]]:
         return []
 
 
-def read_head(path: str) -> tuple[os.stat_result, bytes] | None:
-    """The status of a regular file and its first CHUNK_BYTES; None for one that cannot be read."""
-    descriptor = _open_regular(Path(path))
+def read_stat_and_head(path: str) -> tuple[os.stat_result, bytes] | None:
+    """Return a regular file's `stat` result and its first CHUNK_BYTES, or None if it cannot be opened."""
+    descriptor = _open_regular_file(Path(path))
     if descriptor is None:
         return None
     try:
@@ -482,11 +554,15 @@ def read_head(path: str) -> tuple[os.stat_result, bytes] | None:
 
 
 def _last_line_boundary(descriptor: int, end: int) -> int:
-    """The offset behind the last newline before `end`, so that no line is split."""
+    """Return the offset just after the last newline before `end`, so that reading does not start in the middle of a
+    line.
+    """
     start = max(0, end - CHUNK_BYTES)
     newline = os.pread(descriptor, end - start, start).rfind(b"\n")
     return start + newline + 1 if newline >= 0 or start == 0 else end
 
 
 Owners = dict[tuple[int, int], FollowedFile]
-"""The follower of each (device, inode), so that a file that moves between two followed paths is read once."""
+"""Maps each open (device, inode) to its `FollowedFile`, so that a file that moves between two followed paths is read
+only once.
+"""

@@ -8,8 +8,8 @@
 | multi-line:N | N lines joined by a space |
 | multi-line-regex | the lines from one match of `<multiline_regex>` to the next, joined according to its `replace` |
 
-`command_texts` makes the events of `command` and `full_command`. Sources with another format are not collected, and the
-log names them.
+`format_command_events` makes the events of `command` and `full_command`. Sources with another format are not collected,
+and the log names them.
 Source: docs/protocol/agent-channel.md 8.4.
 """
 
@@ -26,12 +26,12 @@ from garrison.agent.sources.tail import MAX_LINE_BYTES, LogLine
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.log_pattern import BadPattern, LogPattern
 
-PLAIN = frozenset({"syslog", "generic", "snort-fast", "apache", "iis", "squid", "syslog-pipe"})
-COMMANDS = frozenset({"command", "full_command"})
-MAX_LINES = 1000
-"""Lines of one event."""
-AUDIT_QUIET_S = 1.0
-"""Wait for more records of an audit event."""
+PLAIN_FORMATS = frozenset({"syslog", "generic", "snort-fast", "apache", "iis", "squid", "syslog-pipe"})
+COMMAND_FORMATS = frozenset({"command", "full_command"})
+MAX_EVENT_LINES = 1000
+"""Maximum number of lines in one multi-line event."""
+AUDIT_FLUSH_AFTER_S = 1.0
+"""How long to wait for further records of an audit event before it counts as complete."""
 _AUDIT_ID = re.compile(rb"(?:node=\S+ )?type=\S+ msg=audit\(([0-9.:]+)\)")
 _MULTI_LINE = re.compile(r"multi-line:\s*([0-9]{1,6})")
 
@@ -44,25 +44,27 @@ class EventText:
     end: int
 
 
-class Format(Protocol):
-    """Makes the events of one file from its lines."""
+class LogFormat(Protocol):
+    """Assembles the lines of one log file into events."""
 
     @property
     def quiet_s(self) -> float | None:
-        """Seconds without a new line after which `finish` completes the event; None while no line waits."""
+        """Seconds without a new line after which `finish` should emit the incomplete event; None if no such timeout
+        applies.
+        """
         ...
 
     def feed(self, line: LogLine) -> list[EventText]:
-        """The events that are complete with `line`."""
+        """Add a line, and return the events that it completes."""
         ...
 
     def finish(self) -> list[EventText]:
-        """The incomplete event, when no line will follow."""
+        """Flush the buffered lines as a final event, because no further line will follow."""
         ...
 
 
 class PlainFormat:
-    """Each line is an event."""
+    """A log format in which each line is one event."""
 
     quiet_s = None
 
@@ -75,14 +77,16 @@ class PlainFormat:
 
 @dataclass(slots=True)
 class JsonFormat:
-    """Each line is a JSON object; `labels` are added to it."""
+    """A log format in which each line is a JSON object. `labels` are added to each object."""
 
     labels: Mapping[str, str] = field(default_factory=dict)
     quiet_s: None = None
 
     def feed(self, line: LogLine) -> list[EventText]:
         try:
-            value = json.loads(line.text.decode("utf-8", "surrogateescape"), parse_constant=_reject_constant)
+            value = json.loads(
+                line.text.decode("utf-8", "surrogateescape"), parse_constant=_reject_nan_and_infinity
+            )
         except (ValueError, RecursionError):
             return []
         if not isinstance(value, dict):
@@ -94,12 +98,12 @@ class JsonFormat:
         return []
 
 
-def _reject_constant(name: str) -> float:
+def _reject_nan_and_infinity(name: str) -> float:
     raise ValueError(f"{name} is not valid in JSON")
 
 
 class MultiLineFormat:
-    """`count` lines make one event, joined by a space."""
+    """A log format in which every `count` lines form one event, joined by a space."""
 
     quiet_s = None
 
@@ -122,16 +126,19 @@ class MultiLineFormat:
 
 
 class AuditFormat:
-    """Consecutive records with the same audit id make one event. A line without an id is an event of its own."""
+    """The auditd log format: consecutive records with the same audit id form one event.
+
+    A line without an id is a separate event.
+    """
 
     def __init__(self) -> None:
-        self._records = MultiLineFormat(MAX_LINES)
+        self._records = MultiLineFormat(MAX_EVENT_LINES)
         self._id: bytes | None = None
         self._size = 0
 
     @property
     def quiet_s(self) -> float | None:
-        return AUDIT_QUIET_S if self._size else None
+        return AUDIT_FLUSH_AFTER_S if self._size else None
 
     def feed(self, line: LogLine) -> list[EventText]:
         match = _AUDIT_ID.match(line.text)
@@ -151,10 +158,15 @@ SEPARATORS = {"no-replace": b"\n", "none": b"", "wspace": b" ", "tab": b"\t"}
 
 
 class RegexFormat:
-    """`<multiline_regex>` ends an event: it matches its first line, its last line, or the whole event."""
+    """A multi-line log format in which `<multiline_regex>` matches an event's first line, its last line, or the whole
+    event.
+    """
 
     def __init__(self, config: LocalfileConfig) -> None:
-        """Raises `BadPattern` for a missing or invalid expression."""
+        """Compile the `<multiline_regex>` of the `<localfile>`.
+
+        Raises `BadPattern` if the regex is missing or invalid.
+        """
         if not config.multiline_regex:
             raise BadPattern("multi-line-regex needs a <multiline_regex>")
         self._pattern = LogPattern(config.multiline_regex)
@@ -171,21 +183,23 @@ class RegexFormat:
 
     def feed(self, line: LogLine) -> list[EventText]:
         if self._match == "start":
-            done = self.finish() if self._pattern.is_in(line.text) else []
-            self._add(line)
-            return done + (self.finish() if self._is_full() else [])
-        self._add(line)
+            done = self.finish() if self._pattern.matches(line.text) else []
+            self._append_line(line)
+            return done + (self.finish() if self._is_event_full() else [])
+        self._append_line(line)
         text = line.text if self._match == "end" else self._separator.join(self._lines)
-        return self.finish() if self._is_full() or self._pattern.is_in(text) else []
+        return self.finish() if self._is_event_full() or self._pattern.matches(text) else []
 
-    def _add(self, line: LogLine) -> None:
+    def _append_line(self, line: LogLine) -> None:
         self._lines.append(line.text)
         self._size += len(line.text) + len(self._separator)
         self._end = line.end
 
-    def _is_full(self) -> bool:
-        """True when the event has its maximum size, so that the next line begins another one."""
-        return self._size >= MAX_LINE_BYTES or len(self._lines) >= MAX_LINES
+    def _is_event_full(self) -> bool:
+        """Return True if the current event has reached its maximum size or line count, so that the next line starts a
+        new event.
+        """
+        return self._size >= MAX_LINE_BYTES or len(self._lines) >= MAX_EVENT_LINES
 
     def finish(self) -> list[EventText]:
         if not self._lines:
@@ -195,10 +209,13 @@ class RegexFormat:
         return [EventText(text, self._end)]
 
 
-def make_format(config: LocalfileConfig) -> Format | None:
-    """The format of `config`; None when it is not supported. Raises `BadPattern`."""
+def make_log_format(config: LocalfileConfig) -> LogFormat | None:
+    """Return the event assembler for a `<localfile>`'s `log_format`, or None if that format is unsupported.
+
+    Raises `BadPattern`.
+    """
     log_format = config.log_format
-    if log_format in PLAIN:
+    if log_format in PLAIN_FORMATS:
         return PlainFormat()
     if log_format == "audit":
         return AuditFormat()
@@ -206,21 +223,26 @@ def make_format(config: LocalfileConfig) -> Format | None:
         return JsonFormat({label.key: label.value for label in config.labels})
     if log_format == "multi-line-regex":
         return RegexFormat(config)
-    if (match := _MULTI_LINE.fullmatch(log_format)) and 1 <= int(match[1]) <= MAX_LINES:
+    if (match := _MULTI_LINE.fullmatch(log_format)) and 1 <= int(match[1]) <= MAX_EVENT_LINES:
         return MultiLineFormat(int(match[1]))
     return None
 
 
-def command_texts(log_format: str, name: str, output: bytes) -> list[bytes]:
-    """The events of a command's `output`; `name` is its alias or the command itself."""
-    shown = name.encode("utf-8", "surrogateescape")
+def format_command_events(log_format: str, name: str, output: bytes) -> list[bytes]:
+    """Turn a command's output into event texts: one per line for `command`, a single one for `full_command`.
+
+    `name` is the command's alias or the command itself.
+    """
+    encoded_name = name.encode("utf-8", "surrogateescape")
     lines = output.split(b"\n")
     if lines and not lines[-1]:
         lines.pop()
     if log_format == "command":
-        return [b"ossec: output: '%b': %b" % (shown, line[:MAX_LINE_BYTES]) for line in lines]
-    kept = b"\n".join(line for line in lines if line)
-    return [b"ossec: output: '%b':\n%b" % (shown, kept[:MAX_LINE_BYTES])] if kept else []
+        return [b"ossec: output: '%b': %b" % (encoded_name, line[:MAX_LINE_BYTES]) for line in lines]
+    joined_lines = b"\n".join(line for line in lines if line)
+    return (
+        [b"ossec: output: '%b':\n%b" % (encoded_name, joined_lines[:MAX_LINE_BYTES])] if joined_lines else []
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,16 +258,16 @@ class OutFormatValues:
 _VARIABLE = re.compile(rb"\$\(([a-z_]+)\)")
 
 
-def apply_out_format(pattern: str, text: bytes, place: OutFormatValues) -> bytes:
-    """`pattern` with its variables replaced; `text` is the log line. Unknown variables stay unchanged."""
+def apply_out_format(template: str, text: bytes, variables: OutFormatValues) -> bytes:
+    """Expand the variables of an `<out_format>` template for the log line `text`. Unknown variables stay unchanged."""
     values: dict[bytes, bytes] = {
         b"log": text,
         b"output": text,
         b"json_escaped_log": json.dumps(text.decode("utf-8", "replace"), ensure_ascii=False)[1:-1].encode(),
         b"base64_log": base64.b64encode(text),
-        b"location": place.location.encode("utf-8", "surrogateescape"),
-        b"hostname": place.hostname.encode("utf-8", "replace"),
-        b"timestamp": place.timestamp.encode(),
-        b"command": place.command.encode("utf-8", "surrogateescape"),
+        b"location": variables.location.encode("utf-8", "surrogateescape"),
+        b"hostname": variables.hostname.encode("utf-8", "replace"),
+        b"timestamp": variables.timestamp.encode(),
+        b"command": variables.command.encode("utf-8", "surrogateescape"),
     }
-    return _VARIABLE.sub(lambda match: values.get(match[1], match[0]), pattern.encode())[:MAX_LINE_BYTES]
+    return _VARIABLE.sub(lambda match: values.get(match[1], match[0]), template.encode())[:MAX_LINE_BYTES]

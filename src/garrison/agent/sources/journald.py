@@ -26,7 +26,7 @@ _BLANKS = re.compile(rb"\s+")
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One entry: its cursor, which is its position in the journal, its time, and its fields."""
+    """One systemd journal entry: its cursor (its position in the journal), its time and its fields."""
 
     cursor: str
     at: datetime
@@ -34,64 +34,72 @@ class Entry:
 
 
 def decode_entry(line: bytes) -> Entry | None:
-    """The entry of one line; None for an invalid line."""
+    """Parse one line of `journalctl --output=json`, or return None if it is invalid."""
     try:
         fields = json.loads(line)
         cursor, at = (
             fields["__CURSOR"],
             datetime.fromtimestamp(int(fields["__REALTIME_TIMESTAMP"]) / 1e6, UTC),
         )
-        if not is_cursor(cursor):
+        if not is_valid_cursor(cursor):
             return None
     except (ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError):
         return None
     return Entry(cursor, at, {name: _decode_field(value) for name, value in fields.items()})
 
 
-def is_cursor(text: object) -> bool:
-    """True for a valid cursor."""
+def is_valid_cursor(text: object) -> bool:
+    """Return True if `text` has the form of a systemd journal cursor."""
     return isinstance(text, str) and _CURSOR.fullmatch(text) is not None
 
 
-def _decode_field(value: object, *, is_inner: bool = False) -> bytes:
-    """The bytes of a field. `journalctl` prints binary data as a list of numbers, and several values as a list.
+def _decode_field(value: object, *, is_list_element: bool = False) -> bytes:
+    """Return a journal field's value as bytes.
 
-    The first of several values counts; it may be binary too.
+    `journalctl` prints binary data as a list of numbers, and a repeated field as a list of values.
+
+    For a repeated field, only the first value is returned.
     """
     if isinstance(value, str):
         return value.encode("utf-8", "replace")
     if isinstance(value, list) and value:
         if all(type(element) is int and 0 <= element <= 255 for element in value):
             return bytes(value)
-        return b"" if is_inner else _decode_field(value[0], is_inner=True)
+        return b"" if is_list_element else _decode_field(value[0], is_list_element=True)
     return b""
 
 
 def format_syslog_line(entry: Entry, hostname: str, zone: tzinfo | None = None) -> bytes:
-    """The entry as a line of syslog, in the local time of this host unless `zone` is given."""
+    """Format a journal entry as a syslog line, in this host's local time unless `zone` is given."""
 
-    def first(*names: str) -> bytes:
+    def first_nonempty_field(*names: str) -> bytes:
         value = next((entry.fields[name] for name in names if entry.fields.get(name)), b"")
         return _BLANKS.sub(b"_", value)
 
     stamp = entry.at.astimezone(zone).strftime("%b %d %H:%M:%S").encode()
-    host = first("_HOSTNAME") or hostname.encode("utf-8", "replace")
-    program, process = first("SYSLOG_IDENTIFIER", "_COMM") or b"unknown", first("SYSLOG_PID", "_PID")
+    host = first_nonempty_field("_HOSTNAME") or hostname.encode("utf-8", "replace")
+    program, process = (
+        first_nonempty_field("SYSLOG_IDENTIFIER", "_COMM") or b"unknown",
+        first_nonempty_field("SYSLOG_PID", "_PID"),
+    )
     sender = b"%b[%b]" % (program, process) if process else program
     text = b"%b %b %b: %b" % (stamp, host, sender, entry.fields.get("MESSAGE", b""))
     return text.replace(b"\0", b" ")[:MAX_LINE_BYTES]
 
 
 class JournaldFilter:
-    """One `<filter>`: an expression that a field of the entry must match. Raises `BadPattern`."""
+    """A journald `<filter>`: a regex that one field of an entry must match. An invalid regex raises `BadPattern`."""
 
     def __init__(self, config: JournaldFilterConfig) -> None:
         self._config = config
         self._pattern = LogPattern(config.pattern)
 
-    def passes(self, entry: Entry) -> bool:
-        """True when the field matches. An entry without the field passes only with `ignore_if_missing`."""
+    def accepts_entry(self, entry: Entry) -> bool:
+        """Return True if the entry's field matches the filter.
+
+        An entry without that field is accepted only with `ignore_if_missing`.
+        """
         value = entry.fields.get(self._config.field)
         if value is None:
             return self._config.ignore_if_missing
-        return self._pattern.is_in(value) is not False
+        return self._pattern.matches(value) is not False

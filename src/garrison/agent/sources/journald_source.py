@@ -28,19 +28,19 @@ from garrison.wire.event_line import WireEvent, encode_event
 CHUNK_BYTES = 65536
 
 MAX_ENTRY_BYTES = 1 << 20
-"""An entry may hold a core dump."""
+"""Maximum size of one journal entry. Larger entries, such as core dumps, are skipped."""
 
-RETRY_S = 10.0
-"""Pause between two starts of the child."""
+RESTART_DELAY_S = 10.0
+"""Minimum time between two starts of `journalctl`."""
 
-MISSING = (
+NO_JOURNALCTL_ERROR = (
     "The systemd journal cannot be followed: the program 'journalctl' is not on this host. Name log files in a "
     "<localfile> instead."
 )
 
 
 class JournaldSource:
-    """Reads the journal from `cursor` on; an empty cursor means from now on."""
+    """A log source that follows the systemd journal, starting after `cursor`. An empty cursor starts at the present."""
 
     def __init__(self, deps: SourceDependencies, cursor: str = "") -> None:
         self.cursor = cursor
@@ -48,14 +48,14 @@ class JournaldSource:
         self.bytes = 0
         self._deps = deps
         self._read_to = cursor
-        self._blocks: list[_Block] = []
+        self._blocks: list[_JournalSelector] = []
         self._child: subprocess.Popen[bytes] | None = None
         self._started: datetime | None = None
         self._start_at = float("-inf")
         self._partial = bytearray()
         self._is_skipping = False
         self._lines: deque[bytes] = deque()
-        self._waiting: deque[tuple[int, str]] = deque()
+        self._unconfirmed_cursors: deque[tuple[int, str]] = deque()
         self._logged = ""
         self._losses = LossReporter(deps.log)
 
@@ -65,57 +65,63 @@ class JournaldSource:
         return self._child is not None
 
     def configure(self, configs: Sequence[LocalfileConfig]) -> None:
-        """Send the entries that match one of `configs` from now on. Without any, the child ends."""
-        self._blocks = [_Block(config, self._deps) for config in configs]
+        """Set the `<localfile>` blocks that select the journal entries to send.
+
+        With no blocks, `journalctl` is stopped.
+        """
+        self._blocks = [_JournalSelector(config, self._deps) for config in configs]
         if not configs:
             self.close()
             self.cursor = self._read_to = ""
             self._lines.clear()
-            self._waiting.clear()
+            self._unconfirmed_cursors.clear()
 
-    def read(self, now: float, room: int) -> bool:
-        """Offer at most `room` events from one chunk of output; True when there may be more at once."""
-        if not self._blocks or not (self._lines or self._child or self._start(now)):
+    def read_events(self, now: float, max_events: int) -> bool:
+        """Queue at most `max_events` events from one chunk of `journalctl` output.
+
+        Returns True if more may be ready to read.
+        """
+        if not self._blocks or not (self._lines or self._child or self._start_journalctl(now)):
             return False
         is_full = not self._lines and self._read_chunk(now)
-        while self._lines and room > 0:
-            room -= self._offer_entry(self._lines.popleft())
+        while self._lines and max_events > 0:
+            max_events -= self._enqueue_entry(self._lines.popleft())
         return is_full or bool(self._lines)
 
-    def sent(self, end: int) -> None:
-        """All entries up to number `end` were sent (see `outgoing.EventSource`)."""
-        while self._waiting and self._waiting[0][0] <= end:
-            self.cursor = self._waiting.popleft()[1]
+    def commit_position(self, end: int) -> None:
+        """Advance the journal cursor, because all events up to number `end` were delivered."""
+        while self._unconfirmed_cursors and self._unconfirmed_cursors[0][0] <= end:
+            self.cursor = self._unconfirmed_cursors.popleft()[1]
 
     def close(self) -> None:
-        """End the child process."""
+        """Kill the `journalctl` child process."""
         if self._child is not None:
             self._child.kill()
-            self._log_errors(self._child.communicate()[1])
+            self._log_journalctl_stderr(self._child.communicate()[1])
             self._child = None
         self._partial.clear()
         self._is_skipping = False
 
-    def _start(self, now: float) -> bool:
+    def _start_journalctl(self, now: float) -> bool:
         if now < self._start_at:
             return False
-        self._start_at = now + RETRY_S
+        self._start_at = now + RESTART_DELAY_S
         program = shutil.which("journalctl")
         if program is None:
-            self._log("ERROR", MISSING)
+            self._log("ERROR", NO_JOURNALCTL_ERROR)
             return False
         # Without --merge, --follow leaves out what was written before the last boot, whatever the cursor says.
-        words = [program, "--follow", "--merge", "--all", "--output=json"]
+        argv = [program, "--follow", "--merge", "--all", "--output=json"]
         if self._read_to:
-            words += ["--no-tail", f"--after-cursor={self._read_to}"]
+            argv += ["--no-tail", f"--after-cursor={self._read_to}"]
         elif all(block.config.only_future_events for block in self._blocks):
-            words.append("--lines=1")  # its cursor is the end of the journal, where a restart continues
+            argv.append("--lines=1")  # its cursor is the end of the journal, where a restart continues
             self._started = self._deps.clock.now()
         else:
-            words.append("--no-tail")
+            argv.append("--no-tail")
         try:
             self._child = subprocess.Popen(
-                words,
+                argv,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
@@ -132,21 +138,24 @@ class JournaldSource:
         return True
 
     def _read_chunk(self, now: float) -> bool:
-        """Read output of the child; True for a full chunk, because more may follow."""
+        """Read one chunk of `journalctl` output and split it into lines.
+
+        Returns True if the chunk was full, so more may follow.
+        """
         assert self._child is not None and self._child.stdout is not None and self._child.stderr is not None
         with contextlib.suppress(BlockingIOError):
-            self._log_errors(os.read(self._child.stderr.fileno(), CHUNK_BYTES))
+            self._log_journalctl_stderr(os.read(self._child.stderr.fileno(), CHUNK_BYTES))
         try:
             data = os.read(self._child.stdout.fileno(), CHUNK_BYTES)
         except BlockingIOError:
             return False
         if not data:
             self.close()
-            self._start_at = now + RETRY_S
+            self._start_at = now + RESTART_DELAY_S
             return False
         *whole, rest = data.split(b"\n")
-        for piece in whole:
-            self._partial += piece
+        for line_part in whole:
+            self._partial += line_part
             if not self._is_skipping:
                 self._lines.append(bytes(self._partial))
             self._partial.clear()
@@ -156,16 +165,19 @@ class JournaldSource:
             self._partial.clear()
             if not self._is_skipping:
                 text = f"An entry of the systemd journal is larger than {MAX_ENTRY_BYTES} bytes. Ignoring it."
-                self._losses.report(text)
+                self._losses.report_loss(text)
             self._is_skipping = True
         return len(data) == CHUNK_BYTES
 
-    def _log_errors(self, output: bytes) -> None:
+    def _log_journalctl_stderr(self, output: bytes) -> None:
         if text := printable(b" ".join(output.split()), 300):
             self._log("WARNING", f"The systemd journal: journalctl reports: {text}")
 
-    def _offer_entry(self, line: bytes) -> int:
-        """Offer the entry of `line`; returns the number of events, 0 or 1."""
+    def _enqueue_entry(self, line: bytes) -> int:
+        """Queue the journal entry in `line` as an event, unless it is filtered out.
+
+        Returns the number of queued events, 0 or 1.
+        """
         entry = decode_entry(line)
         if entry is None:
             return 0
@@ -176,27 +188,30 @@ class JournaldSource:
         block = (
             None
             if is_old
-            else next((candidate for candidate in self._blocks if candidate.passes(entry, text)), None)
+            else next((candidate for candidate in self._blocks if candidate.accepts_entry(entry, text)), None)
         )
         if block is None:
-            self._skip_entry(entry.cursor)
+            self._advance_cursor_past_filtered_entry(entry.cursor)
             return 0
         if block.config.out_format:
             stamp = entry.at.astimezone().strftime("%b %d %H:%M:%S")
             place = OutFormatValues(location=JOURNALD, hostname=self._deps.hostname, timestamp=stamp)
             text = apply_out_format(block.config.out_format, text, place)
-        self._losses.note_event(JOURNALD, text)
+        self._losses.warn_if_truncated(JOURNALD, text)
         self.events += 1
         self.bytes += len(text)
-        self._waiting.append((self.events, entry.cursor))
+        self._unconfirmed_cursors.append((self.events, entry.cursor))
         event = encode_event(WireEvent(queue="1", location=JOURNALD.encode(), text=text))
         self._deps.offer(QueuedEvent(event, self, self.events))
         return 1
 
-    def _skip_entry(self, cursor: str) -> None:
-        """An ignored entry counts as sent together with the entry before it."""
-        if self._waiting:
-            self._waiting[-1] = (self._waiting[-1][0], cursor)
+    def _advance_cursor_past_filtered_entry(self, cursor: str) -> None:
+        """Advance the saved journal cursor past an entry that was filtered out.
+
+        If earlier events are still unconfirmed, the cursor advances when they are delivered.
+        """
+        if self._unconfirmed_cursors:
+            self._unconfirmed_cursors[-1] = (self._unconfirmed_cursors[-1][0], cursor)
         else:
             self.cursor = cursor
 
@@ -206,13 +221,15 @@ class JournaldSource:
             self._deps.log(AgentLogLine(level, text, LOGCOLLECTOR))
 
 
-class _Block:
-    """One `<localfile>` of the journal."""
+class _JournalSelector:
+    """The filters of one journald `<localfile>` block."""
 
     def __init__(self, config: LocalfileConfig, deps: SourceDependencies) -> None:
         self.config = config
         self._fields = [JournaldFilter(filter_config) for filter_config in config.filters]
         self._text = LineFilter(config, deps.log)
 
-    def passes(self, entry: Entry, text: bytes) -> bool:
-        return all(field_filter.passes(entry) for field_filter in self._fields) and self._text.passes(text)
+    def accepts_entry(self, entry: Entry, text: bytes) -> bool:
+        return all(
+            field_filter.accepts_entry(entry) for field_filter in self._fields
+        ) and self._text.accepts_line(text)

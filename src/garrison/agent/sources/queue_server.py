@@ -16,24 +16,24 @@ from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.core.errors import StoreError
 from garrison.core.unix_path import short_socket_path
 
-MIN_BYTES = 4
-MAX_BYTES = 65536
-"""One event. A longer one does not fit into a message."""
+MIN_EVENT_BYTES = 4
+MAX_EVENT_BYTES = 65536
+"""Maximum size of one event datagram; a longer event would not fit into a message."""
 
-MAX_BATCH = 256
-"""Events that are read at once."""
+MAX_BATCH_EVENTS = 256
+"""Maximum number of datagrams read each time the socket becomes readable."""
 
 
 class LocalQueue:
-    """The socket, from `open` to `close`."""
+    """The Unix datagram socket on which local programs submit events to the agent."""
 
-    def __init__(self, path: Path, offer: Callable[[QueuedEvent], bool]) -> None:
+    def __init__(self, path: Path, enqueue_event: Callable[[QueuedEvent], bool]) -> None:
         self._path = path
-        self._offer = offer
+        self._offer = enqueue_event
         self._socket: socket.socket | None = None
 
     def open(self) -> None:
-        """Listen on the socket and replace the file of a killed agent. Raises `StoreError`."""
+        """Bind the Unix socket, replacing any stale socket file, and start receiving events. Raises `StoreError`."""
         listening = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         try:
             self._path.unlink(missing_ok=True)
@@ -57,10 +57,10 @@ class LocalQueue:
 
     def _receive_datagrams(self) -> None:
         assert self._socket is not None
-        for _ in range(MAX_BATCH):
+        for _ in range(MAX_BATCH_EVENTS):
             try:
-                datagram = self._socket.recv(MAX_BYTES)
+                datagram = self._socket.recv(MAX_EVENT_BYTES)
             except (BlockingIOError, InterruptedError):
                 return
-            if len(datagram) >= MIN_BYTES and datagram[1:2] == b":" and datagram.count(b":") >= 2:
+            if len(datagram) >= MIN_EVENT_BYTES and datagram[1:2] == b":" and datagram.count(b":") >= 2:
                 self._offer(QueuedEvent(datagram))

@@ -21,15 +21,15 @@ LogWriter = Callable[[AgentLogLine], None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceDependencies:
-    """Dependencies of all sources of one agent."""
+    """The clock, logger and event buffer callbacks that all log sources of an agent share."""
 
     clock: Clock
     log: LogWriter
     hostname: str
     offer: Callable[[QueuedEvent], bool]
-    """Adds an event to the buffer; False when it was full and the event is lost."""
+    """Adds an event to the send buffer. Returns False if the buffer is full and the event is dropped."""
     room: Callable[[], int]
-    """Number of events that may be offered now; 0 while the buffer is full or no manager is connected."""
+    """Returns how many events may be queued now; 0 while the buffer is full or no manager is connected."""
 
 
 class LossReporter:
@@ -39,36 +39,42 @@ class LossReporter:
         self._log = log
         self._reported: set[str] = set()
 
-    def report(self, text: str, level: str = "WARNING") -> None:
-        """Report a single loss."""
+    def report_loss(self, text: str, level: str = "WARNING") -> None:
+        """Report lost log data to the agent's log and to the manager."""
         self._log(AgentLogLine(level, text, LOGCOLLECTOR, is_loss=True))
 
-    def report_once(self, text: str) -> None:
-        """Report a kind of loss that each line or run may repeat."""
+    def report_loss_once(self, text: str) -> None:
+        """Report lost log data, unless this same message has already been reported."""
         if text not in self._reported:
             self._reported.add(text)
-            self.report(text)
+            self.report_loss(text)
 
-    def note_event(self, source: str, text: bytes) -> None:
-        """Report that events are cut, if this one has the largest size."""
+    def warn_if_truncated(self, source: str, text: bytes) -> None:
+        """Report once that the source's events are being truncated, if `text` has reached MAX_LINE_BYTES."""
         if len(text) >= MAX_LINE_BYTES:
-            self.report_once(f"Events of '{source}' are cut at {MAX_LINE_BYTES} bytes.")
+            self.report_loss_once(f"Events of '{source}' are cut at {MAX_LINE_BYTES} bytes.")
 
 
 class LineFilter:
-    """`<restrict>` and `<ignore>` of one source. Raises `BadPattern`."""
+    """Filters a log source's lines by its `<restrict>` and `<ignore>` patterns.
+
+    An invalid pattern raises `BadPattern`.
+    """
 
     def __init__(self, config: LocalfileConfig, log: LogWriter) -> None:
         self._restrict = [LogPattern(pattern) for pattern in config.restrict]
         self._ignore = [LogPattern(pattern) for pattern in config.ignore]
         self._log = log
 
-    def passes(self, text: bytes) -> bool:
-        """True when `text` matches every `restrict` and no `ignore`. A search that takes too long excludes nothing."""
+    def accepts_line(self, text: bytes) -> bool:
+        """Return True if the log line matches every `<restrict>` pattern and no `<ignore>` pattern.
+
+        A pattern whose search times out does not reject the line.
+        """
         if not self._restrict and not self._ignore:
             return True
-        is_wanted = all(one.is_in(text) is not False for one in self._restrict) and not any(
-            one.is_in(text) for one in self._ignore
+        is_wanted = all(pattern.matches(text) is not False for pattern in self._restrict) and not any(
+            pattern.matches(text) for pattern in self._ignore
         )
         self._restrict, self._ignore = (
             self._drop_slow_patterns(self._restrict),
@@ -77,19 +83,17 @@ class LineFilter:
         return is_wanted
 
     def _drop_slow_patterns(self, patterns: list[LogPattern]) -> list[LogPattern]:
-        """The same list, or one without the patterns that took too long."""
-        given_up = [one for one in patterns if one.is_given_up]
-        for one in given_up:
-            text = (
-                f"The <ignore> or <restrict> pattern '{one.source}' takes too long and is not used any more."
-            )
+        """Return the patterns without those whose search took too long, and log each dropped pattern."""
+        slow_patterns = [pattern for pattern in patterns if pattern.is_disabled]
+        for pattern in slow_patterns:
+            text = f"The <ignore> or <restrict> pattern '{pattern.source}' takes too long and is not used any more."
             self._log(AgentLogLine("ERROR", text, LOGCOLLECTOR))
-        return [one for one in patterns if not one.is_given_up] if given_up else patterns
+        return [pattern for pattern in patterns if not pattern.is_disabled] if slow_patterns else patterns
 
 
 @dataclass(frozen=True, slots=True)
 class CommandStage:
-    """One program of a command with its arguments. `joins_errors` adds its error output to its output."""
+    """One program of a pipeline, with its arguments. `joins_errors` redirects its stderr to stdout, like `2>&1`."""
 
     words: tuple[str, ...]
     joins_errors: bool = False
@@ -100,7 +104,7 @@ _REDIRECTION = re.compile(r"(?<=\s)2>(&1|\s?/dev/null)(?=\s|\||$)")
 
 
 def parse_pipeline(command: str) -> list[CommandStage]:
-    """The programs of a command, which only `|` may join. Raises ValueError for syntax that needs a shell.
+    """Split a command line into the programs of a pipeline. Raises ValueError for other syntax that needs a shell.
 
     `2>&1` and `2>/dev/null` are supported, because many configurations use them.
     """
@@ -117,14 +121,17 @@ def parse_pipeline(command: str) -> list[CommandStage]:
             raise ValueError(f"'{word}' needs a shell, and the agent runs commands without one")
         else:
             stages[-1].append(word)
-    parsed = [_parse_stage(words) for words in stages]
+    parsed = [_parse_pipeline_stage(words) for words in stages]
     if not all(stage.words for stage in parsed):
         raise ValueError("a program is missing before or after '|'")
     return parsed
 
 
-def _parse_stage(words: list[str]) -> CommandStage:
-    """The stage of these words; a redirection inside of quotes becomes text again."""
+def _parse_pipeline_stage(words: list[str]) -> CommandStage:
+    """Build one pipeline stage from its words, in which placeholders stand for `2>&1` and `2>/dev/null`.
+
+    A placeholder that is only part of a word is turned back into its literal text.
+    """
     marks = (_ERRORS_JOINED, _ERRORS_DROPPED)
     texts = [word for word in words if word not in marks]
     restored = (

@@ -1,4 +1,4 @@
-"""Lines of a growing file, and the position in it. Pure.
+"""Splits a growing log file into lines, and represents the read position in it. Pure.
 
 A line ends with `\\n`; `\\r` stays, and empty lines count. A line with a NUL byte is dropped. An incomplete last line
 waits for its newline. A line is cut at MAX_LINE_BYTES. Each line has the offset behind its newline, so that reading can
@@ -22,35 +22,38 @@ from pathlib import PurePath
 from typing import NamedTuple
 
 MAX_LINE_BYTES = 65278
-"""The longest text that fits into one message."""
+"""Maximum length of a log line or event text that fits into one agent message."""
 
 MAX_FILES = 1000
-"""Followed files of one agent, as in stock agents."""
+"""Maximum number of log files that one agent follows, as in Wazuh agents."""
 
 SAMPLE_CHARS = 64
-"""Length of the sample in the log of a line that is too long."""
+"""How many characters of an overlong log line are quoted in the error message."""
 
 HEAD_BYTES = 256
-"""The first bytes of a file, which distinguish it from another one with the same inode."""
+"""How many leading bytes fingerprint a log file, to tell it apart from another file that reuses its inode."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogLine:
-    """One line without its newline; `end` is the file offset behind it. `was_cut` marks a line that was too long."""
+    """One log line without its newline.
+
+    `end` is the file offset just after the line. `was_cut` is True if the line was too long and was truncated.
+    """
 
     text: bytes
     end: int
     was_cut: bool = False
 
 
-class Splitter:
+class LineSplitter:
     """Splits file content into lines. It holds at most one incomplete line of MAX_LINE_BYTES + 1 bytes."""
 
     def __init__(self, offset: int) -> None:
         self._offset = offset
         self._partial = bytearray()
         self.dropped = 0
-        """Number of lines with a NUL byte."""
+        """Number of lines dropped because they contain a NUL byte."""
 
     @property
     def offset(self) -> int:
@@ -58,54 +61,60 @@ class Splitter:
         return self._offset
 
     @property
-    def holds_partial(self) -> bool:
-        """True when it holds a line without a newline."""
+    def has_partial_line(self) -> bool:
+        """True if an incomplete line is waiting for its newline."""
         return bool(self._partial)
 
     def feed(self, data: bytes) -> list[LogLine]:
-        """The lines that are complete with `data`, the content at `offset`."""
+        """Add the next chunk of file content, and return the lines that it completes."""
         lines: list[LogLine] = []
         start = 0
         while (newline := data.find(b"\n", start)) >= 0:
-            self._append_partial(data[start:newline])
-            lines.append(self._complete_line(self._offset + newline + 1))
+            self._append_to_partial_line(data[start:newline])
+            lines.append(self._pop_buffered_line(self._offset + newline + 1))
             start = newline + 1
-        self._append_partial(data[start:])
+        self._append_to_partial_line(data[start:])
         self._offset += len(data)
-        return self._without_binary(lines)
+        return self._drop_lines_with_nul(lines)
 
     def finish(self) -> list[LogLine]:
-        """The last line of a file that will not grow any more, even without its newline."""
+        """Return the final line of a file that will not grow any more, even though it lacks a newline."""
         if not self._partial:
             return []
-        return self._without_binary([self._complete_line(self._offset)])
+        return self._drop_lines_with_nul([self._pop_buffered_line(self._offset)])
 
-    def _without_binary(self, lines: list[LogLine]) -> list[LogLine]:
+    def _drop_lines_with_nul(self, lines: list[LogLine]) -> list[LogLine]:
         texts = [line for line in lines if b"\0" not in line.text]
         self.dropped += len(lines) - len(texts)
         return texts
 
-    def _append_partial(self, piece: bytes) -> None:
+    def _append_to_partial_line(self, chunk: bytes) -> None:
         left = MAX_LINE_BYTES + 1 - len(self._partial)
-        self._partial += piece[:left]
+        self._partial += chunk[:left]
 
-    def _complete_line(self, end: int) -> LogLine:
+    def _pop_buffered_line(self, end: int) -> LogLine:
         was_cut = len(self._partial) > MAX_LINE_BYTES
         line = LogLine(bytes(self._partial[:MAX_LINE_BYTES]), end, was_cut)
         self._partial.clear()
         return line
 
 
-def too_long_text(path: str, line: LogLine) -> str:
-    """Log text for a line that was cut. The length in it is the one that stock agents report."""
+def format_line_too_long_error(path: str, line: LogLine) -> str:
+    """Return the error message for a log line that was too long.
+
+    As in Wazuh agents, the message shows a fixed length and not the line's real length.
+    """
     sample = line.text[:SAMPLE_CHARS].decode("utf-8", "replace")
     return f"Large message size from file '{path}' (length = {MAX_LINE_BYTES + 1}): '{sample}'..."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Position:
-    """The position up to which a file was sent. Inode and first bytes identify the file, so that a rotation is
-    noticed. `target` is the file behind `path` if that is a symbolic link."""
+    """The offset up to which a log file has been sent.
+
+    The inode and a hash of the first bytes identify the file across rotations. If `path` is a symbolic link, `target`
+    is the file that it points to.
+    """
 
     path: str
     device: int
@@ -117,28 +126,33 @@ class Position:
 
 
 class FilePattern(NamedTuple):
-    """`<location>` and `<exclude>` of a source."""
+    """The `<location>` and `<exclude>` patterns that select a log source's files."""
 
     location: str
     exclude: str
 
 
-def make_position(path: str, device: int, inode: int, offset: int, head: bytes, target: str = "") -> Position:
-    """The position `offset` in `path`. `head` holds the first bytes; only those before `offset` are used."""
-    known = head[: min(HEAD_BYTES, offset)]
+def make_read_position(
+    path: str, device: int, inode: int, offset: int, head: bytes, target: str = ""
+) -> Position:
+    """Build a read position at `offset`, with a fingerprint of the file's first bytes (`head`).
+
+    Only bytes before `offset` are used.
+    """
+    fingerprint_bytes = head[: min(HEAD_BYTES, offset)]
     return Position(
         path=path,
         device=device,
         inode=inode,
         offset=offset,
-        head_bytes=len(known),
-        head_sha1=hashlib.sha1(known, usedforsecurity=False).hexdigest(),
+        head_bytes=len(fingerprint_bytes),
+        head_sha1=hashlib.sha1(fingerprint_bytes, usedforsecurity=False).hexdigest(),
         target=target,
     )
 
 
-def is_text(head: bytes) -> bool:
-    """True when a file that begins with `head` holds UTF-8 text. Its last character may be cut."""
+def is_utf8_text(head: bytes) -> bool:
+    """Return True if `head`, the first bytes of a file, is UTF-8 text. The last character may be incomplete."""
     try:
         codecs.getincrementaldecoder("utf-8")().decode(head)
     except UnicodeDecodeError:
@@ -146,40 +160,43 @@ def is_text(head: bytes) -> bool:
     return b"\0" not in head
 
 
-def is_continued_by(saved: Position, *, device: int, inode: int, size: int, head: bytes) -> bool:
-    """True when the file is the one of `saved`, grown or unchanged."""
-    if (saved.device, saved.inode) != (device, inode) or size < saved.offset:
+def is_same_log_file(saved_position: Position, *, device: int, inode: int, size: int, head: bytes) -> bool:
+    """Return True if a file is the one that `saved_position` refers to, and has not been truncated or rewritten.
+
+    `head` holds the file's first bytes.
+    """
+    if (saved_position.device, saved_position.inode) != (device, inode) or size < saved_position.offset:
         return False
-    known = head[: saved.head_bytes]
-    return hashlib.sha1(known, usedforsecurity=False).hexdigest() == saved.head_sha1
+    fingerprint_bytes = head[: saved_position.head_bytes]
+    return hashlib.sha1(fingerprint_bytes, usedforsecurity=False).hexdigest() == saved_position.head_sha1
 
 
 def encode_positions(positions: Iterable[Position]) -> bytes:
-    """The text of queue/logcollector/positions.json; positions stay in their order."""
+    """Encode read positions as the JSON of queue/logcollector/positions.json, preserving their order."""
     entries = [
         {
-            "path": one.path,
-            "device": one.device,
-            "inode": one.inode,
-            "offset": one.offset,
-            "head_bytes": one.head_bytes,
-            "head_sha1": one.head_sha1,
-            "target": one.target,
+            "path": position.path,
+            "device": position.device,
+            "inode": position.inode,
+            "offset": position.offset,
+            "head_bytes": position.head_bytes,
+            "head_sha1": position.head_sha1,
+            "target": position.target,
         }
-        for one in positions
+        for position in positions
     ]
     return json.dumps({"version": 1, "files": entries}, indent=1).encode()
 
 
 def decode_positions(text: bytes) -> list[Position]:
-    """The positions in a text of `encode_positions`. Raises ValueError for another text."""
+    """Decode read positions from the JSON of positions.json. Raises ValueError if it is invalid."""
     value = json.loads(text)
     if not isinstance(value, dict) or value.get("version") != 1 or not isinstance(value.get("files"), list):
         raise ValueError("it holds no list of positions")
-    return [_decode_entry(entry) for entry in value["files"]]
+    return [_decode_position(entry) for entry in value["files"]]
 
 
-def _decode_entry(entry: object) -> Position:
+def _decode_position(entry: object) -> Position:
     if not isinstance(entry, dict):
         raise ValueError("a position is not an object")
     numbers = {name: entry.get(name) for name in ("device", "inode", "offset", "head_bytes")}
@@ -199,20 +216,20 @@ _MAGIC = re.compile(r"[*?\[]")
 
 
 def expand_date(pattern: str, local_time: time.struct_time) -> str:
-    """`pattern` with the values of `local_time` for its strftime directives (`%Y`, `%m`, `%d`, …)."""
+    """Replace the strftime directives in `pattern` (`%Y`, `%m`, `%d`, …) with the values of `local_time`."""
     return _DIRECTIVE.sub(lambda match: time.strftime(match[0], local_time), pattern)
 
 
-def could_match(pattern: str, path: str) -> bool:
-    """True when `pattern` names `path` at some date."""
+def matches_on_any_date(pattern: str, path: str) -> bool:
+    """Return True if `path` matches `pattern` when its strftime directives are treated as wildcards."""
     return PurePath(path).match(re.sub(r"\*+", "*", _DIRECTIVE.sub("*", pattern)))
 
 
-def is_rotated_name(name: str, of: str) -> bool:
-    """True when `name` is the file name `of` with a number or a date, such as `app.log.2` or `app.log-20260105`."""
-    return name.startswith(of) and _ROTATED.fullmatch(name, len(of)) is not None
+def is_rotated_log_file_name(name: str, base_name: str) -> bool:
+    """Return True if `name` is `base_name` plus a number or date, such as `app.log.2` or `app.log-20260105`."""
+    return name.startswith(base_name) and _ROTATED.fullmatch(name, len(base_name)) is not None
 
 
 def is_glob(pattern: str) -> bool:
-    """True when `pattern` can match several files."""
+    """Return True if `pattern` contains a wildcard."""
     return _MAGIC.search(pattern) is not None

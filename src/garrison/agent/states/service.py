@@ -1,4 +1,4 @@
-"""Starts, replaces and ends the scanning modules, and passes the manager's orders to them.
+"""Starts, restarts and stops the agent's scan modules, and routes the manager's requests to them.
 
 A module is imported only when it is configured. It keeps its tables while its own options stay the same.
 """
@@ -17,7 +17,7 @@ from garrison.agent.states.scan_module import ScanDependencies, ScanModule
 from garrison.config.model import AgentConfig, InternalOptions
 from garrison.config.sections.scans import ScaConfig, SyscheckConfig, SyscollectorConfig
 from garrison.core.clock import Clock
-from garrison.core.tasks import Stop, TaskSet, keep_running
+from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error
 
 ModuleConfig = SyscollectorConfig | SyscheckConfig | ScaConfig
 
@@ -30,7 +30,7 @@ class _RunningModule:
 
 
 class ScanModules:
-    """The modules of one run of the agent."""
+    """Supervises the agent's scan modules: inventory, FIM and SCA."""
 
     def __init__(
         self,
@@ -46,41 +46,51 @@ class ScanModules:
         self._reported_off: set[str] = set()
 
     def configure(self, config: AgentConfig) -> None:
-        """Run the modules that `config` switches on."""
+        """Start the modules that `config` enables, restart those whose options changed, and stop the disabled ones."""
         self._deps.max_eps = max(1, config.client_buffer.events_per_second // 4)
         scans = config.scans
-        wanted: dict[str, ModuleConfig | None] = {
+        module_configs: dict[str, ModuleConfig | None] = {
             "syscollector": scans.syscollector,
             "syscheck": scans.syscheck,
             "sca": scans.sca,
         }
-        for name, own in wanted.items():
+        for name, module_config in module_configs.items():
             old = self._running.get(name)
             if old is not None:
-                if old.options == (own, config.internal):
+                if old.options == (module_config, config.internal):
                     continue
                 self._running.pop(name).task.cancel()
-            if own is not None and not own.disabled:
-                module = _make_module(own, config.internal, self._deps)
-                task = self._tasks.start(self._run(name, module, old.task if old else None), name=name)
-                self._running[name] = _RunningModule((own, config.internal), module, task)
+            if module_config is not None and not module_config.disabled:
+                module = _make_scan_module(module_config, config.internal, self._deps)
+                task = self._tasks.start(
+                    self._supervise_module(name, module, old.task if old else None), name=name
+                )
+                self._running[name] = _RunningModule((module_config, config.internal), module, task)
 
-    async def _run(self, name: str, module: ScanModule, replaced: asyncio.Task[None] | None) -> None:
-        if replaced is not None:
-            await asyncio.wait({replaced})  # it may still remove its audit rules
-        await keep_running(self._deps.clock, module.run, Stop(), name=name, on_failure=self._report_failure)
+    async def _supervise_module(
+        self, name: str, module: ScanModule, previous_task: asyncio.Task[None] | None
+    ) -> None:
+        if previous_task is not None:
+            await asyncio.wait({previous_task})  # it may still remove its audit rules
+        await run_with_restart_on_error(
+            self._deps.clock, module.run, Stop(), name=name, on_failure=self._log_module_crash
+        )
 
-    def _report_failure(self, name: str, error: Exception) -> None:
+    def _log_module_crash(self, name: str, error: Exception) -> None:
         self._deps.log(AgentLogLine("ERROR", f"The module {name} failed and starts again: {error!r}"))
 
-    def order(self, text: bytes) -> None:
-        """Pass a control message, without its prefix, to its module."""
+    def route_request(self, control_message: bytes) -> None:
+        """Pass a manager's control message, without its `#!-` prefix, to the scan module that it addresses."""
         name = next(
-            (module_name for module_name in ("syscollector", "sca") if text.startswith(module_name.encode())),
+            (
+                module_name
+                for module_name in ("syscollector", "sca")
+                if control_message.startswith(module_name.encode())
+            ),
             "syscheck",
         )
         if name in self._running:
-            self._running[name].module.order(text)
+            self._running[name].module.submit_request(control_message)
         elif name not in self._reported_off:
             self._reported_off.add(name)
             self._deps.log(
@@ -89,17 +99,17 @@ class ScanModules:
                 )
             )
 
-    def shared_files_changed(self) -> None:
-        """Assess the host again, because the manager may have changed a policy."""
+    def trigger_sca_rescan(self) -> None:
+        """Trigger a new SCA scan, because the manager may have pushed a changed policy."""
         if "sca" in self._running:
             self._running["sca"].module.wake()
 
-    async def end(self) -> None:
-        """End all modules."""
-        await self._tasks.end()
+    async def stop_all(self) -> None:
+        """Cancel all scan modules and wait until they have stopped."""
+        await self._tasks.cancel_all()
 
 
-def _make_module(config: ModuleConfig, internal: InternalOptions, deps: ScanDependencies) -> ScanModule:
+def _make_scan_module(config: ModuleConfig, internal: InternalOptions, deps: ScanDependencies) -> ScanModule:
     match config:
         case SyscollectorConfig():
             from garrison.agent.inventory.scanner import InventoryScanner

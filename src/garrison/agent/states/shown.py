@@ -11,52 +11,55 @@ from garrison.config.sections.scans import (
 )
 
 
-def scan_sections(target: str, config: ScansConfig) -> dict[str, object]:
-    """The answers of the module `target` by section; empty when the agent has no such module."""
+def format_scan_config_sections(target: str, config: ScansConfig) -> dict[str, object]:
+    """Return the `getconfig` responses of the scan module `target`, keyed by section.
+
+    The result is empty if that module is not configured.
+    """
     if target == "syscheck" and config.syscheck is not None:
-        return {"syscheck": {"syscheck": _format_syscheck(config.syscheck)}}
-    if target == "wmodules" and (modules := _format_modules(config)):
+        return {"syscheck": {"syscheck": _format_syscheck_config(config.syscheck)}}
+    if target == "wmodules" and (modules := _format_wmodules_config(config)):
         return {"wmodules": {"wmodules": modules}}
     return {}
 
 
-def _format_flags(**flags: bool) -> dict[str, object]:
+def _format_yes_no_flags(**flags: bool) -> dict[str, object]:
     return {name: "yes" if is_on else "no" for name, is_on in flags.items()}
 
 
-def _format_modules(config: ScansConfig) -> list[object]:
+def _format_wmodules_config(config: ScansConfig) -> list[object]:
     modules: list[object] = []
     if (inventory := config.syscollector) is not None:
         parts = {part: part in inventory.parts for part in INVENTORY_PARTS} | {
             "scan-on-start": inventory.scan_on_start
         }
-        flags = _format_flags(disabled=inventory.disabled, ports_all=inventory.all_ports, **parts)
+        flags = _format_yes_no_flags(disabled=inventory.disabled, ports_all=inventory.all_ports, **parts)
         modules.append(
             {"syscollector": flags | {"interval": inventory.interval_s, "sync_max_eps": inventory.max_eps}}
         )
     if (sca := config.sca) is not None:
-        flags = _format_flags(enabled=not sca.disabled, scan_on_start=sca.scan_on_start)
+        flags = _format_yes_no_flags(enabled=not sca.disabled, scan_on_start=sca.scan_on_start)
         policies = [policy.path for policy in sca.policies if policy.enabled]
         modules.append({"sca": flags | {"interval": sca.interval_s, "policies": policies}})
     return modules
 
 
-def _format_syscheck(config: SyscheckConfig) -> dict[str, object]:
+def _format_syscheck_config(config: SyscheckConfig) -> dict[str, object]:
     skipped = {f"skip_{kind}": kind in config.skipped for kind in sorted(SyscheckConfig().skipped)}
     synchronization = {"interval": config.sync_interval_s, "max_eps": config.sync_max_eps}
-    return _format_flags(disabled=config.disabled, scan_on_start=config.scan_on_start, **skipped) | {
+    return _format_yes_no_flags(disabled=config.disabled, scan_on_start=config.scan_on_start, **skipped) | {
         "frequency": config.frequency_s,
-        "file_limit": _format_flags(enabled=config.file_limit > 0) | {"entries": config.file_limit},
-        "directories": [_format_directory(directory) for directory in config.directories],
+        "file_limit": _format_yes_no_flags(enabled=config.file_limit > 0) | {"entries": config.file_limit},
+        "directories": [_format_syscheck_directory(directory) for directory in config.directories],
         "ignore": config.ignore.prefixes,
         "ignore_sregex": config.ignore.patterns,
         "nodiff": config.nodiff.prefixes,
-        "synchronization": _format_flags(enabled=config.sync_interval_s > 0) | synchronization,
+        "synchronization": _format_yes_no_flags(enabled=config.sync_interval_s > 0) | synchronization,
         "max_eps": config.max_eps,
     }
 
 
-def _format_directory(config: DirectoryConfig) -> dict[str, object]:
+def _format_syscheck_directory(config: DirectoryConfig) -> dict[str, object]:
     options = {f"check_{name}": name in config.checks for name in FILE_CHECKS} | {
         "realtime": config.realtime,
         "check_whodata": config.whodata,

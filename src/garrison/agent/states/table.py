@@ -1,4 +1,5 @@
-"""One table of the host, and the agent's side of its synchronization. Pure.
+"""A table of scanned host state (files or inventory), and the agent's side of its checksum-based synchronization with
+the manager. Pure.
 
     agent:    5:fim_file:{…,"data":{"begin":…,"checksum":…,"end":…,"id":7},"type":"integrity_check_global"}
     manager:  #!-fim_file dbsync checksum_fail {"begin":…,"end":…,"id":7}      the agent sends a check for each half
@@ -22,23 +23,28 @@ _REPLY = re.compile(rb"([a-z_]{1,60}) dbsync (checksum_fail|no_data) (\{.*)", re
 
 
 def compact_json(value: object) -> bytes:
-    """JSON without blanks and with sorted names, as stock agents write and hash it."""
+    """Encode JSON without whitespace and with sorted keys, exactly as Wazuh agents write and hash it."""
     return msgspec.json.encode(value, order="sorted")
 
 
 def sha1_hex(data: bytes) -> str:
-    """The protocol's checksum. It finds differences and protects nothing."""
+    """Return the SHA-1 hex digest that the synchronization protocol uses as a checksum. It is not used for security."""
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
 
 def escape_invalid_utf8(text: str) -> str:
-    r"""A text of the system with `\xNN` for each byte that is not UTF-8, because JSON cannot carry such bytes."""
+    r"""Replace each byte that is not valid UTF-8 in a string from the operating system with a hex escape, because JSON
+    cannot carry such bytes.
+    """
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
 
 @dataclass(frozen=True, slots=True)
 class ScannedRow:
-    """One row. Its attributes stay encoded, because a table may hold 100,000 rows."""
+    """One row of a FIM or inventory table, with its checksum.
+
+    Its attributes stay JSON-encoded, because a table may hold 100,000 rows.
+    """
 
     checksum: str
     encoded: bytes
@@ -47,12 +53,12 @@ class ScannedRow:
 
     @property
     def attributes(self) -> dict[str, Any]:
-        """A new dictionary of the attributes, with the checksum."""
+        """The row's attributes and checksum, decoded into a new dictionary."""
         return {**msgspec.json.decode(self.encoded), "checksum": self.checksum}
 
 
 class RepliedRange(msgspec.Struct, frozen=True):
-    """The keys from `begin` to `end`, both included, of the integrity check `id`."""
+    """The inclusive key range, `begin` to `end`, that a manager's reply to the integrity check `id` refers to."""
 
     begin: str
     end: str
@@ -68,8 +74,11 @@ class ManagerSyncReply:
     keys: RepliedRange
 
 
-def decode_reply(text: bytes) -> ManagerSyncReply | None:
-    """The reply in a control message without its prefix `#!-`; None for any other text."""
+def decode_sync_reply(text: bytes) -> ManagerSyncReply | None:
+    """Decode the manager's reply to an integrity check from a control message without its `#!-` prefix.
+
+    Returns None for any other text.
+    """
     if (match := _REPLY.fullmatch(text)) is None:
         return None
     try:
@@ -80,11 +89,14 @@ def decode_reply(text: bytes) -> ManagerSyncReply | None:
 
 
 class ScannedTable:
-    """The rows of one component by key. Keys are valid texts, so Python orders them as their UTF-8 bytes."""
+    """The rows of one FIM or inventory component, sorted by key for synchronization.
 
-    def __init__(self, component: str, place: str) -> None:
+    Keys are valid Unicode, so Python orders them like their UTF-8 bytes.
+    """
+
+    def __init__(self, component: str, location: str) -> None:
         self.component = component
-        self._prefix = f"5:{place}:".encode()
+        self._prefix = f"5:{location}:".encode()
         self._rows: dict[str, ScannedRow] = {}
         self._keys: list[str] = []
         self._check_id: int | None = None
@@ -106,21 +118,34 @@ class ScannedTable:
         return row
 
     def keys_between(self, begin: str, end: str) -> list[str]:
-        """The keys of a range in order, both ends included."""
+        """Return the sorted keys from `begin` to `end`, inclusive."""
         return self._keys[bisect_left(self._keys, begin) : bisect_right(self._keys, end)]
 
-    def check(self, check_id: int) -> bytes:
-        """The message that begins a synchronization; `check_id` is the Unix time."""
+    def start_integrity_check(self, check_id: int) -> bytes:
+        """Return the message that starts synchronizing this table with the manager.
+
+        It carries the checksum of the whole table, or is `integrity_clear` if the table is empty.
+
+        `check_id` identifies this synchronization; callers pass the current Unix time.
+        """
         self._check_id = check_id
         if not self._keys:
-            return self._encode_message("integrity_clear", {"id": check_id})
-        return self._encode_message("integrity_check_global", self._describe_range(self._keys, check_id))
+            return self._encode_sync_message("integrity_clear", {"id": check_id})
+        return self._encode_sync_message(
+            "integrity_check_global", self._key_range_with_checksum(self._keys, check_id)
+        )
 
-    def serve(self, reply: ManagerSyncReply, **added: str) -> Iterator[bytes]:
-        """The messages that `reply` asks for; rows get the `added` attributes.
+    def encode_requested_rows_or_checksums(
+        self, reply: ManagerSyncReply, **extra_attributes: str
+    ) -> Iterator[bytes]:
+        """Yield the messages that the manager requested in its reply to an integrity check.
 
-        Each row is read when the caller takes its message, so an old row never follows a newer event. Unlike stock
-        agents, this one still serves the current check after a reply with an older id.
+        These are either the rows of a key range, or one checksum for each half of the range.
+
+        `extra_attributes` are added to each row.
+
+        Rows are read lazily, so an outdated row is never sent after a newer event. Unlike in Wazuh agents, a reply to
+        an older check does not cancel the current check.
         """
         if self._check_id is None or reply.keys.id > self._check_id:
             return
@@ -128,20 +153,24 @@ class ScannedTable:
         if reply.wants_rows or len(keys) < 2:
             for key in keys:
                 if (row := self._rows.get(key)) is not None:
-                    data = {"attributes": row.attributes | added, "index": key, "timestamp": row.timestamp}
-                    yield self._encode_message("state", data)
+                    data = {
+                        "attributes": row.attributes | extra_attributes,
+                        "index": key,
+                        "timestamp": row.timestamp,
+                    }
+                    yield self._encode_sync_message("state", data)
             return
         half = len(keys) // 2
         left, right = (
-            self._describe_range(keys[:half], reply.keys.id),
-            self._describe_range(keys[half:], reply.keys.id),
+            self._key_range_with_checksum(keys[:half], reply.keys.id),
+            self._key_range_with_checksum(keys[half:], reply.keys.id),
         )
-        yield self._encode_message("integrity_check_left", {**left, "tail": keys[half]})
-        yield self._encode_message("integrity_check_right", right)
+        yield self._encode_sync_message("integrity_check_left", {**left, "tail": keys[half]})
+        yield self._encode_sync_message("integrity_check_right", right)
 
-    def _describe_range(self, keys: list[str], check_id: int) -> dict[str, object]:
+    def _key_range_with_checksum(self, keys: list[str], check_id: int) -> dict[str, object]:
         checksum = sha1_hex("".join(self._rows[key].checksum for key in keys).encode())
         return {"begin": keys[0], "end": keys[-1], "checksum": checksum, "id": check_id}
 
-    def _encode_message(self, kind: str, data: Mapping[str, object]) -> bytes:
-        return self._prefix + compact_json({"component": self.component, "data": data, "type": kind})
+    def _encode_sync_message(self, message_type: str, data: Mapping[str, object]) -> bytes:
+        return self._prefix + compact_json({"component": self.component, "data": data, "type": message_type})

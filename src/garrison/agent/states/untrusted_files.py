@@ -9,11 +9,14 @@ from pathlib import Path
 from typing import BinaryIO
 
 MAX_FILE_BYTES = 4 << 20
-"""One file that another user of the host may control."""
+"""Default size limit for reading a file that another user of the host may control."""
 
 
-def open_regular(path: Path | str, *, follows_links: bool = True) -> BinaryIO:
-    """The opened file. Raises `OSError`, also for anything that is not a regular file."""
+def open_regular_file(path: Path | str, *, follows_links: bool = True) -> BinaryIO:
+    """Open a regular file for binary reading.
+
+    Raises `OSError` on failure, and for a pipe, a device or any other special file.
+    """
     if stat.S_ISREG(os.stat(path).st_mode):  # some devices act when they are opened
         flags = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | (0 if follows_links else os.O_NOFOLLOW)
         descriptor = os.open(path, flags)
@@ -23,10 +26,10 @@ def open_regular(path: Path | str, *, follows_links: bool = True) -> BinaryIO:
     raise OSError(errno.EINVAL, "Not a regular file", str(path))
 
 
-def read_regular(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> bytes:
-    """The content of a regular file. Raises `OSError`, also for a file above `max_bytes`."""
+def read_regular_file(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+    """Return the content of a regular file. Raises `OSError` on failure, and if the file is larger than `max_bytes`."""
     content = bytearray()
-    with open_regular(path) as file:
+    with open_regular_file(path) as file:
         while part := file.read(1 << 16):  # files below /proc/sys refuse large reads
             content += part
             if len(content) > max_bytes:
@@ -35,12 +38,12 @@ def read_regular(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> bytes:
 
 
 def read_required_text(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> str:
-    """The text of a regular file, with escapes for bytes that are not UTF-8. Raises `OSError`."""
-    return read_regular(path, max_bytes).decode("utf-8", "backslashreplace")
+    """Return the text of a regular file, with escapes for bytes that are not UTF-8. Raises `OSError`."""
+    return read_regular_file(path, max_bytes).decode("utf-8", "backslashreplace")
 
 
 def read_optional_text(path: Path | str) -> str:
-    """The stripped text of a file; empty when it is missing or closed to the agent."""
+    """Return a file's text without surrounding whitespace, or an empty string if it is missing or unreadable."""
     try:
         return read_required_text(path).strip()
     except OSError:

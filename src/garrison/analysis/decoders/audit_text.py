@@ -1,4 +1,4 @@
-"""Texts in the records of the Linux audit log. Pure.
+"""Decodes the quoted and hex-encoded strings in Linux audit log records. Pure.
 
 The kernel writes a text in quotes, or in hexadecimal digits if it has a space, a quote or a byte outside ASCII. It cuts
 a long argument into `a1[0]`, `a1[1]` and so on, which may continue in further EXECVE records.
@@ -15,12 +15,12 @@ _EXECVE = re.compile(rb"(?:^|type=)EXECVE (.*?)(?= type=|$)", re.DOTALL)
 _ARGUMENT = re.compile(rb"(?<!\S)(a\d++)(?:\[\d++\])?=" + _VALUE)
 
 
-def _decode_value(quoted: bytes, digits: bytes) -> bytes:
-    return bytes.fromhex(digits.decode()).replace(b"\0", b" ") if digits else quoted
+def _decode_value(quoted: bytes, hex_digits: bytes) -> bytes:
+    return bytes.fromhex(hex_digits.decode()).replace(b"\0", b" ") if hex_digits else quoted
 
 
-def parse_audit_texts(log: bytes) -> dict[bytes, bytes]:
-    """Return the first value of `acct`, `comm`, `cwd`, `exe`, `key` and `name`, decoded."""
+def parse_audit_string_fields(log: bytes) -> dict[bytes, bytes]:
+    """Return the first decoded value of each of the audit fields `acct`, `comm`, `cwd`, `exe`, `key` and `name`."""
     texts: dict[bytes, bytes] = {}
     for name, quoted, digits in _TEXT.findall(log):
         if name not in texts:
@@ -29,9 +29,9 @@ def parse_audit_texts(log: bytes) -> dict[bytes, bytes]:
 
 
 def parse_audit_arguments(log: bytes) -> dict[bytes, bytes]:
-    """Return the arguments of a new process by their names, `a0` and so on, decoded and whole."""
-    pieces: dict[bytes, list[bytes]] = {}
+    """Return the decoded arguments in EXECVE audit records, keyed `a0`, `a1` and so on. Split arguments are joined."""
+    chunks: dict[bytes, list[bytes]] = {}
     for record in _EXECVE.findall(log) if b"EXECVE " in log else ():
         for name, quoted, digits in _ARGUMENT.findall(record):
-            pieces.setdefault(name, []).append(_decode_value(quoted, digits))
-    return {name: b"".join(parts) for name, parts in pieces.items()}
+            chunks.setdefault(name, []).append(_decode_value(quoted, digits))
+    return {name: b"".join(parts) for name, parts in chunks.items()}

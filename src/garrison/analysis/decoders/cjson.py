@@ -18,9 +18,9 @@ import orjson
 from garrison.analysis.decoders.members import Members as Members
 
 MAX_DEPTH: Final = 1_000
-"""Nested levels, as in 4.x: deeper JSON is refused."""
+"""Maximum JSON nesting depth, as in Wazuh 4.x. Deeper JSON is rejected."""
 MAX_NUMBER_BYTES: Final = 63
-"""Longest number in a field, as in 4.x."""
+"""Maximum length of a number's text in a decoded field, as in Wazuh 4.x."""
 _MAX_INT, _MIN_INT = 2_147_483_647, -2_147_483_648
 """The range of an `int` in C, which cJSON uses for whole numbers."""
 
@@ -43,7 +43,7 @@ _NULS: Final = re.compile(rb"\0+")
 _PRINTED: Final = {8: "\\b", 9: "\\t", 10: "\\n", 12: "\\f", 13: "\\r", 34: '\\"', 92: "\\\\"}
 _TO_ESCAPE: Final = re.compile(r'[\x00-\x1f"\\]')
 _MINUS_ZERO: Final = re.compile(rb"[\x00-\x20\[,:]-0[eE,\]}\x00-\x20]")
-"""orjson reads -0 as the integer 0, so the sign would be lost."""
+"""Matches the number -0, which orjson would read as the integer 0 and so lose its sign."""
 _BEFORE_NUMBER: Final = b" [,:\n\t\r"
 _LOOSE_COLON: Final = re.compile(rb'"[\x00-\x20]+:')
 
@@ -53,65 +53,73 @@ class NotJson(ValueError):
 
 
 def parse(text: bytes) -> Any:
-    """Return the value at the start of `text`. Raises `NotJson`."""
-    return _JsonParser(text).value_at_start()
+    """Parse the JSON value at the start of `text`, ignoring anything after it. Raises `NotJson`."""
+    return _JsonParser(text).parse_first_value()
 
 
-def error_position(text: bytes) -> int:
-    """Return the index of the byte at which parsing stopped."""
+def find_stop_position(text: bytes) -> int:
+    """Return the byte index at which JSON parsing of `text` stops: at the first error, or after the first value."""
     parser = _JsonParser(text)
     try:
-        parser.value_at_start()
+        parser.parse_first_value()
     except NotJson:
         pass
-    return parser.place
+    return parser.position
 
 
-def parse_quickly(text: bytes) -> Any:
-    """Return the same value by orjson if possible, with plain dicts for objects.
+def parse_with_fast_path(text: bytes) -> Any:
+    """Parse a JSON log quickly with orjson, and fall back to the tolerant parser whenever the results could differ.
 
-    orjson loses members with equal names; a round trip or a count of the names detects this. Such texts go to the
-    tolerant parser.
+    On the fast path, objects are plain dicts.
+
+    For example, orjson drops duplicate keys. Re-encoding the value or counting its keys detects that loss.
     """
     try:
         value = orjson.loads(text)
     except ValueError:
         return parse(text)
-    if not _round_trips(value, text):
-        if count_names(value) != text.count(b'":') or _has_loose_colon(text) or _has_minus_zero(text):
+    if not _reencodes_to_same_json(value, text):
+        if (
+            count_object_keys(value) != text.count(b'":')
+            or _has_space_before_colon(text)
+            or _has_minus_zero(text)
+        ):
             return parse(text)
         if len(text) > MAX_DEPTH and text.count(b"[") + text.count(b"{") > MAX_DEPTH:
             return parse(text)
     return parse(text) if ord("\\") in text and text.find(b"\\u0000") >= 0 else value
 
 
-def _round_trips(value: Any, text: bytes) -> bool:
-    """Return True if the value gives the same text again, as compact logs do. This proves that nothing was lost."""
+def _reencodes_to_same_json(value: Any, text: bytes) -> bool:
+    """Return True if re-encoding `value` reproduces `text` exactly, which proves that parsing lost nothing."""
     try:
         return orjson.dumps(value) == text
     except TypeError:  # over 255 levels
         return False
 
 
-def _has_loose_colon(text: bytes) -> bool:
-    """Find white space between a name and its colon. Plain searches come first, because they are ten times faster."""
+def _has_space_before_colon(text: bytes) -> bool:
+    """Return True if the JSON text has whitespace between a key and its colon.
+
+    Plain searches come first, because they are ten times faster than the regex.
+    """
     if ord("\n") in text or ord("\t") in text or ord("\r") in text or text.find(b" :") >= 0:
         return _LOOSE_COLON.search(text) is not None
     return False
 
 
 def _has_minus_zero(text: bytes) -> bool:
-    """Find a number that begins with -0. Dates contain `-0` too, but after a digit."""
-    place = text.find(b"-0")
-    while place >= 0:
-        if place and text[place - 1] in _BEFORE_NUMBER:
+    """Return True if the JSON text contains the number -0. The `-0` inside dates does not count."""
+    position = text.find(b"-0")
+    while position >= 0:
+        if position and text[position - 1] in _BEFORE_NUMBER:
             return _MINUS_ZERO.search(text) is not None
-        place = text.find(b"-0", place + 2)
+        position = text.find(b"-0", position + 2)
     return False
 
 
-def count_names(value: Any) -> int:
-    """Return the number of members of all objects in `value`."""
+def count_object_keys(value: Any) -> int:
+    """Return the total number of keys in all JSON objects nested in `value`."""
     count = 0
     waiting = [value]
     for item in waiting:
@@ -130,102 +138,105 @@ def count_names(value: Any) -> int:
 
 
 class _JsonParser:
-    """A parser with its own stack, so that deep nesting causes no recursion."""
+    """A tolerant JSON parser that uses an explicit stack, so that deep nesting causes no recursion."""
 
     def __init__(self, text: bytes) -> None:
         self._text = text
-        self._at = 3 if text.startswith(b"\xef\xbb\xbf") else 0
+        self._offset = 3 if text.startswith(b"\xef\xbb\xbf") else 0
         self._replaced = 0
 
     @property
-    def place(self) -> int:
+    def position(self) -> int:
         """The current position in the text."""
-        return self._at
+        return self._offset
 
-    def value_at_start(self) -> Any:
+    def parse_first_value(self) -> Any:
         root: list[Any] = []
-        waiting: list[Any] = [root]
-        self._parse_value(root, waiting)
-        while len(waiting) > 1:
-            if len(waiting) > MAX_DEPTH + 1:
+        stack: list[Any] = [root]
+        self._parse_value(root, stack)
+        while len(stack) > 1:
+            if len(stack) > MAX_DEPTH + 1:
                 raise NotJson("too many nested levels")
-            self._parse_next_member(waiting)
+            self._parse_next_member_or_close(stack)
         if self._replaced and isinstance(root[0], Members):
             root[0].replaced = self._replaced
         return root[0]
 
     def _skip_whitespace(self) -> int:
-        match = _SPACE.match(self._text, self._at)
-        self._at = match.end() if match else self._at
-        return self._text[self._at] if self._at < len(self._text) else -1
+        match = _SPACE.match(self._text, self._offset)
+        self._offset = match.end() if match else self._offset
+        return self._text[self._offset] if self._offset < len(self._text) else -1
 
-    def _parse_next_member(self, waiting: list[Any]) -> None:
+    def _parse_next_member_or_close(self, stack: list[Any]) -> None:
         """Parse one more member of the innermost open object or array, or its end."""
-        inner = waiting[-1]
+        inner = stack[-1]
         is_object = isinstance(inner, Members)
         byte = self._skip_whitespace()
         if byte == (0x7D if is_object else 0x5D):
-            self._at += 1
-            waiting.pop()
+            self._offset += 1
+            stack.pop()
             return
         if inner:
             if byte != 0x2C:
                 raise NotJson("expected ',' or an end")
-            self._at += 1
+            self._offset += 1
             self._skip_whitespace()
         if is_object:
             name = self._parse_string()
             if self._skip_whitespace() != 0x3A:
                 raise NotJson("expected ':'")
-            self._at += 1
+            self._offset += 1
             slot: list[Any] = []
-            self._parse_value(slot, waiting)
+            self._parse_value(slot, stack)
             inner.append((name, slot[0]))
         else:
-            self._parse_value(inner, waiting)
+            self._parse_value(inner, stack)
 
-    def _parse_value(self, into: list[Any], waiting: list[Any]) -> None:
-        """Append the next value to `into`. Objects and arrays are appended empty and put on `waiting`."""
+    def _parse_value(self, target: list[Any], stack: list[Any]) -> None:
+        """Parse the next JSON value and append it to `target`.
+
+        An object or array is appended empty and pushed on `stack`, to be filled later.
+        """
         byte = self._skip_whitespace()
         text = self._text
         if byte == 0x22:
-            into.append(self._parse_string())
+            target.append(self._parse_string())
         elif byte == 0x7B:
-            self._at += 1
-            into.append(Members())
-            waiting.append(into[-1])
+            self._offset += 1
+            target.append(Members())
+            stack.append(target[-1])
         elif byte == 0x5B:
-            self._at += 1
-            into.append([])
-            waiting.append(into[-1])
-        elif text.startswith(b"true", self._at):
-            self._append_literal(into, True, 4)
-        elif text.startswith(b"false", self._at):
-            self._append_literal(into, False, 5)
-        elif text.startswith(b"null", self._at):
-            self._append_literal(into, None, 4)
+            self._offset += 1
+            target.append([])
+            stack.append(target[-1])
+        elif text.startswith(b"true", self._offset):
+            self._append_literal(target, True, 4)
+        elif text.startswith(b"false", self._offset):
+            self._append_literal(target, False, 5)
+        elif text.startswith(b"null", self._offset):
+            self._append_literal(target, None, 4)
         else:
-            self._parse_number(into)
+            self._parse_number(target)
 
-    def _append_literal(self, into: list[Any], value: bool | None, length: int) -> None:
-        into.append(value)
-        self._at += length
+    def _append_literal(self, target: list[Any], value: bool | None, length: int) -> None:
+        target.append(value)
+        self._offset += length
 
-    def _parse_number(self, into: list[Any]) -> None:
-        match = _NUMBER.match(self._text, self._at)
+    def _parse_number(self, target: list[Any]) -> None:
+        match = _NUMBER.match(self._text, self._offset)
         if match is None:
             raise NotJson("expected a value")
-        into.append(float(match[0]))
-        self._at = match.end()
+        target.append(float(match[0]))
+        self._offset = match.end()
 
     def _parse_string(self) -> str:
-        match = _STRING.match(self._text, self._at)
+        match = _STRING.match(self._text, self._offset)
         if match is None:
             raise NotJson("expected a string")
-        self._at = match.end()
+        self._offset = match.end()
         raw = match[1]
         if ord("\\") in raw:
-            raw, replaced = _unescape(raw)
+            raw, replaced = _unescape_json_string(raw)
             self._replaced += replaced
         if 0 in raw:
             raw, replaced = replace_nuls(raw)
@@ -234,49 +245,52 @@ class _JsonParser:
 
 
 def replace_nuls(raw: bytes) -> tuple[bytes, int]:
-    """Return the text without NUL bytes, and the number of replacements. Outer NULs are removed, inner ones become
-    U+FFFD.
+    """Strip NUL bytes from both ends of the text, and replace each inner run of NULs with U+FFFD.
+
+    Returns the new text and the number of replacements.
     """
     return _NULS.subn(_REPLACEMENT, raw.strip(b"\0"))
 
 
-def _unescape(raw: bytes) -> tuple[bytes, int]:
-    """Return the unescaped text, and the number of characters that had to be replaced."""
-    pieces: list[bytes] = []
-    at = replaced = high = 0
+def _unescape_json_string(raw: bytes) -> tuple[bytes, int]:
+    """Resolve the backslash escapes of a JSON string. Returns the text and the number of invalid escapes in it."""
+    chunks: list[bytes] = []
+    position = replaced = high = 0
     for match in _ESCAPE.finditer(raw):
-        between, code = raw[at : match.start()], match[1]
-        at = match.end()
+        between, code = raw[position : match.start()], match[1]
+        position = match.end()
         number = int(code[1:], 16) if len(code) == 5 else -1
         if high:
             if not between and 0xDC00 <= number <= 0xDFFF:
-                pieces.append(chr(0x10000 + ((high - 0xD800) << 10) + (number - 0xDC00)).encode())
+                chunks.append(chr(0x10000 + ((high - 0xD800) << 10) + (number - 0xDC00)).encode())
                 high = 0
                 continue
-            pieces.append(_REPLACEMENT)
+            chunks.append(_REPLACEMENT)
             replaced, high = replaced + 1, 0
-        pieces.append(between)
+        chunks.append(between)
         if 0xD800 <= number <= 0xDBFF:
             high = number
         elif 0xDC00 <= number <= 0xDFFF:
-            pieces.append(_REPLACEMENT)
+            chunks.append(_REPLACEMENT)
             replaced += 1
         elif number >= 0:
-            pieces.append(chr(number).encode())
+            chunks.append(chr(number).encode())
         elif code in _PLAIN_ESCAPES:
-            pieces.append(_PLAIN_ESCAPES[code])
+            chunks.append(_PLAIN_ESCAPES[code])
         else:
-            pieces.append(match[0])
+            chunks.append(match[0])
             replaced += 1
     if high:
-        pieces.append(_REPLACEMENT)
+        chunks.append(_REPLACEMENT)
         replaced += 1
-    pieces.append(raw[at:])
-    return b"".join(pieces), replaced
+    chunks.append(raw[position:])
+    return b"".join(chunks), replaced
 
 
-def format_number(value: float) -> str:
-    """Return the text of a number in a field: a plain integer within 32 bits, else six decimals."""
+def format_field_number(value: float) -> str:
+    """Format a JSON number as a field value: a plain integer if it is whole and fits in 32 bits, otherwise with six
+    decimals.
+    """
     if (
         value == value
         and abs(value) != float("inf")
@@ -288,54 +302,62 @@ def format_number(value: float) -> str:
 
 
 def format_array(value: list[Any]) -> str:
-    """Return the text of an array as rules see it: `[1, "a", {`, with objects over several lines."""
+    """Format a JSON array as the text that rules match against, in cJSON's pretty-printed style.
+
+    Elements are separated by `, `, and nested objects span several lines.
+    """
     return _format_value(value, is_compact=False)
 
 
 def format_compact(value: Any) -> str:
-    """Return the text of any value without white space."""
+    """Format a JSON value without any whitespace between tokens."""
     return _format_value(value, is_compact=True)
 
 
-_AS_IT_IS: Final = -1
+_PREFORMATTED: Final = -1
 
 
 def _format_value(value: Any, *, is_compact: bool) -> str:
-    """Print with an own stack, as the parser does. The depth _AS_IT_IS marks finished text."""
-    pieces: list[str] = []
-    waiting: list[tuple[Any, int]] = [(value, 0)]
-    while waiting:
-        item, depth = waiting.pop()
-        if depth == _AS_IT_IS:
-            pieces.append(item)
+    """Format a JSON value like cJSON does, using an explicit stack instead of recursion.
+
+    A stack entry with the depth _PREFORMATTED is finished text.
+    """
+    chunks: list[str] = []
+    stack: list[tuple[Any, int]] = [(value, 0)]
+    while stack:
+        item, depth = stack.pop()
+        if depth == _PREFORMATTED:
+            chunks.append(item)
         elif isinstance(item, (dict, Members)):
-            _push_object(item, depth, is_compact, waiting)
+            _push_object_tokens(item, depth, is_compact, stack)
         elif isinstance(item, list):
-            waiting.append(("]", _AS_IT_IS))
-            comma = ("," if is_compact else ", ", _AS_IT_IS)
-            for place in range(len(item) - 1, -1, -1):
-                waiting.append((item[place], depth + 1))
-                if place:
-                    waiting.append(comma)
-            waiting.append(("[", _AS_IT_IS))
+            stack.append(("]", _PREFORMATTED))
+            comma = ("," if is_compact else ", ", _PREFORMATTED)
+            for index in range(len(item) - 1, -1, -1):
+                stack.append((item[index], depth + 1))
+                if index:
+                    stack.append(comma)
+            stack.append(("[", _PREFORMATTED))
         else:
-            pieces.append(_format_scalar(item))
-    return "".join(pieces)
+            chunks.append(_format_scalar(item))
+    return "".join(chunks)
 
 
-def _push_object(
-    item: Members | dict[str, Any], depth: int, is_compact: bool, waiting: list[tuple[Any, int]]
+def _push_object_tokens(
+    item: Members | dict[str, Any], depth: int, is_compact: bool, stack: list[tuple[Any, int]]
 ) -> None:
-    """Put an object on `waiting`, its beginning on top."""
+    """Push a JSON object's punctuation, keys and values on the formatting stack in reverse order, so that its opening
+    brace is popped first.
+    """
     members = item if isinstance(item, Members) else list(item.items())
     tabs = "" if is_compact else "\t" * (depth + 1)
     line, colon = ("", ":") if is_compact else ("\n", ":\t")
-    waiting.append((f"{line if members else ''}{tabs[1:]}}}", _AS_IT_IS))
-    for place in range(len(members) - 1, -1, -1):
-        name, member = members[place]
-        waiting.append((member, depth + 1))
-        waiting.append((f"{',' + line if place else ''}{tabs}{_quote_string(name)}{colon}", _AS_IT_IS))
-    waiting.append(("{" + line, _AS_IT_IS))
+    stack.append((f"{line if members else ''}{tabs[1:]}}}", _PREFORMATTED))
+    for index in range(len(members) - 1, -1, -1):
+        name, member = members[index]
+        stack.append((member, depth + 1))
+        stack.append((f"{',' + line if index else ''}{tabs}{_quote_string(name)}{colon}", _PREFORMATTED))
+    stack.append(("{" + line, _PREFORMATTED))
 
 
 def _format_scalar(value: Any) -> str:
@@ -345,22 +367,22 @@ def _format_scalar(value: Any) -> str:
         return "null"
     if isinstance(value, bool):
         return "true" if value else "false"
-    return _format_number(float(value))
+    return _format_json_number(float(value))
 
 
 def _quote_string(text: str) -> str:
     try:
         return orjson.dumps(text).decode()
     except TypeError:  # invalid UTF-8
-        return '"' + _TO_ESCAPE.sub(_escape_match, text) + '"'
+        return '"' + _TO_ESCAPE.sub(_escape_matched_character, text) + '"'
 
 
-def _escape_match(found: re.Match[str]) -> str:
-    code = ord(found[0])
+def _escape_matched_character(match: re.Match[str]) -> str:
+    code = ord(match[0])
     return _PRINTED.get(code) or f"\\u{code:04x}"
 
 
-def _format_number(value: float) -> str:
+def _format_json_number(value: float) -> str:
     if value != value or abs(value) == float("inf"):
         return "null"
     if value == int(value) and abs(value) <= _MAX_INT:

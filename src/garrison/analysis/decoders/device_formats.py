@@ -1,4 +1,5 @@
-r"""The formats of network devices as pairs of name and value. Pure; the time is linear in the length.
+r"""Parses the log formats of network devices (key=value, Check Point, CEF, LEEF) into name-value pairs, in linear time.
+Pure.
 
     date=2026-11-25 user="ana b" srcip=203.0.113.9                       name=value: FortiGate, logfmt
     [action:"Drop"; src:"203.0.113.9"]      time=1|action=Drop|          Check Point Log Exporter
@@ -35,7 +36,7 @@ _HEADER_NAMES = (
 _ESCAPED = re.compile(rb'\\([\\|="\]])')
 
 
-def parse_named_values(text: bytes) -> Iterator[FieldPair]:
+def parse_key_value_pairs(text: bytes) -> Iterator[FieldPair]:
     """Yield the pairs `name=value`, `name="value"` and `name:"value"`; other text is skipped."""
     if _FIRST_OF_BARS.match(text):
         for match in _PAIR_WITH_BAR.finditer(text):
@@ -45,7 +46,7 @@ def parse_named_values(text: bytes) -> Iterator[FieldPair]:
         yield match[1], _unescape(match[2]) if match[2] else match[3] or b""
 
 
-def event_format_values(text: bytes) -> list[FieldPair] | None:
+def parse_cef_or_leef(text: bytes) -> list[FieldPair] | None:
     """Return the header cells and the attributes of a CEF or LEEF event; None if the header is incomplete."""
     if header := _CEF.match(text):
         cells, attributes = header.groups(), _parse_cef_attributes(text[header.end() :])
@@ -54,19 +55,22 @@ def event_format_values(text: bytes) -> list[FieldPair] | None:
         cells, attributes = header.groups()[:4], _parse_leef_attributes(text[header.end() :], delimiter)
     else:
         return None
-    return [(_HEADER_NAMES[place], _unescape(cell)) for place, cell in enumerate(cells)] + attributes
+    return [(_HEADER_NAMES[index], _unescape(cell)) for index, cell in enumerate(cells)] + attributes
 
 
 def _parse_cef_attributes(text: bytes) -> list[FieldPair]:
-    pieces = _CEF_NAME.split(text)
-    return [(pieces[at], _unescape(pieces[at + 1].rstrip())) for at in range(1, len(pieces), 2)]
+    parts = _CEF_NAME.split(text)
+    return [(parts[index], _unescape(parts[index + 1].rstrip())) for index in range(1, len(parts), 2)]
 
 
 def _parse_leef_attributes(text: bytes, delimiter: bytes | None) -> list[FieldPair]:
-    """The standard delimiter is a tab. rsyslog writes it as `#011`, and some senders use bars or blanks."""
+    """Split LEEF attributes into name-value pairs.
+
+    Besides the declared delimiter and the standard tab, this accepts rsyslog's `#011`, bars and blanks.
+    """
     for separator in (delimiter, b"\t", b"#011", b"|"):
         if separator and separator in text.rstrip():
-            pairs = [piece.partition(b"=") for piece in text.split(separator)]
+            pairs = [attribute.partition(b"=") for attribute in text.split(separator)]
             return [(name.strip(), value.rstrip()) for name, _, value in pairs]
     return _parse_cef_attributes(text)
 

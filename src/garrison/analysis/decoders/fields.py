@@ -7,18 +7,24 @@ from typing import Final
 from garrison.analysis.event import Event
 
 MAX_DYNAMIC_FIELDS: Final = 256
-"""Fields of one event, the default of 4.x. An event that has more gets the field `dropped_fields`."""
-MAX_NAMES: Final = 8_192
-"""Cached names."""
-MAX_REMEMBERED_NAME: Final = 128
-"""Longer names are not cached, because they are rare or hostile."""
+"""Maximum number of dynamic fields per event, the default of Wazuh 4.x.
+
+An event with more gets the field `dropped_fields`.
+"""
+MAX_CACHED_NAMES: Final = 8_192
+"""Maximum number of field names in the name cache."""
+MAX_CACHED_NAME_CHARS: Final = 128
+"""Field names longer than this are not cached, because they are rare or hostile."""
 
 Name = tuple[bytes, bytes]
 """A field's name as written, and in lower case."""
 
 
-def add_dynamic(event: Event, name: bytes, value: bytes) -> None:
-    """Append a dynamic field if there is room. The first of equal names counts."""
+def add_dynamic_field(event: Event, name: bytes, value: bytes) -> None:
+    """Append a dynamic field to the event, unless it already has MAX_DYNAMIC_FIELDS.
+
+    For duplicate names, lookups return the first value.
+    """
     dynamic = event.dynamic
     if len(dynamic) < MAX_DYNAMIC_FIELDS:
         dynamic.append((name, value))
@@ -30,16 +36,16 @@ def add_dynamic(event: Event, name: bytes, value: bytes) -> None:
         event.lacks_fields = True
 
 
-def add_named(event: Event, name: str, value: str) -> None:
-    """Append a text field. Invalid UTF-8 arrives as `surrogateescape`."""
-    add_field(event, FIELD_NAMES.names_of("", name), raw_text(value))
+def add_text_field(event: Event, name: str, value: str) -> None:
+    """Append a dynamic field whose name and value are `str`. Invalid UTF-8 must be encoded as `surrogateescape`."""
+    add_field_with_cached_name(event, FIELD_NAMES.get_encoded_name("", name), to_original_bytes(value))
 
 
-def add_field(event: Event, name: Name, value: bytes) -> None:
-    """Append a dynamic field whose name is known in both forms."""
+def add_field_with_cached_name(event: Event, name_and_lowercase: Name, value: bytes) -> None:
+    """Append a dynamic field whose name is given as a pair: as written, and in lower case."""
     dynamic = event.dynamic
     if len(dynamic) < MAX_DYNAMIC_FIELDS:
-        raw, lowered = name
+        raw, lowered = name_and_lowercase
         dynamic.append((raw, value))
         by_name = event.by_name
         if lowered not in by_name:
@@ -49,27 +55,33 @@ def add_field(event: Event, name: Name, value: bytes) -> None:
 
 
 def add_internal_field(event: Event, name: bytes, value: bytes) -> None:
-    """Append a field of the analysis itself, which always has room. `name` is in lower case."""
+    """Append a field that the analysis itself generates; it is exempt from MAX_DYNAMIC_FIELDS.
+
+    `name` must be in lower case.
+    """
     event.dynamic.append((name, value))
     event.by_name.setdefault(name, value)
 
 
-def add_members(event: Event, prefix: str, members: dict[str, str]) -> None:
-    """Append a field for each member, as far as there is room. All texts are valid Unicode."""
-    known, dynamic, by_name = FIELD_NAMES.at(prefix), event.dynamic, event.by_name
+def add_prefixed_fields(event: Event, prefix: str, members: dict[str, str]) -> None:
+    """Append each entry of `members` as a dynamic field named `prefix` plus its key, up to MAX_DYNAMIC_FIELDS.
+
+    All strings must be valid Unicode.
+    """
+    cached_names, dynamic, by_name = FIELD_NAMES.names_with_prefix(prefix), event.dynamic, event.by_name
     for name, text in members.items():
         if len(dynamic) >= MAX_DYNAMIC_FIELDS:
             event.lacks_fields = True
             return
-        raw, lowered = known.get(name) or FIELD_NAMES.add(known, prefix, name)
+        raw, lowered = cached_names.get(name) or FIELD_NAMES.encode_and_cache(cached_names, prefix, name)
         value = text.encode()
         dynamic.append((raw, value))
         if lowered not in by_name:
             by_name[lowered] = value
 
 
-def raw_text(text: str) -> bytes:
-    """Return the original bytes of a text."""
+def to_original_bytes(text: str) -> bytes:
+    """Encode a string as UTF-8, restoring the invalid bytes that `surrogateescape` preserved."""
     try:
         return text.encode()
     except UnicodeEncodeError:
@@ -77,47 +89,52 @@ def raw_text(text: str) -> bytes:
 
 
 class FieldNameCache:
-    """Cache for names of nested fields, by their prefix: `win.system.` and `eventID`.
+    """Caches dotted field names as bytes, both as written and in lower case.
 
-    The same few names occur in every event. A full cache is emptied.
+    Names are grouped by prefix: `win.system.eventID` is stored as `eventID` under `win.system.`.
+
+    The same few names occur in every event. When the cache is full, it is emptied.
     """
 
     def __init__(self) -> None:
-        self._places: dict[str, dict[str, Name]] = {}
+        self._names_by_prefix: dict[str, dict[str, Name]] = {}
         self._count = 0
 
-    def at(self, prefix: str) -> dict[str, Name]:
-        """Return the known names with one prefix."""
-        names = self._places.get(prefix)
+    def names_with_prefix(self, prefix: str) -> dict[str, Name]:
+        """Return the cached field names that have this prefix, keyed by their last part."""
+        names = self._names_by_prefix.get(prefix)
         if names is None:
             names = {}
-            if len(prefix) <= MAX_REMEMBERED_NAME:
-                self._count_new_name()
-                self._places[prefix] = names
+            if len(prefix) <= MAX_CACHED_NAME_CHARS:
+                self._count_entry_and_clear_if_full()
+                self._names_by_prefix[prefix] = names
         return names
 
-    def add(self, known: dict[str, Name], prefix: str, name: str) -> Name:
-        """Create a field's name and add it to `known`."""
-        raw = raw_text(prefix + name)
+    def encode_and_cache(self, cached_names: dict[str, Name], prefix: str, name: str) -> Name:
+        """Return the field name `prefix + name` as bytes, as written and in lower case.
+
+        A short name is also stored in `cached_names`.
+        """
+        raw = to_original_bytes(prefix + name)
         made = raw, raw.lower()
-        if len(prefix) + len(name) <= MAX_REMEMBERED_NAME:
-            self._count_new_name()
-            known[name] = made
+        if len(prefix) + len(name) <= MAX_CACHED_NAME_CHARS:
+            self._count_entry_and_clear_if_full()
+            cached_names[name] = made
         return made
 
-    def names_of(self, prefix: str, name: str) -> Name:
-        """Return the name as written, and in lower case."""
-        known = self.at(prefix)
-        return known.get(name) or self.add(known, prefix, name)
+    def get_encoded_name(self, prefix: str, name: str) -> Name:
+        """Return the field name `prefix + name` as bytes, as written and in lower case, from the cache if possible."""
+        cached_names = self.names_with_prefix(prefix)
+        return cached_names.get(name) or self.encode_and_cache(cached_names, prefix, name)
 
-    def _count_new_name(self) -> None:
+    def _count_entry_and_clear_if_full(self) -> None:
         self._count += 1
-        if self._count > MAX_NAMES:
-            for known in self._places.values():
-                known.clear()
-            self._places.clear()
+        if self._count > MAX_CACHED_NAMES:
+            for cached_names in self._names_by_prefix.values():
+                cached_names.clear()
+            self._names_by_prefix.clear()
             self._count = 1
 
 
 FIELD_NAMES: Final = FieldNameCache()
-"""The cache of this process."""
+"""The process-wide cache of encoded field names."""

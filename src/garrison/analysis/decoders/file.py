@@ -1,4 +1,4 @@
-r"""Parses one decoder file into decoder nodes and collects all faults. Pure.
+r"""Parses one decoder file into decoder nodes and collects all errors. Pure.
 
     <decoder name="sshd-failed"> <parent>sshd</parent> <prematch>^Failed </prematch>
       <regex offset="after_prematch">^(\S+) for (\S+) from (\S+) port </regex> <order>id,user,srcip</order> </decoder>
@@ -17,7 +17,7 @@ from garrison.analysis.fault_report import (
     CATEGORIES,
     LANGUAGES,
     DiagnosticReport,
-    language_of,
+    get_pattern_language,
     printable_excerpt,
 )
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
@@ -35,7 +35,10 @@ from garrison.core.osregex import BadOsRegex
 
 MAX_PATTERN_BYTES = 1_023
 MAX_ORDER_WORDS = 256
-"""Bounds of the language. Smaller: stock decoders are refused; larger: decoders do not load on stock managers."""
+"""Maximum number of field names in a decoder's `<order>`, as in Wazuh.
+
+A lower limit would reject stock decoders; a higher one would accept decoders that Wazuh rejects.
+"""
 
 ELEMENTS = (
     "accumulate fts ftscomment json_array_structure json_null_field order parent plugin_decoder prematch program_name "
@@ -79,7 +82,10 @@ _COMMA = re.compile(rb"(?<!\\),")
 
 @dataclass(slots=True)
 class _Text:
-    """A pattern whose parts are still collected. The language of the last part counts."""
+    """A decoder pattern that is being assembled from repeated XML elements.
+
+    The last element determines the regex type.
+    """
 
     pieces: list[bytes] = field(default_factory=list)
     language: str = OSREGEX
@@ -89,7 +95,10 @@ class _Text:
 
 @dataclass(slots=True)
 class DecoderText:
-    """One parsed `<decoder>`; `node` becomes part of the program."""
+    """One parsed `<decoder>` XML element with its source location.
+
+    `node` is the compiled decoder that goes into the decoder tree.
+    """
 
     name: bytes
     line: int
@@ -99,8 +108,8 @@ class DecoderText:
     node: DecoderNode | None = None
 
 
-def read_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText]:
-    """Return the decoders of a file in order, without faulty ones."""
+def parse_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText]:
+    """Parse a decoder XML file and return its valid decoders in order. Errors and warnings go to `report`."""
     try:
         elements = read_elements(text, report.path)
     except RuleError as error:
@@ -115,7 +124,7 @@ def read_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText
             continue
         before = len(report.faults)
         decoder = _DecoderReader(element, report).read()
-        if not any(not fault.is_warning for fault in report.faults[before:]):
+        if not any(not diagnostic.is_warning for diagnostic in report.faults[before:]):
             decoders.append(decoder)
     return decoders
 
@@ -139,160 +148,178 @@ class _DecoderReader:
         name = self._read_name()
         self._report.about = f"decoder {printable_excerpt(name)}" if name else ""
         if not element.children:
-            self._error(
+            self._report_error(
                 element.line, "a <decoder> without content", "add <prematch>, <program_name> or <parent>"
             )
         for child in element.children:
             self._read_option(child)
-        self._validate()
+        self._report_invalid_option_combinations()
         decoder = DecoderText(name, element.line, self._report.path, self._parent, self._uses_own_name)
         decoder.node = self._build_node(name)
         self._report.about = ""
         return decoder
 
-    def _error(self, line: int, found: str, expected: str = "") -> None:
-        self._report.error(line, found, expected)
+    def _report_error(self, line: int, problem: str, hint: str = "") -> None:
+        self._report.error(line, problem, hint)
 
     def _read_name(self) -> bytes:
         attributes = self._element.attributes
         if not attributes or attributes[0][0].lower() != "name":
-            self._error(self._element.line, "a <decoder> without a name", 'expected <decoder name="...">')
+            self._report_error(
+                self._element.line, "a <decoder> without a name", 'expected <decoder name="...">'
+            )
             return b""
         for extra, _ in attributes[1:]:
             if extra.lower() != "status" or len(attributes) > 2:
-                self._error(
+                self._report_error(
                     self._element.line, f"attribute {extra} of <decoder>", "only name and status are allowed"
                 )
         return attributes[0][1]
 
-    def _read_option(self, child: RuleElementNode) -> None:
-        option = child.name.lower()
-        if option not in ELEMENTS or (option == "type" and child.name != option):
-            self._error(child.line, f"unknown element <{child.name}> in a decoder")
+    def _read_option(self, option_element: RuleElementNode) -> None:
+        option = option_element.name.lower()
+        if option not in ELEMENTS or (option == "type" and option_element.name != option):
+            self._report_error(option_element.line, f"unknown element <{option_element.name}> in a decoder")
         elif option == "type":
-            self._category = child.text.decode("latin-1")
+            self._category = option_element.text.decode("latin-1")
             if self._category not in CATEGORIES:
-                self._error(
-                    child.line,
-                    f"unknown type {printable_excerpt(child.text)!r}",
+                self._report_error(
+                    option_element.line,
+                    f"unknown type {printable_excerpt(option_element.text)!r}",
                     f"use one of {', '.join(CATEGORIES)}",
                 )
         elif option in ("program_name", "prematch", "regex"):
-            self._read_pattern_part(option, child)
+            self._read_pattern_element(option, option_element)
         elif option == "parent":
-            self._parent = self._join_content(self._parent, child)
+            self._parent = self._append_repeated_element_text(self._parent, option_element)
         elif option == "order":
-            self._order = child.text
+            self._order = option_element.text
         elif option == "plugin_decoder":
-            self._read_plugin_option(child)
+            self._read_plugin_option(option_element)
         elif option == "fts":
-            self._first_seen.append((child.text, child.line, self._order is not None))
+            self._first_seen.append((option_element.text, option_element.line, self._order is not None))
         elif option == "ftscomment":
-            self._comment = self._join_content(self._comment, child)
+            self._comment = self._append_repeated_element_text(self._comment, option_element)
         elif option == "accumulate":
             self._accumulates = True
         elif option == "use_own_name":
-            self._uses_own_name = self._uses_own_name or child.text == b"true"
+            self._uses_own_name = self._uses_own_name or option_element.text == b"true"
         else:
-            self._read_json_option(option, child)
+            self._read_json_option(option, option_element)
 
-    def _join_content(self, before: bytes | None, child: RuleElementNode) -> bytes:
-        """Return the joined content of an element that occurs several times."""
-        text = (before or b"") + child.text
+    def _append_repeated_element_text(
+        self, previous_text: bytes | None, option_element: RuleElementNode
+    ) -> bytes:
+        """Append the element's text to the text of earlier elements with the same name, and report an error if the
+        result is too long.
+        """
+        text = (previous_text or b"") + option_element.text
         if len(text) > MAX_PATTERN_BYTES:
-            self._error(
-                child.line, f"<{child.name}> is too long", f"at most {MAX_PATTERN_BYTES} bytes in all"
+            self._report_error(
+                option_element.line,
+                f"<{option_element.name}> is too long",
+                f"at most {MAX_PATTERN_BYTES} bytes in all",
             )
         return text
 
-    def _read_pattern_part(self, option: str, child: RuleElementNode) -> None:
-        is_first = option not in self._texts
-        text = self._texts.setdefault(option, _Text(line=child.line))
-        text.pieces.append(child.text)
-        default, allowed = (OSMATCH, LANGUAGES) if option == "program_name" else (OSREGEX, (OSREGEX, PCRE2))
-        text.language = language_of(child, default, allowed, self._report)
-        offset = child.attribute("offset")
-        if offset is None or option == "program_name":
+    def _read_pattern_element(self, tag_name: str, option_element: RuleElementNode) -> None:
+        is_first = tag_name not in self._texts
+        text = self._texts.setdefault(tag_name, _Text(line=option_element.line))
+        text.pieces.append(option_element.text)
+        default, allowed = (OSMATCH, LANGUAGES) if tag_name == "program_name" else (OSREGEX, (OSREGEX, PCRE2))
+        text.language = get_pattern_language(option_element, default, allowed, self._report)
+        offset = option_element.get_attribute("offset")
+        if offset is None or tag_name == "program_name":
             return
         if not is_first:
-            self._error(child.line, f"offset on a later <{child.name}>", "only the first one may have it")
+            self._report_error(
+                option_element.line,
+                f"offset on a later <{option_element.name}>",
+                "only the first one may have it",
+            )
             return
-        word = offset.lower().decode("latin-1")
-        if option == "prematch" and word in (AFTER_PREMATCH, AFTER_REGEX):
-            self._error(child.line, f"offset {word} of <prematch>", "only after_parent is allowed")
-        elif word not in _OFFSETS:
+        offset_keyword = offset.lower().decode("latin-1")
+        if tag_name == "prematch" and offset_keyword in (AFTER_PREMATCH, AFTER_REGEX):
+            self._report_error(
+                option_element.line, f"offset {offset_keyword} of <prematch>", "only after_parent is allowed"
+            )
+        elif offset_keyword not in _OFFSETS:
             self._report.warn(
-                child.line,
+                option_element.line,
                 f"unknown offset {printable_excerpt(offset)!r}",
                 f"use one of {', '.join(_OFFSETS)}",
             )
         else:
-            text.offset = word
+            text.offset = offset_keyword
 
     def _read_plugin_option(self, child: RuleElementNode) -> None:
         self._plugin = child.text.decode("latin-1")
         if self._plugin not in PLUGINS:
-            self._error(
+            self._report_error(
                 child.line,
                 f"unknown plugin {printable_excerpt(child.text)!r}",
                 f"use one of {', '.join(PLUGINS)}",
             )
-        offset = child.attribute("offset")
+        offset = child.get_attribute("offset")
         if offset is not None:
-            word = offset.lower().decode("latin-1")
-            self._plugin_offset = word
-            if word not in _OFFSETS:
-                self._error(
+            offset_keyword = offset.lower().decode("latin-1")
+            self._plugin_offset = offset_keyword
+            if offset_keyword not in _OFFSETS:
+                self._report_error(
                     child.line,
                     f"unknown offset {printable_excerpt(offset)!r}",
                     f"use one of {', '.join(_OFFSETS)}",
                 )
 
     def _read_json_option(self, option: str, child: RuleElementNode) -> None:
-        word = child.text.lower()
+        keyword = child.text.lower()
         if option == "json_null_field":
-            self._discards_null = word == b"discard"
-            if word not in (b"string", b"discard"):
+            self._discards_null = keyword == b"discard"
+            if keyword not in (b"string", b"discard"):
                 self._report.warn(
                     child.line,
                     f"unknown {option} {printable_excerpt(child.text)!r}",
                     "use string or discard; string is assumed",
                 )
         else:
-            self._joins_arrays = word == b"csv"
-            if word not in (b"array", b"csv"):
+            self._joins_arrays = keyword == b"csv"
+            if keyword not in (b"array", b"csv"):
                 self._report.warn(
                     child.line,
                     f"unknown {option} {printable_excerpt(child.text)!r}",
                     "use array or csv; array is assumed",
                 )
 
-    def _validate(self) -> None:
+    def _report_invalid_option_combinations(self) -> None:
         line = self._element.line
         texts = self._texts
         has_parent = self._parent is not None
         if not has_parent and "prematch" not in texts and "program_name" not in texts:
-            self._error(line, "a decoder without a condition", "add <parent>, <prematch> or <program_name>")
+            self._report_error(
+                line, "a decoder without a condition", "add <parent>, <prematch> or <program_name>"
+            )
         if ("regex" in texts) != (self._order is not None):
-            self._error(line, "<regex> without <order> or <order> without <regex>", "add the missing one")
+            self._report_error(
+                line, "<regex> without <order> or <order> without <regex>", "add the missing one"
+            )
         if self._plugin is not None and ("regex" in texts or self._order is not None):
-            self._error(line, "<plugin_decoder> beside <regex> or <order>", "use only one of them")
+            self._report_error(line, "<plugin_decoder> beside <regex> or <order>", "use only one of them")
         offsets = [text.offset for text in texts.values()] + [self._plugin_offset]
         if AFTER_PARENT in offsets and not has_parent:
-            self._error(line, "offset after_parent without <parent>")
+            self._report_error(line, "offset after_parent without <parent>")
         regex = texts.get("regex")
         if regex is not None and regex.offset == AFTER_PREMATCH:
             if not has_parent:
                 regex.offset = AFTER_PARENT
             elif "prematch" not in texts:
-                self._error(line, "offset after_prematch without <prematch>")
+                self._report_error(line, "offset after_prematch without <prematch>")
         if regex is not None and regex.offset == AFTER_REGEX and not has_parent:
-            self._error(line, "offset after_regex without <parent>")
+            self._report_error(line, "offset after_regex without <parent>")
         if self._plugin_offset == AFTER_PREMATCH and "prematch" not in texts:
-            self._error(line, "plugin offset after_prematch without <prematch>")
+            self._report_error(line, "plugin offset after_prematch without <prematch>")
 
     def _build_node(self, name: bytes) -> DecoderNode:
-        order = self._parse_order()
+        order = self._parse_order_field_names()
         regex = self._texts.get("regex")
         prematch = self._texts.get("prematch")
         return DecoderNode(
@@ -311,7 +338,7 @@ class _DecoderReader:
             order=order,
             plugin=self._plugin,
             plugin_offset=self._plugin_offset,
-            first_seen=self._first_seen_words(order),
+            first_seen=self._parse_fts_fields(order),
             discards_null=self._discards_null,
             joins_arrays=self._joins_arrays,
         )
@@ -322,38 +349,44 @@ class _DecoderReader:
             return None
         source = b"".join(text.pieces)
         if len(source) > MAX_PATTERN_BYTES:
-            self._error(text.line, f"<{option}> is too long", f"at most {MAX_PATTERN_BYTES} bytes in all")
+            self._report_error(
+                text.line, f"<{option}> is too long", f"at most {MAX_PATTERN_BYTES} bytes in all"
+            )
             return None
         try:
             return compile_pattern(source, text.language)
         except BadOsRegex as error:
-            self._error(text.line, f"<{option}> does not compile: {error}", f"its type is {text.language}")
+            self._report_error(
+                text.line, f"<{option}> does not compile: {error}", f"its type is {text.language}"
+            )
             return None
 
-    def _parse_order(self) -> tuple[OrderWord, ...]:
+    def _parse_order_field_names(self) -> tuple[OrderWord, ...]:
         if self._order is None:
             return ()
-        words = [_normalize_word(piece) for piece in _COMMA.split(self._order)]
+        words = [_normalize_field_name(item) for item in _COMMA.split(self._order)]
         if len(words) > MAX_ORDER_WORDS:
-            self._error(self._element.line, "too many words in <order>", f"at most {MAX_ORDER_WORDS}")
+            self._report_error(self._element.line, "too many words in <order>", f"at most {MAX_ORDER_WORDS}")
         if not all(words):
-            self._error(self._element.line, "an empty word in <order>", "separate the names by single commas")
+            self._report_error(
+                self._element.line, "an empty word in <order>", "separate the names by single commas"
+            )
         return tuple(OrderWord(STATIC_WORDS.get(word), word) for word in words)
 
-    def _first_seen_words(self, order: tuple[OrderWord, ...]) -> FirstSeen | None:
+    def _parse_fts_fields(self, order: tuple[OrderWord, ...]) -> FirstSeen | None:
         words: set[str] = set()
         marked: set[bytes] = set()
         for text, line, is_after_order in self._first_seen:
             marked.clear()  # static fields of several elements add up, dynamic ones do not
-            for piece in _COMMA.split(text):
-                word = _normalize_word(piece)
+            for item in _COMMA.split(text):
+                word = _normalize_field_name(item)
                 if not word:
-                    self._error(line, "an empty word in <fts>", "separate the names by single commas")
+                    self._report_error(line, "an empty word in <fts>", "separate the names by single commas")
                 elif word in FIRST_SEEN_WORDS:
                     words.add(FIRST_SEEN_WORDS[word])
                 elif is_after_order:
                     if not any(o.static is None and o.name.lower() == word.lower() for o in order):
-                        self._error(
+                        self._report_error(
                             line,
                             f"{printable_excerpt(word)!r} in <fts>",
                             "use a field of this decoder's <order>",
@@ -362,11 +395,13 @@ class _DecoderReader:
         if not words and not marked:
             return None
         if "regex" not in self._texts:
-            self._error(self._element.line, "<fts> without <regex>")
+            self._report_error(self._element.line, "<fts> without <regex>")
         dynamic = tuple(o.name for o in order if o.static is None and o.name.lower() in marked)
         return FirstSeen(words=frozenset(words), dynamic=dynamic)
 
 
-def _normalize_word(piece: bytes) -> bytes:
-    r"""Return a word of a comma list: without leading blanks, cut at the first blank, `\,` becomes a comma."""
-    return piece.lstrip(b" ").partition(b" ")[0].replace(b"\\,", b",")
+def _normalize_field_name(list_item: bytes) -> bytes:
+    r"""Normalize one item of an `<order>` or `<fts>` list: strip leading blanks, cut at the next blank, and unescape
+    commas.
+    """
+    return list_item.lstrip(b" ").partition(b" ")[0].replace(b"\\,", b",")

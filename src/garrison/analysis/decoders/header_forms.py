@@ -28,12 +28,12 @@ import re
 
 from garrison.analysis.decoders.predecode import Header
 
-_ZONED = rb"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?"
-_MONTHLY = rb"[A-Z][a-z]{2} [ \d]?\d (?:\d{4} )?\d\d:\d\d:\d\d(?: \d{4})?"
+_RFC3339_TIME = rb"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?"
+_RFC3164_TIME = rb"[A-Z][a-z]{2} [ \d]?\d (?:\d{4} )?\d\d:\d\d:\d\d(?: \d{4})?"
 _NAME = rb"[A-Za-z0-9()\-./@_]++"
 _IPV6 = rb"(?=[0-9A-Fa-f]*:[0-9A-Fa-f]*:)[0-9A-Fa-f:.]++(?:%[A-Za-z0-9]++)?"
 _LEVEL_WORD = rb"(?:TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|CRITICAL|SEVERE|FATAL)\b"
-"""Logs of many applications have a level here instead of a host; they are not syslog."""
+"""Matches a log level. Many applications write a level where syslog has the host; such logs are not syslog."""
 _ESXI_LEVEL = rb"[A-Z][a-z]\(\d{1,3}\) "
 _HOST = rb"(?!" + _LEVEL_WORD + rb"|" + _ESXI_LEVEL + rb")(?:" + _IPV6 + rb"|" + _NAME + rb")"
 _FACILITY = (
@@ -41,18 +41,18 @@ _FACILITY = (
     rb"\.(?:emerg|alert|crit|err|warn|notice|info|debug) "
 )
 _NGINX_HOST = _NAME + rb' (?=\w++: (?:[0-9a-f.:]++ - |\d{4}/\d\d/\d\d |\{"))'
-"""nginx writes its own host name, which may differ from the name that the syslog daemon puts before it."""
+"""Matches the extra host name that nginx writes, which may differ from the name that the syslog daemon puts before it."""
 _UNIFI_MODEL = rb"[0-9a-f]{12},[\w.+-]++: (?:: )?"
-"""UniFi access points and switches write their MAC address, model and firmware before the program."""
+"""Matches the MAC address, model and firmware that UniFi access points and switches write before the program name."""
 _PRIORITY = rb"(?:<\d{1,3}>)?"
 _STRUCTURED = rb'(?:-|(?:\[(?:[^"\]\\]|\\.|"(?:[^"\\]|\\.)*+")*+\])++)'
 
 _SYSLOG = re.compile(
     _PRIORITY
     + rb"(?P<stamp>"
-    + _ZONED
+    + _RFC3339_TIME
     + rb"|"
-    + _MONTHLY
+    + _RFC3164_TIME
     + rb") {1,2}(?:"
     # a host (nginx writes it twice) and its program; Cisco and CEF messages have no program
     + rb"(?P<host>"
@@ -77,10 +77,10 @@ _SYSLOG = re.compile(
     + _NAME
     + rb")(?:\[\d++\]: ?|: ))"
 )
-_VERSION_1 = re.compile(
+_RFC5424_HEADER = re.compile(
     _PRIORITY
     + rb"(?:1 |(?=\d\S++ \S++ [A-Za-z][\w./-]*+ (?:\d++|-) - - ))(-|"
-    + _ZONED
+    + _RFC3339_TIME
     + rb") (-|[^ ]{1,255}) (-|[^ ]{1,48}) [^ ]{1,128} [^ ]{1,32} "
     + _STRUCTURED
     + rb"(?: (?:\xef\xbb\xbf)? ?|\Z)",
@@ -89,21 +89,21 @@ _VERSION_1 = re.compile(
 _RELAYED = re.compile(
     _PRIORITY
     + rb"(?:"
-    + _ZONED
+    + _RFC3339_TIME
     + rb"|"
-    + _MONTHLY
+    + _RFC3164_TIME
     + rb") "
     + _HOST
     + rb" (?=<\d{1,3}>|1 \d{4}-|\d{4}-\d\d-\d\dT|[A-Z][a-z]{2} [ \d]?\d \d\d:\d\d:\d\d )"
 )
-_VSPHERE = re.compile(rb"(" + _ZONED + rb") [a-z]++ (" + _NAME + rb")\[\w++\] (?=\[Originator@)")
+_VSPHERE = re.compile(rb"(" + _RFC3339_TIME + rb") [a-z]++ (" + _NAME + rb")\[\w++\] (?=\[Originator@)")
 _PYTHON = re.compile(
     rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) ((?=\w++\.|\S++  )" + _NAME + rb") ++\[\d++\]: "
 )
 _TAGGED = re.compile(
     _PRIORITY
     + rb"(?P<stamp>(?:[A-Z][a-z]{2} )?(?:"
-    + _MONTHLY
+    + _RFC3164_TIME
     + rb"|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?) (?:"
     + _FACILITY
     + rb"|(?P<host>"
@@ -113,9 +113,9 @@ _TAGGED = re.compile(
 _DEVICE = re.compile(
     _PRIORITY
     + rb"(?:\d++: |:|1 )?(?:[*.]?(?P<stamp>"
-    + _ZONED
+    + _RFC3339_TIME
     + rb"|"
-    + _MONTHLY
+    + _RFC3164_TIME
     + rb")(?:\.\d++)?(?:Z|[+-]\d\d:?\d\d| (?:UTC|[A-Z]{1,3}T))?:? ++"
     # a second time; rsyslog takes its start for a program and adds a blank
     + rb"(?:(?:[\w.-]++ )?\d{4}-\d\d-\d\dT\d\d: ?[\d:.,Z+-]++ )?)?(?:(?P<host>"
@@ -130,10 +130,13 @@ _DEVICE = re.compile(
 _FIRST_BYTES = frozenset(b"<0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
-def read_header(message: bytes, *, is_decoded: bool = False) -> Header | None:
-    """Return the header if it has one of these forms, else None. `is_decoded`: a device's header is not needed."""
+def parse_syslog_or_device_header(message: bytes, *, skip_device_headers: bool = False) -> Header | None:
+    """Parse a syslog or network device header from `message`. Returns None if no known header format matches.
+
+    With `skip_device_headers`, a message without a syslog header is not searched for a device header.
+    """
     header = _parse_syslog_header(message)
-    if header is None and is_decoded:
+    if header is None and skip_device_headers:
         return None
     if header is not None:
         program = header.program_name or b""
@@ -162,14 +165,15 @@ def _parse_syslog_header(message: bytes) -> Header | None:
         return None
     relayed = _RELAYED.match(message)
     if relayed is not None:
-        inner = _parse_other_header(message[relayed.end() :])
+        inner = _parse_single_syslog_header(message[relayed.end() :])
         if inner is not None:
             return inner
-    return _parse_other_header(message)
+    return _parse_single_syslog_header(message)
 
 
-def _parse_other_header(message: bytes) -> Header | None:
-    match = _VERSION_1.match(message)
+def _parse_single_syslog_header(message: bytes) -> Header | None:
+    """Parse an RFC 5424, classic syslog or vSphere header at the start of `message`; return None if none matches."""
+    match = _RFC5424_HEADER.match(message)
     if match is not None:
         timestamp, host, program = (None if text == b"-" else text for text in match.groups())
         return Header(message[match.end() :], timestamp, host, program, True)

@@ -1,4 +1,4 @@
-"""A JSON object that may hold equal names. Pure.
+"""Represents a parsed JSON object that may have duplicate keys. Pure.
 
 It has its own module, because a compiled class cannot derive from `list` (docs/decisions/019-compiled-form.md).
 """
@@ -9,9 +9,9 @@ from typing import Any
 
 
 class Members(list[tuple[str, Any]]):
-    """The members of an object in order, including equal names.
+    """The (key, value) pairs of a JSON object in their original order, including duplicate keys.
 
-    `replaced` counts the replaced characters of the whole text; only the root has it.
+    On the root object, `replaced` is the number of invalid characters that the parser replaced in the whole text.
     """
 
     replaced = 0

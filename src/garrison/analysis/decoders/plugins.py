@@ -11,9 +11,15 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from garrison.analysis.decoders import cjson
-from garrison.analysis.decoders.audit_text import parse_audit_arguments, parse_audit_texts
-from garrison.analysis.decoders.device_formats import FieldPair, event_format_values, parse_named_values
-from garrison.analysis.decoders.fields import FIELD_NAMES, Name, add_dynamic, add_field, raw_text
+from garrison.analysis.decoders.audit_text import parse_audit_arguments, parse_audit_string_fields
+from garrison.analysis.decoders.device_formats import FieldPair, parse_cef_or_leef, parse_key_value_pairs
+from garrison.analysis.decoders.fields import (
+    FIELD_NAMES,
+    Name,
+    add_dynamic_field,
+    add_field_with_cached_name,
+    to_original_bytes,
+)
 from garrison.analysis.decoders.members import Members
 from garrison.analysis.event import FORWARDED, Event, ForwardedAlert
 from garrison.analysis.patterns.languages import RegexPattern
@@ -22,10 +28,13 @@ from garrison.analysis.program import DecoderNode
 Plugin = Callable[[Event, bytes | None, DecoderNode], None]
 
 ENVELOPE: Final = "Envelope_Decoder"
-"""After this plugin the analyzer runs the decoders once more, on the inner log."""
+"""Name of the plugin that unwraps journald and Docker JSON logs.
+
+The analyzer then runs the decoders again on the inner log.
+"""
 
 MAX_CSV_BYTES = 65_535
-"""Length of a joined array, as in 4.x: longer ones are dropped."""
+"""Maximum length of a JSON array joined with commas. Longer arrays are dropped, as in Wazuh 4.x."""
 
 _JSON_STATIC = {
     "srcip": "srcip",
@@ -45,12 +54,12 @@ _JSON_STATIC = {
 }
 
 
-def decode_json(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+def decode_json(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
     """Add the members of a JSON object as fields; names of nested members are joined with dots."""
     if text is None:
         return
     try:
-        value = cjson.parse_quickly(text)
+        value = cjson.parse_with_fast_path(text)
     except cjson.NotJson as error:
         if text.startswith(b"{"):
             event.refusal = f"invalid JSON: {error}"
@@ -58,94 +67,112 @@ def decode_json(event: Event, text: bytes | None, owner: DecoderNode) -> None:
     if type(value) is Members:
         event.replaced += value.replaced
     if isinstance(value, (dict, Members)):
-        _flatten(event, value, owner)
+        _flatten_into_fields(event, value, decoder)
 
 
-def _flatten(event: Event, value: Any, owner: DecoderNode) -> None:
-    """Add all members as fields, in the order of the text. An own stack replaces recursion."""
+def _flatten_into_fields(event: Event, value: Any, decoder: DecoderNode) -> None:
+    """Add all members of a nested JSON object to the event as fields, in document order.
+
+    Uses an explicit stack instead of recursion.
+    """
     outer: list[tuple[Iterator[tuple[str, Any]], str, dict[str, Name]]] = []
-    members, prefix, known = _iter_members(value), "", FIELD_NAMES.at("")
+    members, prefix, name_cache = _iter_members(value), "", FIELD_NAMES.names_with_prefix("")
     while True:
         for name, member in members:
             kind = type(member)
             if kind is str:
-                shown = member
+                member_text = member
             elif kind is dict or kind is Members:
-                outer.append((members, prefix, known))
+                outer.append((members, prefix, name_cache))
                 members, prefix = _iter_members(member), f"{prefix}{name}."
-                known = FIELD_NAMES.at(prefix)
+                name_cache = FIELD_NAMES.names_with_prefix(prefix)
                 break
             else:
-                other = _format_member(member, owner)
+                other = _format_json_value_as_field_text(member, decoder)
                 if other is None:
                     continue
-                shown = other
-            if prefix or not _fill_static(event, name, shown):
-                add_field(event, known.get(name) or FIELD_NAMES.add(known, prefix, name), raw_text(shown))
+                member_text = other
+            if prefix or not _try_set_static_field(event, name, member_text):
+                add_field_with_cached_name(
+                    event,
+                    name_cache.get(name) or FIELD_NAMES.encode_and_cache(name_cache, prefix, name),
+                    to_original_bytes(member_text),
+                )
         else:
             if not outer:
                 return
-            members, prefix, known = outer.pop()
+            members, prefix, name_cache = outer.pop()
 
 
 def _iter_members(value: Any) -> Iterator[tuple[str, Any]]:
     return iter(value.items() if type(value) is dict else value)
 
 
-def _format_member(member: Any, owner: DecoderNode) -> str | None:
+def _format_json_value_as_field_text(member: Any, decoder: DecoderNode) -> str | None:
     if isinstance(member, str):
         return member
     if member is None:
-        return None if owner.discards_null else "null"
+        return None if decoder.discards_null else "null"
     if isinstance(member, bool):
         return "true" if member else "false"
     if isinstance(member, (int, float)):
-        return cjson.format_number(member)
-    if owner.joins_arrays:
-        return _join_elements(member) or None
+        return cjson.format_field_number(member)
+    if decoder.joins_arrays:
+        return _join_array_as_csv(member) or None
     return cjson.format_array(member)
 
 
-def _join_elements(values: list[Any]) -> str:
-    """Return the elements separated by commas, without objects and arrays; empty if the result is too long."""
-    pieces: list[str] = []
+def _join_array_as_csv(values: list[Any]) -> str:
+    """Join the scalar elements of a JSON array with commas.
+
+    Return an empty string if the result exceeds MAX_CSV_BYTES.
+    """
+    parts: list[str] = []
     size = 0
-    for place, value in enumerate(values):
+    for index, value in enumerate(values):
         if isinstance(value, list | dict | Members):
             continue
-        shown = value if isinstance(value, str) else _shown_in_csv(value)
-        piece = shown + "," if place + 1 < len(values) else shown
-        size += len(piece)
+        text = value if isinstance(value, str) else _format_csv_scalar(value)
+        part = text + "," if index + 1 < len(values) else text
+        size += len(part)
         if size > MAX_CSV_BYTES:
             return ""
-        pieces.append(piece)
-    return "".join(pieces)
+        parts.append(part)
+    return "".join(parts)
 
 
-def _shown_in_csv(value: float | bool | None) -> str:
-    """Return a scalar of an array. Null is always shown, because `json_null_field` does not apply inside arrays."""
+def _format_csv_scalar(value: float | bool | None) -> str:
+    """Format a number, boolean or null of a JSON array as text.
+
+    Null is never dropped: `json_null_field` does not apply inside arrays.
+    """
     if value is None:
         return "null"
     if isinstance(value, bool):
         return "true" if value else "false"
-    return cjson.format_number(value)
+    return cjson.format_field_number(value)
 
 
-def _fill_static(event: Event, name: str, shown: str) -> bool:
-    """Fill a static field if the name of a top-level member is one; False for all others."""
+def _try_set_static_field(event: Event, name: str, value: str) -> bool:
+    """Store a top-level JSON member in the matching static field (`srcip`, `url` ...).
+
+    Return False if no static field takes it.
+    """
     static = _JSON_STATIC.get(name)
     if static is not None:
-        event.static[static] = raw_text(shown)
+        event.static[static] = to_original_bytes(value)
     elif name == "user" and "dstuser" not in event.static:
-        event.static["dstuser"] = raw_text(shown)
+        event.static["dstuser"] = to_original_bytes(value)
     else:
         return False
     return True
 
 
-def decode_envelope(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the members of an entry of `journalctl -o json` or of Docker's json-file log, and make its text the log."""
-    decode_json(event, text, owner)
+def unwrap_journald_or_docker_log(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Decode a `journalctl -o json` or Docker json-file entry into fields, and replace the event's log with the wrapped
+    message.
+    """
+    decode_json(event, text, decoder)
     members = event.by_name
     inner = members.get(b"message") or members.get(b"log") or b""
     event.log = inner.rstrip(b"\r\n")
@@ -153,22 +180,25 @@ def decode_envelope(event: Event, text: bytes | None, owner: DecoderNode) -> Non
     event.program_name = members.get(b"syslog_identifier") or members.get(b"_comm")
 
 
-def decode_named_values(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the pairs `name=value` as fields."""
-    _add_pairs(event, parse_named_values(text or b""))
+def decode_key_value_pairs(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Add the `name=value` pairs of `text` to the event as fields."""
+    _add_pairs_as_fields(event, parse_key_value_pairs(text or b""))
 
 
-def decode_event_format(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+def decode_cef_or_leef(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
     """Add the header and the attributes of a CEF or LEEF event as fields."""
-    pairs = event_format_values(text or b"")
+    pairs = parse_cef_or_leef(text or b"")
     if pairs is None:
         event.refusal = "incomplete CEF or LEEF header"
     else:
-        _add_pairs(event, pairs)
+        _add_pairs_as_fields(event, pairs)
 
 
-def _add_pairs(event: Event, pairs: Iterable[FieldPair]) -> None:
-    """Add the pairs that have a value. The first of equal names counts, so that later text cannot replace a field."""
+def _add_pairs_as_fields(event: Event, pairs: Iterable[FieldPair]) -> None:
+    """Add the non-empty (name, value) pairs to the event as fields.
+
+    For duplicate names the first wins, so later text cannot overwrite a field.
+    """
     for name, value in pairs:
         if not name or not value or value == b"N/A":
             continue
@@ -176,7 +206,7 @@ def _add_pairs(event: Event, pairs: Iterable[FieldPair]) -> None:
         if static is not None:
             event.static.setdefault(static, value)
         elif name.lower() not in event.by_name:
-            add_dynamic(event, name, value)
+            add_dynamic_field(event, name, value)
 
 
 _AUDIT_FIELDS = {
@@ -188,18 +218,24 @@ _AUDIT_FIELDS = {
 }
 
 
-def decode_audit(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the texts of the Linux audit log that may be in hexadecimal digits, and the arguments of a new process."""
-    texts = parse_audit_texts(text or b"")
+def decode_audit(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Decode a Linux audit record into event fields: executable, command, working directory, key, file name, account
+    and EXECVE arguments.
+
+    Hex-encoded values are converted to text.
+    """
+    texts = parse_audit_string_fields(text or b"")
     for name, field in _AUDIT_FIELDS.items():
         if name in texts:
-            add_dynamic(event, field, texts[name])
+            add_dynamic_field(event, field, texts[name])
     if b"exe" in texts:
         event.static["data"] = texts[b"exe"]
     if b"acct" in texts:
         event.static["dstuser"] = texts[b"acct"]
     if arguments := parse_audit_arguments(text or b""):
-        add_dynamic(event, b"audit.arguments", b" ".join([b'%s="%s"' % pair for pair in arguments.items()]))
+        add_dynamic_field(
+            event, b"audit.arguments", b" ".join([b'%s="%s"' % pair for pair in arguments.items()])
+        )
 
 
 _SONIC_HEAD = RegexPattern(rb"pri=(\d) c=(\d+) m=(\d+) ")
@@ -213,8 +249,11 @@ _SONIC_ACTIONS = {
 }
 
 
-def decode_sonicwall(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the fields of a SonicWall line. Its category and message number decide the event's category."""
+def decode_sonicwall(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Decode a SonicWall firewall log line into event fields.
+
+    The line's `c=` and `m=` numbers determine the event's category, such as `firewall` or `ids`.
+    """
     event.category = "syslog"
     head = _SONIC_HEAD.extract(event.log)
     if head is None:
@@ -245,8 +284,8 @@ def decode_sonicwall(event: Event, text: bytes | None, owner: DecoderNode) -> No
             event.static["url"] = web.captures[1] + web.captures[2]
 
 
-def decode_pf(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the fields of a line of OpenBSD's pf."""
+def decode_pf_firewall_log(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Parse a log line of OpenBSD's pf firewall and set the event's action, addresses, ports and protocol."""
     rest = event.log.partition(b")")[2]
     action = {b" p": b"pass", b" b": b"block"}.get(rest[:2])
     if action is None:
@@ -256,42 +295,50 @@ def decode_pf(event: Event, text: bytes | None, owner: DecoderNode) -> None:
     source, blank, rest = rest[1:].partition(b" ") if rest.startswith(b" ") else (b"", b"", b"")
     if not blank:
         return
-    _set_endpoint(event, "src", source)
+    _set_ip_and_port_fields(event, "src", source)
     destination, colon, rest = rest[2:].partition(b":") if rest.startswith(b"> ") else (b"", b"", b"")
     if not colon:
         return
-    _set_endpoint(event, "dst", destination)
+    _set_ip_and_port_fields(event, "dst", destination)
     kind = rest.lstrip(b" ")[:1]
     if kind:
         event.static["protocol"] = {b"u": b"UDP", b"i": b"ICMP"}.get(kind, b"TCP")
 
 
-def _set_endpoint(event: Event, side: str, address: bytes) -> None:
-    """Split `192.168.2.10.16290` at the fourth dot into address and port; the port may be missing."""
+def _set_ip_and_port_fields(event: Event, src_or_dst: str, address: bytes) -> None:
+    """Set the event's source or destination IP address and port from text such as `192.168.2.10.16290`.
+
+    The port follows the fourth dot and may be missing.
+    """
     parts = address.split(b".", 4)
-    event.static[f"{side}ip"] = b".".join(parts[:4])
+    event.static[f"{src_or_dst}ip"] = b".".join(parts[:4])
     if len(parts) > 4:
-        event.static[f"{side}port"] = parts[4]
+        event.static[f"{src_or_dst}port"] = parts[4]
 
 
 _SYMANTEC_FIELDS = {b"10=": ("dstuser", 128), b"11=": ("srcip", 128), b"60=": ("url", 1024)}
 _SYMANTEC_ID_BYTES = 9
 
 
-def decode_symantec(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Add the fields of the numbered pairs of Symantec Web Security; the first of equal numbers counts."""
-    log, place = event.log, event.log.find(b",") + 1
+def decode_symantec(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Parse the `number=value` pairs of a Symantec Web Security log into event fields.
+
+    For duplicate numbers the first wins.
+    """
+    log, position = event.log, event.log.find(b",") + 1
     seen: set[str] = set()
-    while 0 < place < len(log):
-        name, length = _SYMANTEC_FIELDS.get(log[place : place + 3], ("", 0))
+    while 0 < position < len(log):
+        name, length = _SYMANTEC_FIELDS.get(log[position : position + 3], ("", 0))
         if name and name not in seen:
-            event.static[name] = log[place + 3 :].partition(b",")[0][:length]
+            event.static[name] = log[position + 3 :].partition(b",")[0][:length]
             seen.add(name)
-        elif log[place : place + 2] in (b"3=", b"2=") and "id" not in seen:
-            event.static["id"] = log[place : place + _SYMANTEC_ID_BYTES]
+        elif log[position : position + 2] in (b"3=", b"2=") and "id" not in seen:
+            event.static["id"] = log[position : position + _SYMANTEC_ID_BYTES]
             seen.add("id")
-            place += _SYMANTEC_ID_BYTES  # the next comma is searched after these bytes, whatever they contain
-        place = log.find(b",", place) + 1
+            position += (
+                _SYMANTEC_ID_BYTES  # the next comma is searched after these bytes, whatever they contain
+            )
+        position = log.find(b",", position) + 1
 
 
 _FORWARDED = re.compile(
@@ -299,11 +346,13 @@ _FORWARDED = re.compile(
 )
 _FORWARDED_PART = re.compile(rb" (?! )([^:;]*): ([^;]*);")
 MAX_FORWARDED_BYTES = 4_094
-"""Length of the log in a forwarded alert, as in 4.x."""
+"""Maximum length of the original log inside a forwarded alert, as in Wazuh 4.x."""
 
 
-def decode_forwarded_alert(event: Event, text: bytes | None, owner: DecoderNode) -> None:
-    """Read `Alert Level: 3; Rule: 5502 - Closed.; Location: gate->/var/log/x; srcip: 1.1.1.1; user: root; the log
+def decode_forwarded_alert(event: Event, text: bytes | None, decoder: DecoderNode) -> None:
+    """Parse an alert that another manager forwarded, and store it in `event.forwarded`.
+
+    The format is `Alert Level: 3; Rule: 5502 - Closed.; Location: gate->/var/log/x; srcip: 1.1.1.1; user: root; the log
     itself`.
 
     `Analyzer` decides whether this ruleset has the rule.
@@ -313,14 +362,14 @@ def decode_forwarded_alert(event: Event, text: bytes | None, owner: DecoderNode)
     if head is None:
         return
     parts: dict[bytes, bytes] = {}
-    at = head.end()
-    while (part := _FORWARDED_PART.match(event.log, at)) is not None:
+    position = head.end()
+    while (part := _FORWARDED_PART.match(event.log, position)) is not None:
         parts[part[1]] = part[2]
-        at = part.end()
+        position = part.end()
     event.forwarded = ForwardedAlert(
         rule_id=int(head[1]),
         place=head[2],
-        log=event.log[at:].lstrip(b" ")[:MAX_FORWARDED_BYTES],
+        log=event.log[position:].lstrip(b" ")[:MAX_FORWARDED_BYTES],
         srcip=parts.get(b"srcip"),
         dstuser=parts.get(b"user"),
     )
@@ -329,11 +378,11 @@ def decode_forwarded_alert(event: Event, text: bytes | None, owner: DecoderNode)
 PLUGINS: dict[str, Plugin] = {
     "JSON_Decoder": decode_json,
     "SonicWall_Decoder": decode_sonicwall,
-    "PF_Decoder": decode_pf,
+    "PF_Decoder": decode_pf_firewall_log,
     "SymantecWS_Decoder": decode_symantec,
     "OSSECAlert_Decoder": decode_forwarded_alert,
-    "KeyValue_Decoder": decode_named_values,
+    "KeyValue_Decoder": decode_key_value_pairs,
     "Audit_Decoder": decode_audit,
-    "CEF_Decoder": decode_event_format,
-    ENVELOPE: decode_envelope,
+    "CEF_Decoder": decode_cef_or_leef,
+    ENVELOPE: unwrap_journald_or_docker_log,
 }

@@ -22,7 +22,7 @@ _OPEN: Final = 0x5B
 _CLOSE: Final = 0x5D
 
 PROGRAM_KEY_BYTES: Final = 12
-"""Length of the sort key of `program_key`."""
+"""Length of the key that `program_sort_key` returns to group logs by program."""
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9()\-./@_]*")
 _USUAL: Final = re.compile(rb"([A-Za-z0-9()\-./@_]*+) ([A-Za-z0-9()\-./@_]*+)(?:\[[0-9]++\])?+: ?+")
@@ -32,15 +32,19 @@ _SHOWN_HOST: Final = re.compile(rb"[A-Z][a-z][a-z] [ 0123][0-9] [0-9][0-9]:[0-9]
 _ADDRESS_NOT_SHOWN: Final = re.compile(
     rb"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{15}[+-][0-9]{2}:[0-9]{2} [0-9]+(?:\.[0-9]+){3} "
 )
-"""Stock outputs show no `hostname` for these logs, so ours do not either."""
+"""Matches an ISO timestamp followed by an IPv4 address.
+
+Wazuh outputs no `hostname` for such logs, so Garrison does not either.
+"""
 
 
 @dataclass(slots=True, init=False)
 class Header:
-    """The parts of a header, None for missing ones, and the log after it.
+    """A parsed syslog header and the log text after it. Timestamp, host and program are None if missing.
 
-    `follows_byte` is True if the byte right before the log belongs to the header and was not cut off, unlike the colon
-    of `prog:log`. It decides the position after an empty match (docs/protocol/decoding.md 3.6).
+    `follows_byte` mirrors a Wazuh detail: it is True if the header byte just before the log text was left intact. It is
+    False after `prog:log`, where the colon is cut off. It decides where decoding continues after an empty pattern match
+    (docs/protocol/decoding.md 3.6).
     """
 
     log: bytes
@@ -64,32 +68,38 @@ class Header:
         self.follows_byte = follows_byte
 
 
-def cut_header(message: bytes) -> Header:
-    """Return the header of `message`, by the first matching form."""
-    seen = message
+def split_syslog_header(message: bytes) -> Header:
+    """Split `message` into its syslog header fields and the remaining log, using the first header form that matches."""
+    normalized = message
     if message[1:3] == b"\xc3\xa4":
-        seen = b"Ma" + message[3:] + b"\0"
+        normalized = b"Ma" + message[3:] + b"\0"
     length = len(message)
     if length < 17:
         return Header(message)
-    cut = _date_prefix_length(seen, length)
+    cut = _date_prefix_length(normalized, length)
     if cut:
-        return _host_and_program(message, cut)
-    return _parse_other_form(seen, message, length)
+        return _parse_host_and_program(message, cut)
+    return _parse_non_syslog_header(normalized, message, length)
 
 
-def program_key(message: bytes) -> bytes:
-    """Return a sort key that groups logs of the same program: the text after the date and host of the usual header."""
+def program_sort_key(message: bytes) -> bytes:
+    """Return a sort key that groups logs of the same program.
+
+    The key is the first bytes after the date and host of a classic syslog header, or else the first bytes of the
+    message.
+    """
     if message[3:4] == b" " and message[15:16] == b" ":
         start = message.find(b" ", 16) + 1
         return message[start : start + PROGRAM_KEY_BYTES]
     return message[:PROGRAM_KEY_BYTES]
 
 
-def output_hostname(full_log: bytes, header_host: bytes | None = None) -> bytes | None:
-    """Return `predecoder.hostname` of outputs. `header_host` is the host in the parsed header.
+def predecoder_hostname_for_alert(full_log: bytes, header_host: bytes | None = None) -> bytes | None:
+    """Return the value of `predecoder.hostname` for alerts and archives.
 
-    Without it, the word after the usual date is taken, because stock outputs show that.
+    `header_host` is the host in the parsed syslog header.
+
+    If there is none, the word after a classic syslog date is used, as in Wazuh's output.
     """
     if header_host:
         return None if full_log[4:5] == b"-" and _ADDRESS_NOT_SHOWN.match(full_log) else header_host
@@ -97,94 +107,127 @@ def output_hostname(full_log: bytes, header_host: bytes | None = None) -> bytes 
     return None if match is None or match[1].endswith(b":") else match[1]
 
 
-def _date_prefix_length(m: bytes, length: int) -> int:
-    """Return the number of bytes to cut for the forms A to E, 0 if none matches."""
-    if m[3] == _BLANK and m[6] == _BLANK and m[9] == _COLON and m[12] == _COLON and m[15] == _BLANK:
+def _date_prefix_length(message: bytes, message_length: int) -> int:
+    """Return the length of the timestamp at the start of a log, or 0 if there is none.
+
+    The recognized formats are the syslog and ISO forms A to E in docs/protocol/decoding.md 2.
+    """
+    if (
+        message[3] == _BLANK
+        and message[6] == _BLANK
+        and message[9] == _COLON
+        and message[12] == _COLON
+        and message[15] == _BLANK
+    ):
         return 16
-    if length >= 24 and m[4] == _DASH and m[7] == _DASH:
-        if m[10] == _BLANK and m[13] == _COLON and m[16] == _COLON and m[19] == 0x2C:
+    if message_length >= 24 and message[4] == _DASH and message[7] == _DASH:
+        if message[10] == _BLANK and message[13] == _COLON and message[16] == _COLON and message[19] == 0x2C:
             return 24
-        if length >= 33 and m[10] == _T and m[13] == _COLON and m[16] == _COLON:
-            iso = _iso_prefix_length(m)
+        if message_length >= 33 and message[10] == _T and message[13] == _COLON and message[16] == _COLON:
+            iso = _iso_timestamp_prefix_length(message)
             if iso:
                 return iso
-    is_numbered = 0x30 <= m[0] <= 0x39
-    if length >= 21 and is_numbered and m[4] == _BLANK and m[8] == _BLANK and m[11] == _BLANK:
-        if m[14] == _COLON and m[17] == _COLON and m[20] == _BLANK:
+    is_numbered = 0x30 <= message[0] <= 0x39
+    if (
+        message_length >= 21
+        and is_numbered
+        and message[4] == _BLANK
+        and message[8] == _BLANK
+        and message[11] == _BLANK
+    ):
+        if message[14] == _COLON and message[17] == _COLON and message[20] == _BLANK:
             return 21
-    if length >= 33 and is_numbered and m[4] == _DASH and m[7] == _DASH and m[10] == _BLANK:
-        if m[13] == _COLON and m[16] == _COLON and m[19] == _DOT and m[26] in b"+-" and m[31] == _BLANK:
+    if (
+        message_length >= 33
+        and is_numbered
+        and message[4] == _DASH
+        and message[7] == _DASH
+        and message[10] == _BLANK
+    ):
+        if (
+            message[13] == _COLON
+            and message[16] == _COLON
+            and message[19] == _DOT
+            and message[26] in b"+-"
+            and message[31] == _BLANK
+        ):
             return 32
     return 0
 
 
-def _iso_prefix_length(m: bytes) -> int:
-    if m[22] == _COLON and m[25] == _BLANK:
+def _iso_timestamp_prefix_length(message: bytes) -> int:
+    if message[22] == _COLON and message[25] == _BLANK:
         return 26
-    if m[19] != _DOT:
+    if message[19] != _DOT:
         return 0
-    if m[26] == _COLON:
+    if message[26] == _COLON:
         return 30
-    return 33 if m[29] == _COLON else 32
+    return 33 if message[29] == _COLON else 32
 
 
-def _host_and_program(m: bytes, cut: int) -> Header:
-    timestamp = m[: cut - 1]
-    start = cut + 1 if m[cut : cut + 1] == b" " else cut
-    usual = _USUAL.match(m, start)
+def _parse_host_and_program(message: bytes, prefix_length: int) -> Header:
+    timestamp = message[: prefix_length - 1]
+    start = prefix_length + 1 if message[prefix_length : prefix_length + 1] == b" " else prefix_length
+    usual = _USUAL.match(message, start)
     if usual:
         end = usual.end()
         is_cut_away = end - usual.end(2) == 1
-        header = Header(m[end:], timestamp, usual[1], usual[2], not is_cut_away)
-        return _without_solaris_id(header)
-    name = _NAME.match(m, start)
+        header = Header(message[end:], timestamp, usual[1], usual[2], not is_cut_away)
+        return _strip_solaris_id(header)
+    name = _NAME.match(message, start)
     end = name.end() if name else start
-    if m.startswith(b": ", end):
-        header = Header(m[end + 2 :], timestamp, None, m[start:end], True)
-        return _without_solaris_id(header)
-    if m[end : end + 1] != b" ":
-        return Header(m[start:], timestamp, follows_byte=start > cut)
-    return _parse_program(m, end + 1, timestamp, m[start:end])
+    if message.startswith(b": ", end):
+        header = Header(message[end + 2 :], timestamp, None, message[start:end], True)
+        return _strip_solaris_id(header)
+    if message[end : end + 1] != b" ":
+        return Header(message[start:], timestamp, follows_byte=start > prefix_length)
+    return _parse_unusual_program_name(message, end + 1, timestamp, message[start:end])
 
 
-def _parse_program(m: bytes, start: int, timestamp: bytes, hostname: bytes) -> Header:
-    """Parse the rarer forms of a program after a host name."""
-    if hostname and m.startswith(hostname + b" ", start):
-        usual = _USUAL.match(m, start)  # nginx writes the host itself, and the syslog daemon adds it again
+def _parse_unusual_program_name(message: bytes, start: int, timestamp: bytes, hostname: bytes) -> Header:
+    """Parse the less common forms of the program name that follows the host in a syslog header."""
+    if hostname and message.startswith(hostname + b" ", start):
+        usual = _USUAL.match(
+            message, start
+        )  # nginx writes the host itself, and the syslog daemon adds it again
         if usual:
-            return Header(m[usual.end() :], timestamp, hostname, usual[2], True)
-    name = _NAME.match(m, start)
+            return Header(message[usual.end() :], timestamp, hostname, usual[2], True)
+    name = _NAME.match(message, start)
     end = name.end() if name else start
-    unchanged = Header(m[start:], timestamp, hostname)
-    if m[end : end + 1] == b"[":
-        digits = _DIGITS.match(m, end + 1)
-        if digits and m.startswith(b"] ", digits.end()):
-            header = Header(m[digits.end() + 2 :], timestamp, hostname, m[start:end], True)
-            return _without_solaris_id(header)
+    unchanged = Header(message[start:], timestamp, hostname)
+    if message[end : end + 1] == b"[":
+        digits = _DIGITS.match(message, end + 1)
+        if digits and message.startswith(b"] ", digits.end()):
+            header = Header(message[digits.end() + 2 :], timestamp, hostname, message[start:end], True)
+            return _strip_solaris_id(header)
         return unchanged
-    aix = _AIX.match(m, end)
-    return _parse_aix_program(m, start, aix.end(), unchanged) if aix else unchanged
+    aix = _AIX.match(message, end)
+    return _parse_aix_program(message, start, aix.end(), unchanged) if aix else unchanged
 
 
-def _parse_aix_program(m: bytes, start: int, at: int, header: Header) -> Header:
-    name = _NAME.match(m, at)
-    end = name.end() if name else at
-    if m.startswith(b": ", end):
-        header.program_name, header.log, header.follows_byte = m[at:end], m[end + 2 :], True
-        return _without_solaris_id(header)
-    digits = _DIGITS.match(m, end + 1) if m[end : end + 1] == b"[" else None
+def _parse_aix_program(message: bytes, start: int, program_start: int, header: Header) -> Header:
+    name = _NAME.match(message, program_start)
+    end = name.end() if name else program_start
+    if message.startswith(b": ", end):
+        header.program_name, header.log, header.follows_byte = (
+            message[program_start:end],
+            message[end + 2 :],
+            True,
+        )
+        return _strip_solaris_id(header)
+    digits = _DIGITS.match(message, end + 1) if message[end : end + 1] == b"[" else None
     if digits:
-        header.program_name = m[at:end]
-        if m.startswith(b"]: ", digits.end()):
-            header.log, header.follows_byte = m[digits.end() + 3 :], True
-            return _without_solaris_id(header)
-        header.log = m[start:end]
+        header.program_name = message[program_start:end]
+        if message.startswith(b"]: ", digits.end()):
+            header.log, header.follows_byte = message[digits.end() + 3 :], True
+            return _strip_solaris_id(header)
+        header.log = message[start:end]
         return header
-    header.program_name, header.log, header.follows_byte = m[at:], m[end:], True
-    return _without_solaris_id(header)
+    header.program_name, header.log, header.follows_byte = message[program_start:], message[end:], True
+    return _strip_solaris_id(header)
 
 
-def _without_solaris_id(header: Header) -> Header:
+def _strip_solaris_id(header: Header) -> Header:
     """Remove `[ID 123 auth.info] ` from the start of the log."""
     if header.log.startswith(b"[ID "):
         end = header.log.find(b"]")
@@ -194,28 +237,69 @@ def _without_solaris_id(header: Header) -> Header:
     return header
 
 
-def _parse_other_form(m: bytes, message: bytes, length: int) -> Header:
-    """Parse the forms without host and program."""
+def _parse_non_syslog_header(normalized_message: bytes, message: bytes, message_length: int) -> Header:
+    """Parse a header that is only a timestamp, or an Apple System Log header.
+
+    If no form matches, the whole message is the log.
+    """
     if (
-        length >= 28
-        and m[3] == m[7] == m[10] == m[19] == m[24] == m[26] == _BLANK
-        and m[13] == m[16] == _COLON
+        message_length >= 28
+        and normalized_message[3]
+        == normalized_message[7]
+        == normalized_message[10]
+        == normalized_message[19]
+        == normalized_message[24]
+        == normalized_message[26]
+        == _BLANK
+        and normalized_message[13] == normalized_message[16] == _COLON
     ):
         return Header(message[25:], message[:24])
-    if length >= 24 and m[2] == _SLASH and m[5] == _DASH and m[8] == m[11] == _COLON:
-        if m[14] == _DOT and m[21] == _BLANK:
+    if (
+        message_length >= 24
+        and normalized_message[2] == _SLASH
+        and normalized_message[5] == _DASH
+        and normalized_message[8] == normalized_message[11] == _COLON
+    ):
+        if normalized_message[14] == _DOT and normalized_message[21] == _BLANK:
             return Header(message[23:], message[:21], follows_byte=True)
-    if length >= 28 and m[2] == m[5] == _SLASH and m[10] == _DASH and m[13] == m[16] == _COLON:
-        if m[19] == _DOT and m[26] == _BLANK:
+    if (
+        message_length >= 28
+        and normalized_message[2] == normalized_message[5] == _SLASH
+        and normalized_message[10] == _DASH
+        and normalized_message[13] == normalized_message[16] == _COLON
+    ):
+        if normalized_message[19] == _DOT and normalized_message[26] == _BLANK:
             return Header(message[28:], message[:26], follows_byte=True)
-    if length >= 27 and m[0] == _OPEN and m[4] == m[8] == m[11] == m[20] == _BLANK:
-        if m[14] == m[17] == _COLON and m[25] == _CLOSE:
+    if (
+        message_length >= 27
+        and normalized_message[0] == _OPEN
+        and normalized_message[4]
+        == normalized_message[8]
+        == normalized_message[11]
+        == normalized_message[20]
+        == _BLANK
+    ):
+        if normalized_message[14] == normalized_message[17] == _COLON and normalized_message[25] == _CLOSE:
             return Header(message[27:], message[1:25], follows_byte=True)
-    if length >= 26 and m[0] == _OPEN and m[1] == _T and m[5] == m[16] == _BLANK:
-        if m[10] == m[13] == _DOT and m[19] == _COLON:
-            return _parse_asl(message)
-    if length >= 32 and m[0] == 0x31 and m[1:4].isdigit() and m[13:14].isdigit():
-        if m[10] == _DOT and m[14] == _BLANK and (m[21] == _BLANK or m[22] == _BLANK):
+    if (
+        message_length >= 26
+        and normalized_message[0] == _OPEN
+        and normalized_message[1] == _T
+        and normalized_message[5] == normalized_message[16] == _BLANK
+    ):
+        if normalized_message[10] == normalized_message[13] == _DOT and normalized_message[19] == _COLON:
+            return _parse_apple_system_log(message)
+    if (
+        message_length >= 32
+        and normalized_message[0] == 0x31
+        and normalized_message[1:4].isdigit()
+        and normalized_message[13:14].isdigit()
+    ):
+        if (
+            normalized_message[10] == _DOT
+            and normalized_message[14] == _BLANK
+            and (normalized_message[21] == _BLANK or normalized_message[22] == _BLANK)
+        ):
             start = 14
             while message[start : start + 1] == b" ":
                 start += 1
@@ -223,28 +307,28 @@ def _parse_other_form(m: bytes, message: bytes, length: int) -> Header:
     return Header(message)
 
 
-def _parse_asl(m: bytes) -> Header:
+def _parse_apple_system_log(message: bytes) -> Header:
     """Parse `[Time 2006.12.28 15:53:55 UTC] [Facility auth] [Sender sshd] [PID 483] [Message text] [Host h]`."""
     header = Header(b"", follows_byte=True)
-    log_start, log_end = 25, len(m)
+    log_start, log_end = 25, len(message)
     has_message = False
-    at = 25
-    while (opening := m.find(b"[", at)) >= 0:
-        at = opening + 1
-        end = m.find(b"]", at)
-        if m.startswith(b"Sender ", at) and header.program_name is None:
+    position = 25
+    while (opening := message.find(b"[", position)) >= 0:
+        position = opening + 1
+        end = message.find(b"]", position)
+        if message.startswith(b"Sender ", position) and header.program_name is None:
             if end < 0:
                 break
-            header.program_name = m[at + 7 : end]
-        elif m.startswith(b"Message ", at) and not has_message:
+            header.program_name = message[position + 7 : end]
+        elif message.startswith(b"Message ", position) and not has_message:
             has_message = True
-            log_start = at + 8
-            log_end = end if end >= 0 else len(m)
+            log_start = position + 8
+            log_end = end if end >= 0 else len(message)
             if end < 0:
                 break
-        elif m.startswith(b"Host ", at):
+        elif message.startswith(b"Host ", position):
             if end >= 0:
-                header.hostname = m[at + 5 : end]
+                header.hostname = message[position + 5 : end]
             if not has_message and end >= 0:
                 log_end = min(log_end, end)
             break
@@ -252,6 +336,6 @@ def _parse_asl(m: bytes) -> Header:
             continue
         if not has_message:
             log_end = min(log_end, end)
-        at = end
-    header.log = m[log_start:log_end]
+        position = end
+    header.log = message[log_start:log_end]
     return header

@@ -1,4 +1,4 @@
-"""Links decoders, in loading order, to two lists of roots with children. Pure.
+"""Builds the decoder trees: links child decoders to their parents, in loading order. Pure.
 
 The starter ruleset and the site each have a forest. A parent's name means a root of the same forest; a site's decoder
 finds a starter root only if the site has none of that name.
@@ -13,7 +13,7 @@ from dataclasses import replace
 from garrison.analysis.decoders.file import DecoderText
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.program import AFTER_REGEX, DecoderForest, DecoderNode
-from garrison.analysis.starter import is_starter
+from garrison.analysis.starter import is_starter_ruleset_file
 
 INTERNAL_NAMES = frozenset(
     [b"rootcheck", b"syscheck_integrity_changed", b"syscheck_new_entry", b"syscheck_deleted"]
@@ -27,7 +27,9 @@ INTERNAL_NAMES = frozenset(
 
 
 class ForestBuilder:
-    """Collects decoders one by one: those of the starter ruleset, then the site's in loading order."""
+    """Builds the decoder trees one decoder at a time: first the starter ruleset's decoders, then the site's, in loading
+    order.
+    """
 
     def __init__(self) -> None:
         self.site = DecoderForest()
@@ -35,14 +37,17 @@ class ForestBuilder:
         self._site_roots: dict[bytes, list[DecoderNode]] = {}
         self._starter_roots: dict[bytes, list[DecoderNode]] = {}
 
-    def add(self, decoder: DecoderText, report: DiagnosticReport, missing: Collection[bytes] = ()) -> None:
-        """Add `decoder` to the forest, or add a fault to `report`.
+    def add_decoder(
+        self, decoder: DecoderText, report: DiagnosticReport, missing_parents: Collection[bytes] = ()
+    ) -> None:
+        """Add `decoder` to the decoder trees, or record an error in `report`.
 
-        A parent in `missing` causes no fault, because the fault of its file is already reported.
+        An unknown parent is not reported if it is in `missing_parents`, because the error in that parent's file is
+        already reported.
         """
         node = decoder.node
         assert node is not None
-        node.is_starter = is_starter(decoder.path)
+        node.is_starter = is_starter_ruleset_file(decoder.path)
         forest, roots = (
             (self.starter, self._starter_roots) if node.is_starter else (self.site, self._site_roots)
         )
@@ -52,7 +57,7 @@ class ForestBuilder:
             return
         parents = roots.get(decoder.parent) or self._starter_roots.get(decoder.parent)
         if not parents:
-            if decoder.parent in missing:
+            if decoder.parent in missing_parents:
                 return
             report.error(
                 decoder.line,
@@ -93,34 +98,42 @@ class ForestBuilder:
                 return
             for sibling in earlier:
                 sibling.goes_on = True
-        parent.children.insert(_child_position(parent, node, earlier), node)
+        parent.children.insert(_child_decoder_insert_index(parent, node, earlier), node)
 
-    def joined(self) -> DecoderForest:
-        """Return the roots of both forests, the site's first."""
+    def build_merged_forest(self) -> DecoderForest:
+        """Return all decoder trees as one `DecoderForest`: first the user's root decoders, then those of the bundled
+        starter ruleset.
+        """
         site, starter = self.site, self.starter
         return DecoderForest(named=site.named + starter.named, unnamed=site.unnamed + starter.unnamed)
 
 
-def _child_position(parent: DecoderNode, node: DecoderNode, earlier: list[DecoderNode]) -> int:
-    """Return the position of a new child. Below a starter root, a site's child with `<prematch>` comes before the
-    starter's children. One without it stays last, because it would take all lines.
+def _child_decoder_insert_index(
+    parent: DecoderNode, node: DecoderNode, same_name_siblings: list[DecoderNode]
+) -> int:
+    """Return the index at which to insert a child decoder among its parent's children.
+
+    Under a parent from the bundled starter ruleset, a user's decoder with `<prematch>` goes before the bundled
+    children. A decoder without `<prematch>` goes last, because it matches every log.
     """
     children = parent.children
     if node.is_starter or not parent.is_starter:
         return len(children)
-    if earlier:
-        return children.index(earlier[-1]) + 1
-    starters = (place for place, child in enumerate(children) if child.is_starter)
+    if same_name_siblings:
+        return children.index(same_name_siblings[-1]) + 1
+    starters = (index for index, child in enumerate(children) if child.is_starter)
     return len(children) if node.prematch is None else next(starters, len(children))
 
 
 def decoder_names(roots: Iterable[DecoderNode]) -> frozenset[bytes]:
-    """Return every name that `decoded_as` may use."""
-    return INTERNAL_NAMES | frozenset(node.info.name for node in all_nodes(roots))
+    """Return all decoder names that a rule's `<decoded_as>` may refer to: those in these decoder trees, and the
+    built-in ones.
+    """
+    return INTERNAL_NAMES | frozenset(node.info.name for node in iter_decoder_nodes(roots))
 
 
-def all_nodes(roots: Iterable[DecoderNode]) -> Iterable[DecoderNode]:
-    """Yield roots and their children; a child of several roots comes several times."""
+def iter_decoder_nodes(roots: Iterable[DecoderNode]) -> Iterable[DecoderNode]:
+    """Yield each root decoder and its children. A child of several roots is yielded once per root."""
     for root in roots:
         yield root
         yield from root.children

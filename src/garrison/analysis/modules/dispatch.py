@@ -22,33 +22,33 @@ from garrison.analysis.modules import (
     rootcheck,
     windows_event,
 )
-from garrison.analysis.modules.assessment_results import FormerStates, Results
-from garrison.analysis.modules.module_json import NoEvent, member, read_object
+from garrison.analysis.modules.assessment_results import AssessmentResults, HostStateHistory
+from garrison.analysis.modules.module_json import NoEvent, get_member, parse_json_object
 from garrison.analysis.program import DecoderNode
 from garrison.core.log import printable
 
-MAX_KNOWN = 200_000
-"""Remembered rootcheck texts."""
+MAX_SEEN_TEXTS = 200_000
+"""Maximum number of rootcheck messages remembered to recognize repeats."""
 
 _CISCAT = DecoderInfo(name=b"ciscat")
 _CISCAT_NODE = DecoderNode(info=_CISCAT, written_name=_CISCAT.name)
-_CISCAT_PLACE = b"wodle_cis-cat"
+_CISCAT_LOCATION = b"wodle_cis-cat"
 
 
-class KnownTexts:
+class SeenTexts:
     """Remembers by digest which texts an agent has sent; bounded, the oldest are dropped first."""
 
     def __init__(self) -> None:
         self._known: OrderedDict[bytes, None] = OrderedDict()
         self.forgotten = 0
 
-    def is_new(self, agent: bytes, text: bytes) -> bool:
-        """Return True the first time."""
+    def record_if_new(self, agent: bytes, text: bytes) -> bool:
+        """Remember that the agent sent `text`, and return True if this is the first time."""
         digest = blake2b(agent + b"\0" + text, digest_size=16).digest()
         is_new = digest not in self._known
         self._known[digest] = None
         self._known.move_to_end(digest)
-        while len(self._known) > MAX_KNOWN:
+        while len(self._known) > MAX_SEEN_TEXTS:
             self._known.popitem(last=False)
             self.forgotten += 1
         return is_new
@@ -56,25 +56,25 @@ class KnownTexts:
 
 @dataclass(slots=True)
 class ModuleMemory:
-    """The state that the manager keeps for agent modules.
+    """The SCA results and rootcheck findings that the manager remembers in order to decode agents' messages.
 
-    `refused` counts the messages that a decoder could not read; `refusal` describes the last one, for the log.
+    `refused` counts the messages that could not be decoded. `refusal` describes the most recent failure, for the log.
     """
 
-    results: Results
-    rootcheck: KnownTexts = field(default_factory=KnownTexts)
-    former: FormerStates | None = None
+    results: AssessmentResults
+    rootcheck: SeenTexts = field(default_factory=SeenTexts)
+    former: HostStateHistory | None = None
     refused: int = 0
     refusal: str = ""
 
-    def refuse(self, event: Event, reason: str) -> None:
-        """Count a message that its decoder could not read."""
+    def record_decode_failure(self, event: Event, reason: str) -> None:
+        """Count a module message that could not be decoded, and store the reason for the log."""
         self.refused += 1
         self.refusal = f"{printable(event.location, 100)}: {reason}"
 
     @property
-    def forgotten(self) -> int:
-        """The number of entries that were dropped to bound the memory."""
+    def evicted_count(self) -> int:
+        """The number of SCA policies and rootcheck messages evicted to limit memory use."""
         return self.results.forgotten + self.rootcheck.forgotten
 
 
@@ -82,16 +82,16 @@ Decode = Callable[[Event, ModuleMemory], None]
 
 
 def _decode_rootcheck(event: Event, memory: ModuleMemory) -> None:
-    event.is_first_seen = memory.rootcheck.is_new(event.agent_id, event.log)
+    event.is_first_seen = memory.rootcheck.record_if_new(event.agent_id, event.log)
     if event.is_first_seen and memory.former is not None:
-        event.is_first_seen = not memory.former.has_finding(event.agent_id, event.log, event.at)
+        event.is_first_seen = not memory.former.has_rootcheck_finding(event.agent_id, event.log, event.at)
     rootcheck.decode(event)
 
 
 def _decode_ciscat(event: Event, memory: ModuleMemory) -> None:
-    if event.location.rpartition(b"->")[2] != _CISCAT_PLACE:
+    if event.location.rpartition(b"->")[2] != _CISCAT_LOCATION:
         raise NoEvent("not from the CIS-CAT module")
-    if not isinstance(member(read_object(event), "type"), str):
+    if not isinstance(get_member(parse_json_object(event), "type"), str):
         raise NoEvent("no type")
     event.decoder, event.category = _CISCAT, "ossec"
     decode_json(event, event.log, _CISCAT_NODE)

@@ -1,9 +1,10 @@
-"""Decodes file integrity events (queue 8): JSON becomes fields, a readable log and the object `syscheck`. Pure.
+"""Decodes file integrity events (queue 8) from JSON into rule fields, a readable log text and the alert's `syscheck`
+object. Pure.
 
     {"type":"event","data":{"path":"/etc/x","type":"modified","mode":"realtime","attributes":{...},"old_attributes":{...}}}
 
 Rules read the dynamic fields (`file`, `size_before`, ...); alerts contain `syscheck`. Start and end messages of a scan
-are no events. The text format of agents before 3.11 is refused.
+are not analyzed as events. The text format of agents before 3.11 is refused.
 Source: docs/protocol/alerts.md 7.2.
 """
 
@@ -14,23 +15,23 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from garrison.analysis.decoders.fields import add_named
+from garrison.analysis.decoders.fields import add_text_field
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
     NoEvent,
     StateOnly,
+    as_text,
     encode_text,
+    get_member,
     is_object,
-    member,
-    members,
-    read_object,
-    text,
-    texts,
+    iter_members,
+    list_strings_in_array,
+    parse_json_object,
 )
 from garrison.core.log import FOREIGN_BYTES, printable
 
 MAX_PATH_BYTES = 756
-"""Length of a path in the log, as in 4.x; longer ones lose their middle."""
+"""Maximum length of a path in the log text, as in Wazuh 4.x. Longer paths are shortened in the middle."""
 _CUT = " [...] "
 _INDEX_FROM_VERSION = 3.0
 
@@ -45,9 +46,10 @@ _FILE_DECODERS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attribute:
-    """One attribute of a file: its JSON name, its field for rules, its name in `syscheck`, and its words in the log.
+    """A monitored file attribute, with its names in the agent's JSON (`name`), in rules (`field`) and in alerts
+    (`shown`).
 
-    `words` are the beginning and the middle of `Size changed from 'a' to 'b'`. A line end inside gives two lines.
+    `words` holds the two phrases of a log line such as `Size changed from 'a' to 'b'`. They may contain a line break.
     """
 
     name: str
@@ -82,9 +84,9 @@ ATTRIBUTES = (
         words=("Old attributes were:", "\nNow they are"),
     ),
 )
-"""In the order of the log."""
+"""All monitored file attributes, in the order in which the log text lists their changes."""
 
-_SHOWN_ORDER = (
+_SYSCHECK_ORDER = (
     "size perm uid gid hash_md5 hash_sha1 hash_sha256 attributes user_name group_name mtime inode".split()
 )
 _BY_NAME = {attribute.name: attribute for attribute in ATTRIBUTES}
@@ -106,107 +108,119 @@ _AUDIT = {
 
 
 def decode(event: Event) -> None:
-    """Fill the event. Raises `NoEvent` for start and end messages of a scan, and for invalid messages."""
-    message = read_object(event)
-    if member(message, "type") != "event":
-        kind = text(member(message, "type"))
+    """Decode a file integrity message into the event's fields, log text and `syscheck` object.
+
+    Raises `NoEvent` for scan start and end messages, and for invalid messages.
+    """
+    message = parse_json_object(event)
+    if get_member(message, "type") != "event":
+        kind = as_text(get_member(message, "type"))
         raise StateOnly if kind in ("scan_start", "scan_end") else NoEvent(f"type {kind[:40]!r}")
-    change = _Change(member(message, "data"))
+    change = _FileChange(get_member(message, "data"))
     event.decoder = DecoderInfo(name=change.decoder_name())
     event.category = "ossec"
-    for name, value in change.fields():
+    for name, value in change.iter_rule_fields():
         if value:
-            add_named(event, name, value)
-    event.full_log = event.log = encode_text(change.log())
+            add_text_field(event, name, value)
+    event.full_log = event.log = encode_text(change.format_log())
     event.size = len(event.log)
-    event.extra = change.shown()
+    event.extra = change.build_syscheck_object()
 
 
-class _Change:
-    """The content of one event."""
+class _FileChange:
+    """One added, modified or deleted file or registry entry, as reported by a file integrity event."""
 
     def __init__(self, data: Any) -> None:
         if not is_object(data):
             raise NoEvent("no data")
         self._data = data
-        self._new = member(data, "attributes")
-        self._old = member(data, "old_attributes")
-        self.path = self._member_text("path")
-        self.change = self._member_text("type")
-        self.kind = text(member(self._new, "type"))
+        self._new = get_member(data, "attributes")
+        self._old = get_member(data, "old_attributes")
+        self.path = self._get_json_member_text("path")
+        self.change = self._get_json_member_text("type")
+        self.kind = as_text(get_member(self._new, "type"))
         if not self.path or self.change not in _CHANGES or self.kind not in (FILE, KEY, VALUE, "registry"):
             raise NoEvent("no path, change or entry type")
-        version = member(data, "version")
+        version = get_member(data, "version")
         is_indexed = isinstance(version, int | float) and version >= _INDEX_FROM_VERSION
-        if is_indexed and self.kind in (KEY, VALUE) and not self._member_text("index"):
+        if is_indexed and self.kind in (KEY, VALUE) and not self._get_json_member_text("index"):
             raise NoEvent("a registry entry without its index")
 
-    def _member_text(self, name: str) -> str:
-        return text(member(self._data, name))
+    def _get_json_member_text(self, member_name: str) -> str:
+        return as_text(get_member(self._data, member_name))
 
     def decoder_name(self) -> bytes:
-        """Return the decoder's name that rules use."""
+        """Return the name of the syscheck decoder for this change, such as `syscheck_deleted`.
+
+        Rules select events by this name.
+        """
         if self.kind in (KEY, VALUE):
             return f"syscheck_{self.kind}_{self.change}".encode()
         return _FILE_DECODERS[self.change]
 
-    def _old_and_new_values(self) -> Iterator[tuple[Attribute, str, str]]:
-        """Yield (attribute, old text, new text) in the order of the log."""
+    def _iter_old_and_new_attribute_values(self) -> Iterator[tuple[Attribute, str, str]]:
+        """Yield (attribute, old value, new value) for every monitored file attribute, in the order of `ATTRIBUTES`."""
         for attribute in ATTRIBUTES:
             yield (
                 attribute,
-                _attribute_text(self._old, attribute.name),
-                _attribute_text(self._new, attribute.name),
+                _format_attribute_as_text(self._old, attribute.name),
+                _format_attribute_as_text(self._new, attribute.name),
             )
 
     # fields for rules
 
-    def fields(self) -> Iterator[tuple[str, str]]:
-        """Yield (name, value) of all dynamic fields, including empty ones."""
+    def iter_rule_fields(self) -> Iterator[tuple[str, str]]:
+        """Yield the (name, value) pairs of the dynamic fields that rules can match for this file change, including
+        empty values.
+        """
         yield "file", self.path
-        yield "hard_links", ",".join(texts(member(self._data, "hard_links")))
-        yield "mode", self._member_text("mode")
-        for attribute, old, new in self._old_and_new_values():
+        yield "hard_links", ",".join(list_strings_in_array(get_member(self._data, "hard_links")))
+        yield "mode", self._get_json_member_text("mode")
+        for attribute, old, new in self._iter_old_and_new_attribute_values():
             yield attribute.field, new
             yield f"{attribute.field}_before", old
-        yield "changed_content", self._member_text("content_changes")
-        yield "changed_fields", ",".join(texts(member(self._data, "changed_attributes")))
-        audit = member(self._data, "audit")
+        yield "changed_content", self._get_json_member_text("content_changes")
+        yield "changed_fields", ",".join(list_strings_in_array(get_member(self._data, "changed_attributes")))
+        audit = get_member(self._data, "audit")
         for names in _AUDIT.values():
             for name in names.values():
-                yield name, text(member(audit, name))
-        yield "tag", self._member_text("tags")
-        yield "symbolic_path", text(member(self._new, "symlink_path"))
-        yield "arch", self._member_text("arch")
-        yield "value_name", self._member_text("value_name")
-        yield "value_type", text(member(self._new, "value_type"))
-        yield "hash_full_path", self._member_text("index")
+                yield name, as_text(get_member(audit, name))
+        yield "tag", self._get_json_member_text("tags")
+        yield "symbolic_path", as_text(get_member(self._new, "symlink_path"))
+        yield "arch", self._get_json_member_text("arch")
+        yield "value_name", self._get_json_member_text("value_name")
+        yield "value_type", as_text(get_member(self._new, "value_type"))
+        yield "hash_full_path", self._get_json_member_text("index")
         yield "entry_type", self.kind
         yield "event_type", self.change
 
     # -- the log
 
-    def log(self) -> str:
-        """Return the readable log; each line has its line end."""
-        lines = [f"{self._format_title()} {self.change}"]
-        if links := texts(member(self._data, "hard_links")):
+    def format_log(self) -> str:
+        """Return the multi-line, human-readable description of the change. Every line ends with a newline."""
+        lines = [f"{self._format_file_or_registry_label()} {self.change}"]
+        if links := list_strings_in_array(get_member(self._data, "hard_links")):
             lines.append(f"Hard links: {_escape_line_ends(','.join(links))}")
-        if mode := self._member_text("mode"):
+        if mode := self._get_json_member_text("mode"):
             lines.append(f"Mode: {_escape_line_ends(mode)}")
-        if changed := texts(member(self._data, "changed_attributes")):
+        if changed := list_strings_in_array(get_member(self._data, "changed_attributes")):
             lines.append(f"Changed attributes: {_escape_line_ends(','.join(changed))}")
         if self.change == "modified":
             lines += [
-                _format_difference(attribute, _escape_line_ends(old), _escape_line_ends(new))
-                for attribute, old, new in self._old_and_new_values()
+                _format_attribute_change(attribute, _escape_line_ends(old), _escape_line_ends(new))
+                for attribute, old, new in self._iter_old_and_new_attribute_values()
                 if old and new and old != new
             ]
         return "\n".join(lines) + "\n"
 
-    def _format_title(self) -> str:
+    def _format_file_or_registry_label(self) -> str:
         path, arch, value = map(
             _escape_line_ends,
-            (_shorten_path(self.path), self._member_text("arch"), self._member_text("value_name")),
+            (
+                _shorten_path(self.path),
+                self._get_json_member_text("arch"),
+                self._get_json_member_text("value_name"),
+            ),
         )
         if self.kind == KEY:
             return f"Registry Key '{arch} {path}'"
@@ -214,54 +228,59 @@ class _Change:
 
     # values for alerts
 
-    def shown(self) -> dict[str, Any]:
-        """Return the object `syscheck`."""
+    def build_syscheck_object(self) -> dict[str, Any]:
+        """Return the `syscheck` object of the alert for this change, without empty members."""
         data = self._data
         syscheck: dict[str, Any] = {
             "path": self.path,
-            "hard_links": texts(member(data, "hard_links")),
-            "mode": self._member_text("mode"),
-            "symbolic_path": text(member(self._new, "symlink_path")),
-            "arch": self._member_text("arch"),
-            "value_name": self._member_text("value_name"),
-            "value_type": text(member(self._new, "value_type")),
+            "hard_links": list_strings_in_array(get_member(data, "hard_links")),
+            "mode": self._get_json_member_text("mode"),
+            "symbolic_path": as_text(get_member(self._new, "symlink_path")),
+            "arch": self._get_json_member_text("arch"),
+            "value_name": self._get_json_member_text("value_name"),
+            "value_type": as_text(get_member(self._new, "value_type")),
         }
-        for name in _SHOWN_ORDER:
-            syscheck.update(self._attribute_members(_BY_NAME[name]))
+        for name in _SYSCHECK_ORDER:
+            syscheck.update(self._iter_before_and_after_alert_fields(_BY_NAME[name]))
         syscheck |= {
-            "diff": self._member_text("content_changes"),
-            "tags": [tag for tag in self._member_text("tags").split(",") if tag],
-            "changed_attributes": texts(member(data, "changed_attributes")),
+            "diff": self._get_json_member_text("content_changes"),
+            "tags": [tag for tag in self._get_json_member_text("tags").split(",") if tag],
+            "changed_attributes": list_strings_in_array(get_member(data, "changed_attributes")),
             "event": self.change,
-            "audit": self._audit_object(),
+            "audit": self._build_whodata_audit_object(),
         }
         return {name: value for name, value in syscheck.items() if value}
 
-    def _attribute_members(self, attribute: Attribute) -> Iterator[tuple[str, Any]]:
-        old, new = _attribute_value(self._old, attribute.name), _attribute_value(self._new, attribute.name)
+    def _iter_before_and_after_alert_fields(self, attribute: Attribute) -> Iterator[tuple[str, Any]]:
+        old, new = (
+            _convert_attribute_for_alert(self._old, attribute.name),
+            _convert_attribute_for_alert(self._new, attribute.name),
+        )
         name = attribute.shown
-        if name == "perm" and is_object(member(self._new, "perm")):
+        if name == "perm" and is_object(get_member(self._new, "perm")):
             name = "win_perm"
         if old and old != new:
             yield f"{name}_before", old
         if new:
             yield f"{name}_after", new
 
-    def _audit_object(self) -> dict[str, dict[str, str]]:
-        audit = member(self._data, "audit")
+    def _build_whodata_audit_object(self) -> dict[str, dict[str, str]]:
+        audit = get_member(self._data, "audit")
         sections = {
-            who: {name: value for name, key in names.items() if (value := text(member(audit, key)))}
-            for who, names in _AUDIT.items()
+            section: {
+                name: value for name, key in names.items() if (value := as_text(get_member(audit, key)))
+            }
+            for section, names in _AUDIT.items()
         }
-        return {who: values for who, values in sections.items() if values}
+        return {section: values for section, values in sections.items() if values}
 
 
 def _escape_line_ends(value: str) -> str:
-    """Return an agent's value without line ends, because the log's lines are ours."""
-    return printable(value, None, keeps=FOREIGN_BYTES)
+    """Escape line breaks in a value from an agent, so that the agent cannot inject lines into the log text."""
+    return printable(value, None, allowed_chars=FOREIGN_BYTES)
 
 
-def _format_difference(attribute: Attribute, old: str, new: str) -> str:
+def _format_attribute_change(attribute: Attribute, old: str, new: str) -> str:
     before, after = attribute.words
     blank = "" if after.startswith((",", "\n")) else " "
     return f"{before} '{old}'{blank}{after} '{new}'"
@@ -275,41 +294,49 @@ def _shorten_path(path: str) -> str:
     return raw[:half].decode("utf-8", "ignore") + _CUT + raw[-half:].decode("utf-8", "ignore")
 
 
-def _attribute_text(attributes: Any, name: str) -> str:
-    """Return an attribute as one text."""
-    value = member(attributes, name)
-    return _permissions_text(value) if name == "perm" and is_object(value) else text(value)
+def _format_attribute_as_text(attributes: Any, attribute_name: str) -> str:
+    """Return the value of a file attribute as one string; Windows permissions are formatted as a list."""
+    value = get_member(attributes, attribute_name)
+    return (
+        _format_windows_permissions(value)
+        if attribute_name == "perm" and is_object(value)
+        else as_text(value)
+    )
 
 
-def _attribute_value(attributes: Any, name: str) -> Any:
-    """Return an attribute as `syscheck` shows it; empty if there is none."""
-    value = member(attributes, name)
-    if name == "perm" and is_object(value):
-        return [_permission_object(entry) for _, entry in members(value) if is_object(entry)]
-    if name == "attributes":
-        return [word for word in text(value).split(", ") if word]
-    if name == "mtime":
+def _convert_attribute_for_alert(attributes: Any, attribute_name: str) -> Any:
+    """Return the value of a file attribute in the format of the alert's `syscheck` object; empty if the attribute is
+    missing.
+    """
+    value = get_member(attributes, attribute_name)
+    if attribute_name == "perm" and is_object(value):
+        return [_convert_windows_acl_entry(entry) for _, entry in iter_members(value) if is_object(entry)]
+    if attribute_name == "attributes":
+        return [word for word in as_text(value).split(", ") if word]
+    if attribute_name == "mtime":
         return _format_local_time(value)
-    if name == "inode":
-        number = text(value)
+    if attribute_name == "inode":
+        number = as_text(value)
         return int(number) if number.isascii() and number.isdecimal() and len(number) <= 20 else 0
-    return text(value)
+    return as_text(value)
 
 
-def _permission_object(entry: Any) -> dict[str, Any]:
-    permission: dict[str, Any] = {"name": text(member(entry, "name"))}
+def _convert_windows_acl_entry(acl_entry: Any) -> dict[str, Any]:
+    permission: dict[str, Any] = {"name": as_text(get_member(acl_entry, "name"))}
     for right in ("allowed", "denied"):
-        if words := [word.upper() for word in texts(member(entry, right))]:
+        if words := [word.upper() for word in list_strings_in_array(get_member(acl_entry, right))]:
             permission[right] = words
     return permission
 
 
-def _permissions_text(value: Any) -> str:
-    """Return `SYSTEM (allowed): READ_DATA|WRITE_DATA, Guests (denied): DELETE`."""
+def _format_windows_permissions(acl: Any) -> str:
+    """Format Windows permissions as text, for example `SYSTEM (allowed): READ_DATA|WRITE_DATA, Guests (denied):
+    DELETE`.
+    """
     parts = []
-    for _, entry in members(value):
+    for _, entry in iter_members(acl):
         if is_object(entry):
-            permission = _permission_object(entry)
+            permission = _convert_windows_acl_entry(entry)
             parts += [
                 f"{permission['name']} ({right}): {'|'.join(permission[right])}"
                 for right in ("allowed", "denied")
@@ -318,8 +345,8 @@ def _permissions_text(value: Any) -> str:
     return ", ".join(parts)
 
 
-def _format_local_time(value: Any) -> str:
-    seconds = text(value)
+def _format_local_time(epoch_seconds: Any) -> str:
+    seconds = as_text(epoch_seconds)
     if not seconds.isascii() or not seconds.isdecimal() or len(seconds) > 11 or not int(seconds):
         return ""
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(int(seconds)))

@@ -10,37 +10,43 @@ from __future__ import annotations
 
 from typing import Any
 
-from garrison.analysis.decoders.fields import add_named
+from garrison.analysis.decoders.fields import add_text_field
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
     NoEvent,
     StateOnly,
+    as_text,
+    get_member,
     is_object,
-    member,
-    members,
-    read_object,
-    text,
+    iter_members,
+    parse_json_object,
 )
 
-PLACE = b"syscollector"
+LOCATION = b"syscollector"
 OPERATIONS = ("INSERTED", "MODIFIED", "DELETED")
 MAX_COLUMNS = 100
-"""Columns of an open table."""
+"""Maximum number of columns read from a row of an inventory table that has no fixed column list."""
 
 
-def _map_columns(words: str, **renamed: str) -> tuple[tuple[str, str], ...]:
-    """Return (column, field) in order; `renamed` maps a field to its column if the names differ."""
-    return tuple((renamed.get(word, word), word) for word in words.split())
+def _map_columns_to_fields(field_names: str, **columns_by_field: str) -> tuple[tuple[str, str], ...]:
+    """Return an (inventory column, event field) pair for each of the space-separated `field_names`.
+
+    `columns_by_field` maps a field to its column where the names differ.
+    """
+    return tuple(
+        (columns_by_field.get(field_name, field_name), field_name) for field_name in field_names.split()
+    )
 
 
 TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     "ports": (
         "port.",
-        _map_columns("protocol local_ip local_port remote_ip remote_port tx_queue rx_queue inode state pid process"),
+        _map_columns_to_fields("protocol local_ip local_port remote_ip remote_port "
+ "tx_queue rx_queue inode state pid process"),
     ),
     "packages": (
         "program.",
-        _map_columns(
+        _map_columns_to_fields(
             "format name priority section size vendor install_time version architecture multiarch source description "
             "location",
             section="groups",
@@ -48,7 +54,7 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "osinfo": (
         "os.",
-        _map_columns(
+        _map_columns_to_fields(
             "hostname architecture name version codename major minor patch build platform sysname release os_release "
             "display_version",
             name="os_name", version="os_version", codename="os_codename", major="os_major", minor="os_minor",
@@ -57,11 +63,11 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "hwinfo": (
         "hardware.",
-        _map_columns("serial cpu_name cpu_cores cpu_mhz ram_total ram_free ram_usage", serial="board_serial"),
+        _map_columns_to_fields("serial cpu_name cpu_cores cpu_mhz ram_total ram_free ram_usage", serial="board_serial"),
     ),
     "processes": (
         "process.",
-        _map_columns(
+        _map_columns_to_fields(
             "pid name state ppid utime stime cmd args euser ruser suser egroup rgroup sgroup fgroup priority nice size "
             "vm_size resident share start_time pgrp session nlwp tgid tty processor",
             args="argvs",
@@ -69,73 +75,77 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "network_iface": (
         "netinfo.iface.",
-        _map_columns(
+        _map_columns_to_fields(
             "name adapter type state mtu mac tx_packets rx_packets tx_bytes rx_bytes tx_errors rx_errors tx_dropped "
             "rx_dropped"
         ),
     ),
-    "network_protocol": ("netinfo.proto.", _map_columns("iface type gateway dhcp metric")),
-    "network_address": ("netinfo.addr.", _map_columns("iface proto address netmask broadcast")),
-    "hotfixes": ("", _map_columns("hotfix")),
+    "network_protocol": ("netinfo.proto.", _map_columns_to_fields("iface type gateway dhcp metric")),
+    "network_address": ("netinfo.addr.", _map_columns_to_fields("iface proto address netmask broadcast")),
+    "hotfixes": ("", _map_columns_to_fields("hotfix")),
     "groups": (
         "group.",
-        _map_columns(
+        _map_columns_to_fields(
             "group_id group_name group_description group_id_signed group_uuid group_is_hidden group_users"
         ),
     ),
 }  # fmt: skip
 
 OPEN_TABLES = {"users": "user.", "services": "service.", "browser_extensions": "browser_extension."}
-"""Tables of which all columns are accepted."""
+"""Field name prefixes of the inventory tables that have no fixed column list; all their columns become fields."""
 
 _NOT_SHOWN = frozenset({"scan_time", "checksum", "item_id"})
-_WHOLE_SCANS = frozenset({"port", "program", "process", "network", "hotfix", "hardware", "OS"})
-"""The messages of agents before 4.2."""
+_LEGACY_SCAN_TYPES = frozenset({"port", "program", "process", "network", "hotfix", "hardware", "OS"})
+"""Types of the full-scan inventory messages that agents before 4.2 send."""
 _PROTOCOLS = {"0": "ipv4", "1": "ipv6"}
 
 
 def decode(event: Event) -> None:
-    """Fill the event. Raises `NoEvent` if the message is none."""
-    if event.location.rpartition(b"->")[2] != PLACE:
+    """Decode a syscollector inventory change into the event's fields.
+
+    Raises `NoEvent` if the message is not a valid row change.
+    """
+    if event.location.rpartition(b"->")[2] != LOCATION:
         raise NoEvent("not from the inventory module")
-    message = read_object(event)
-    kind, operation = text(member(message, "type")), text(member(message, "operation"))
+    message = parse_json_object(event)
+    kind, operation = as_text(get_member(message, "type")), as_text(get_member(message, "operation"))
     table = kind.removeprefix("dbsync_")
     if table == kind or operation not in OPERATIONS:
-        if kind.removesuffix("_end") in _WHOLE_SCANS:
+        if kind.removesuffix("_end") in _LEGACY_SCAN_TYPES:
             raise StateOnly
         raise NoEvent(f"type {kind[:40]!r}, operation {operation[:40]!r}")
-    row = member(message, "data")
+    row = get_member(message, "data")
     if not is_object(row):
         raise NoEvent("no row")
     event.decoder = DecoderInfo(name=b"syscollector")
     event.category = "ossec"
-    add_named(event, "type", kind)
-    for name, value in _row_fields(table, row):
+    add_text_field(event, "type", kind)
+    for name, value in _convert_row_to_event_fields(table, row):
         if value:
-            add_named(event, name, value)
-    add_named(event, "operation_type", operation)
+            add_text_field(event, name, value)
+    add_text_field(event, "operation_type", operation)
 
 
-def _row_fields(table: str, row: Any) -> list[tuple[str, str]]:
+def _convert_row_to_event_fields(table: str, row: Any) -> list[tuple[str, str]]:
     if table in OPEN_TABLES:
         prefix = OPEN_TABLES[table]
-        columns = [(name, value) for name, value in members(row) if name not in _NOT_SHOWN]
-        return [(prefix + name, text(value)) for name, value in columns[:MAX_COLUMNS]]
+        columns = [(name, value) for name, value in iter_members(row) if name not in _NOT_SHOWN]
+        return [(prefix + name, as_text(value)) for name, value in columns[:MAX_COLUMNS]]
     if table not in TABLES:
         raise NoEvent(f"table {table[:40]!r}")
     prefix, names = TABLES[table]
     return [
-        (prefix + name, _format_value(table, name, _column_text(row, column, name))) for column, name in names
+        (prefix + name, _translate_ip_protocol_code(table, name, _read_column_as_text(row, column, name)))
+        for column, name in names
     ]
 
 
-def _column_text(row: Any, column: str, name: str) -> str:
-    value = text(member(row, column))
-    if not value and name == "release":
-        value = text(member(row, "release_version"))
+def _read_column_as_text(row: Any, column: str, field_name: str) -> str:
+    value = as_text(get_member(row, column))
+    if not value and field_name == "release":
+        value = as_text(get_member(row, "release_version"))
     return value
 
 
-def _format_value(table: str, name: str, value: str) -> str:
-    return _PROTOCOLS.get(value, value) if table == "network_address" and name == "proto" else value
+def _translate_ip_protocol_code(table: str, field_name: str, value: str) -> str:
+    return _PROTOCOLS.get(value, value) if table == "network_address" and field_name == "proto" else value

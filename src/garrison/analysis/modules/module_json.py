@@ -1,6 +1,6 @@
-"""Reads values from the JSON of agent modules. Pure.
+"""Helpers that read values from the JSON messages of agent modules, such as syscheck and syscollector. Pure.
 
-The functions accept `Members` and dicts. A missing member, or one of another type, counts as empty.
+A JSON object may be a dict or a `cjson.Members`. A member that is missing or has the wrong type counts as empty.
 """
 
 from __future__ import annotations
@@ -13,17 +13,20 @@ from garrison.analysis.event import Event
 
 
 class NoEvent(ValueError):
-    """The message of a module is no event; the text has the reason for the log."""
+    """A message from an agent module yields no event to analyze. The exception text gives the reason for the log."""
 
 
 class StateOnly(NoEvent):
-    """The message is valid, but only the store of host states reads it."""
+    """A module message is valid, but only updates the stored host state and is not analyzed as an event."""
 
 
-def read_object(event: Event) -> Any:
-    """Return the JSON object of the message. Raises `NoEvent`."""
+def parse_json_object(event: Event) -> Any:
+    """Parse the event's log text as JSON and return the object.
+
+    Raises `NoEvent` if the text is not a valid JSON object.
+    """
     try:
-        value = cjson.parse_quickly(event.log)
+        value = cjson.parse_with_fast_path(event.log)
     except cjson.NotJson as error:
         raise NoEvent(f"invalid JSON: {error}") from error
     if not is_object(value):
@@ -34,26 +37,29 @@ def read_object(event: Event) -> Any:
 
 
 def is_object(value: Any) -> bool:
-    """Return True for a JSON object in either form."""
+    """Return True if `value` is a parsed JSON object: a dict or `Members`."""
     return isinstance(value, dict | cjson.Members)
 
 
-def members(value: Any) -> Iterator[tuple[str, Any]]:
-    """Return the members of an object in order; nothing for other values."""
+def iter_members(value: Any) -> Iterator[tuple[str, Any]]:
+    """Iterate over the (name, value) pairs of a JSON object in order; yield nothing for other values."""
     if isinstance(value, cjson.Members):
         return iter(value)
     return iter(value.items()) if isinstance(value, dict) else iter(())
 
 
-def member(value: Any, name: str) -> Any:
-    """Return the first member with that name; None if there is none."""
+def get_member(value: Any, name: str) -> Any:
+    """Return the value of the first member `name` of a JSON object, or None if it is missing."""
     if isinstance(value, dict):
         return value.get(name)
-    return next((member_value for key, member_value in members(value) if key == name), None)
+    return next((member_value for key, member_value in iter_members(value) if key == name), None)
 
 
-def text(value: Any) -> str:
-    """Return a text unchanged and a number in its shortest form; empty for other values."""
+def as_text(value: Any) -> str:
+    """Convert a JSON string or number to a string, with numbers in their shortest form.
+
+    Return an empty string for other values.
+    """
     if isinstance(value, str):
         return value
     if isinstance(value, bool) or value is None:
@@ -65,11 +71,15 @@ def text(value: Any) -> str:
     return repr(value) if isinstance(value, float) and value == value else ""
 
 
-def texts(value: Any) -> list[str]:
-    """Return the texts of an array without its other elements."""
-    return [element for element in value if isinstance(element, str)] if isinstance(value, list) else []
+def list_strings_in_array(json_array: Any) -> list[str]:
+    """Return the string elements of a JSON array, or an empty list if the value is not an array."""
+    return (
+        [element for element in json_array if isinstance(element, str)]
+        if isinstance(json_array, list)
+        else []
+    )
 
 
 def encode_text(value: str) -> bytes:
-    """Return the text in the bytes of a field."""
+    """Encode a string as UTF-8 for an event field, restoring invalid bytes from their surrogate escapes."""
     return value.encode("utf-8", "surrogateescape")

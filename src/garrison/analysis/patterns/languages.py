@@ -1,4 +1,4 @@
-r"""Patterns of all languages, compiled from their texts. Pure.
+r"""Compiles patterns of every Wazuh pattern language: OS_Match, OS_Regex, PCRE2 and plain strings. Pure.
 
     compile_pattern(rb"^user (\w+)", OSREGEX).extract(subject)
 
@@ -13,14 +13,17 @@ from garrison.analysis.patterns.pattern import OSREGEX as OSREGEX
 from garrison.analysis.patterns.pattern import PCRE2 as PCRE2
 from garrison.analysis.patterns.pattern import STRING as STRING
 from garrison.analysis.patterns.pattern import Pattern as Pattern
-from garrison.analysis.patterns.pcre2_literals import listed_words
+from garrison.analysis.patterns.pcre2_literals import extract_exact_match_values
 from garrison.analysis.patterns.pcre2_pattern import Pcre2Pattern as Pcre2Pattern
 from garrison.analysis.patterns.regex_pattern import RegexPattern as RegexPattern
 from garrison.core.osregex import OsRegexMatch as Found
 
 
 class MatchPattern(Pattern):
-    """OS_Match. It has no captures and no match position; `find` returns 0."""
+    """A compiled pattern in Wazuh's OS_Match language, which has no captures and reports no match position.
+
+    `find_match_end` returns 0 for every match.
+    """
 
     def __init__(self, source: bytes) -> None:
         super().__init__(source, OSMATCH)
@@ -30,13 +33,13 @@ class MatchPattern(Pattern):
     def test(self, subject: bytes) -> bool:
         return self._fits(subject)
 
-    def find(self, subject: bytes) -> int | None:
+    def find_match_end(self, subject: bytes) -> int | None:
         return 0 if self._fits(subject) else None
 
     def extract(self, subject: bytes) -> Found | None:
         return Found(0) if self._fits(subject) else None
 
-    def required(self) -> frozenset[bytes]:
+    def required_substrings(self) -> frozenset[bytes]:
         choices = self.compiled.choices
         if self.compiled.is_negated or any(not choice.text for choice in choices):
             return frozenset()
@@ -50,7 +53,7 @@ class MatchPattern(Pattern):
 
 
 class StringPattern(Pattern):
-    """Plain equality of bytes; letter case matters."""
+    """A pattern that matches only an identical byte string, case-sensitively."""
 
     def __init__(self, source: bytes) -> None:
         super().__init__(source, STRING)
@@ -58,13 +61,13 @@ class StringPattern(Pattern):
     def test(self, subject: bytes) -> bool:
         return subject == self.source
 
-    def find(self, subject: bytes) -> int | None:
+    def find_match_end(self, subject: bytes) -> int | None:
         return len(subject) - 1 if subject == self.source else None
 
     def extract(self, subject: bytes) -> Found | None:
         return Found(len(subject) - 1) if subject == self.source else None
 
-    def required(self) -> frozenset[bytes]:
+    def required_substrings(self) -> frozenset[bytes]:
         return frozenset({self.source.lower()} - {b""})
 
     def first_bytes(self) -> frozenset[int] | None:
@@ -72,18 +75,18 @@ class StringPattern(Pattern):
 
 
 def exact_values(pattern: Pattern) -> frozenset[bytes] | None:
-    """Return the texts that can match, in lower case; None if the pattern is no list of fixed texts."""
+    """Return the fixed strings that `pattern` matches, in lower case; None if it is not a plain list of strings."""
     if isinstance(pattern, RegexPattern):
         return pattern.exact_values()
     if isinstance(pattern, MatchPattern):
         return pattern.compiled.exact_values()
     if isinstance(pattern, Pcre2Pattern):
-        return listed_words(pattern.source)
+        return extract_exact_match_values(pattern.source)
     return frozenset({pattern.source.lower()}) if isinstance(pattern, StringPattern) else None
 
 
 def compile_pattern(source: bytes, language: str) -> Pattern:
-    """Return the compiled pattern. Raises `BadOsRegex` with the reason."""
+    """Compile `source` in the given pattern language. Raises `BadOsRegex` with the reason if it is invalid."""
     if language == OSMATCH:
         return MatchPattern(source)
     if language == OSREGEX:

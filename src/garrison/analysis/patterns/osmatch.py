@@ -1,4 +1,4 @@
-"""The two simple pattern languages: OS_Match, and OS_WordMatch of `if_group`. Pure.
+"""Compiles Wazuh's two simple pattern languages: OS_Match, and OS_WordMatch (used by `if_group`). Pure.
 
     ^root$|admin|!x        alternatives by `|`, no escapes; `^` starts with, `$` ends with, both: equal
     !^root                 a leading `!` negates the whole pattern
@@ -20,14 +20,14 @@ Test = Callable[[bytes], bool]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OsMatchAlternative:
-    """One alternative. `text` is in lower case, without anchors."""
+    """One `|`-separated alternative of an OS_Match pattern. `text` is in lower case, without anchors."""
 
     text: bytes
     at_start: bool
     at_end: bool
 
-    def expression(self) -> bytes:
-        """Return the same as a regular expression for lower-case text."""
+    def to_regex(self) -> bytes:
+        """Return this alternative as a regular expression, to be applied to lower-case text."""
         start = rb"\A" if self.at_start else b""
         end = rb"\Z" if self.at_end else b""
         return start + b"".join(b"\\x%02x" % byte for byte in self.text) + end
@@ -35,7 +35,7 @@ class OsMatchAlternative:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OsMatch:
-    """A compiled pattern. `test` returns True for a matching subject."""
+    """A compiled OS_Match pattern. `test` returns True for a matching subject."""
 
     source: bytes
     is_negated: bool
@@ -43,39 +43,46 @@ class OsMatch:
     test: Test = field(compare=False)
 
     def exact_values(self) -> frozenset[bytes] | None:
-        """Return the matching texts in lower case if the pattern is a plain list of them, else None."""
+        """Return the lower-case strings that a pattern such as `^a$|^b$` matches.
+
+        Return None if the pattern is negated or not fully anchored.
+        """
         if self.is_negated or not all(choice.at_start and choice.at_end for choice in self.choices):
             return None
         return frozenset(choice.text for choice in self.choices)
 
 
 def compile_match(source: bytes) -> OsMatch:
-    """Compile a pattern; every text is valid."""
+    """Compile an OS_Match pattern. Never fails, because every string is a valid pattern."""
     is_negated = source.startswith(b"!")
     body = source[1:] if is_negated else source
     choices = tuple(_parse_alternative(text) for text in body.lower().split(b"|"))
-    plain = _plain_test(choices)
+    plain = _build_matcher(choices)
     return OsMatch(
         source=source,
         is_negated=is_negated,
         choices=choices,
-        test=_negate_test(plain) if is_negated else plain,
+        test=_negate_matcher(plain) if is_negated else plain,
     )
 
 
 def compile_word_match(source: bytes) -> Test:
-    """Compile an OS_WordMatch: `^x` means "starts with", all else "contains". `$` and `!` have no meaning."""
+    """Compile a Wazuh OS_WordMatch pattern into a match function.
+
+    An alternative with a leading `^` matches a prefix; any other matches a substring. `$` and `!` are ordinary
+    characters.
+    """
     starts: list[bytes] = []
     parts: list[bytes] = []
     for text in source.lower().split(b"|"):
         (starts if text.startswith(b"^") else parts).append(text.removeprefix(b"^"))
     first = tuple(starts)
 
-    def test(subject: bytes) -> bool:
+    def is_match(subject: bytes) -> bool:
         low = subject.lower()
         return low.startswith(first) or any(part in low for part in parts)
 
-    return test
+    return is_match
 
 
 def _parse_alternative(text: bytes) -> OsMatchAlternative:
@@ -85,41 +92,44 @@ def _parse_alternative(text: bytes) -> OsMatchAlternative:
     return OsMatchAlternative(text=rest[:-1] if at_end else rest, at_start=at_start, at_end=at_end)
 
 
-def _negate_test(test: Test) -> Test:
-    return lambda subject: not test(subject)
+def _negate_matcher(matcher: Test) -> Test:
+    return lambda subject: not matcher(subject)
 
 
-def _plain_test(choices: tuple[OsMatchAlternative, ...]) -> Test:
-    equal = frozenset(c.text for c in choices if c.at_start and c.at_end)
-    starts = tuple(c.text for c in choices if c.at_start and not c.at_end)
-    ends = tuple(c.text for c in choices if c.at_end and not c.at_start)
-    parts = tuple(c.text for c in choices if not c.at_start and not c.at_end)
+def _build_matcher(alternatives: tuple[OsMatchAlternative, ...]) -> Test:
+    equal = frozenset(c.text for c in alternatives if c.at_start and c.at_end)
+    starts = tuple(c.text for c in alternatives if c.at_start and not c.at_end)
+    ends = tuple(c.text for c in alternatives if c.at_end and not c.at_start)
+    parts = tuple(c.text for c in alternatives if not c.at_start and not c.at_end)
     if b"" in starts or b"" in ends or b"" in parts:
         return lambda subject: True
-    if len(equal) == len(set(choices)):
+    if len(equal) == len(set(alternatives)):
         return lambda subject: subject.lower() in equal
-    if len(starts) == len(choices):
+    if len(starts) == len(alternatives):
         return lambda subject: subject.lower().startswith(starts)
-    if len(ends) == len(choices):
+    if len(ends) == len(alternatives):
         return lambda subject: subject.lower().endswith(ends)
-    if len(parts) == 1 == len(choices):
+    if len(parts) == 1 == len(alternatives):
         only = parts[0]
         return lambda subject: subject.lower().find(only) >= 0
-    return _mixed_test(b"|".join(c.expression() for c in choices), parts)
+    return _build_matcher_for_mixed_anchors(b"|".join(c.to_regex() for c in alternatives), parts)
 
 
-def _mixed_test(source: bytes, parts: tuple[bytes, ...]) -> Test:
-    """Return the test for alternatives of several kinds. Long subjects go to RE2, which needs one pass."""
-    search = re.compile(source).search
+def _build_matcher_for_mixed_anchors(regex: bytes, substrings: tuple[bytes, ...]) -> Test:
+    """Return a match function for OS_Match alternatives with different anchors.
+
+    Long subjects are searched with RE2, which needs one pass.
+    """
+    search = re.compile(regex).search
     find: Finder | None = None
 
-    def test(subject: bytes) -> bool:
+    def is_match(subject: bytes) -> bool:
         nonlocal find
-        if len(subject) <= work_limit.LONG_BYTES or not parts:
+        if len(subject) <= work_limit.LONG_BYTES or not substrings:
             return search(subject.lower()) is not None
-        find = find or compile_finder(source)
+        find = find or compile_finder(regex)
         if find is None:
             return search(subject.lower()) is not None
         return find(subject.lower()) >= 0
 
-    return test
+    return is_match

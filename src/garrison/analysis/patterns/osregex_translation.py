@@ -1,4 +1,5 @@
-"""Translates OS_Regex patterns to regular expressions that are faster than the walk. Pure.
+"""Translates OS_Regex patterns to regular expressions that are faster than the OS_Regex interpreter (called "the walk"
+below). Pure.
 
 All expressions read subjects in lower case. Each alternative has up to two of them:
 
@@ -37,24 +38,35 @@ RARE_BYTES = frozenset(bytes([byte]) for byte in b"%|<>~^@#$&*!{}`\t")
 
 @dataclass(frozen=True, slots=True)
 class TailClass:
-    """A repeated class at the end of a pattern. The language counts the end of such a match in its own way."""
+    """Describes the repeated character class that ends an OS_Regex pattern, such as a final `\\d+`.
+
+    Wazuh computes the match end differently for such patterns.
+    """
 
     is_plus: bool
     is_captured: bool
 
-    def last(self, start: int, end: int, length: int) -> int:
-        """Return the walk's `last` for a repetition over [start, end) in a subject of `length` bytes."""
+    def last_matched_index(self, start: int, end: int, subject_length: int) -> int:
+        """Return the index that Wazuh's OS_Regex reports as the end of the match.
+
+        `start` and `end` delimit the bytes that the pattern's final repetition matched.
+        """
         if self.is_plus:
-            return start if self.is_captured or end == length else end
+            return start if self.is_captured or end == subject_length else end
         if self.is_captured:
-            return start - 1 if end == length else end - 1
-        return end if start < end < length else start - 1
+            return start - 1 if end == subject_length else end - 1
+        return end if start < end < subject_length else start - 1
 
 
 class TranslatedRegex:
-    """The expressions of one alternative; None for a missing one. Callers keep the compiled results.
+    """The Python regular expressions that replace the slow interpreter for one OS_Regex alternative.
 
-    `begin` finds the first position for `strict`; None if that is the start of the subject.
+    An expression is None if no translation exists.
+
+    Callers cache the compiled expressions.
+
+    The `begin` regex finds the position at which the `strict` regex is tried. Without it, only the start of the subject
+    is tried.
     """
 
     def __init__(
@@ -71,45 +83,47 @@ class TranslatedRegex:
         self._begin_source = begin
         self.tail = tail
 
-    def loose(self) -> re.Pattern[bytes] | None:
-        """Compile the expression that matches at least where the walk does."""
-        return _compile_optional(self.loose_source)
+    def compile_loose(self) -> re.Pattern[bytes] | None:
+        """Compile the loose regex, which matches every subject that the OS_Regex alternative matches, and possibly
+        more.
+        """
+        return _compile_regex_if_present(self.loose_source)
 
-    def strict(self) -> re.Pattern[bytes] | None:
-        """Compile the expression for one attempt of the walk."""
-        return _compile_optional(self._strict_source)
+    def compile_strict(self) -> re.Pattern[bytes] | None:
+        """Compile the strict regex, which equals one match attempt of the OS_Regex interpreter without backtracking."""
+        return _compile_regex_if_present(self._strict_source)
 
-    def begin(self) -> re.Pattern[bytes] | None:
-        """Compile the expression for the first position of an attempt."""
-        return _compile_optional(self._begin_source)
+    def compile_start_finder(self) -> re.Pattern[bytes] | None:
+        """Compile the regex that finds the first position at which a match can start."""
+        return _compile_regex_if_present(self._begin_source)
 
 
-def _compile_optional(source: bytes | None) -> re.Pattern[bytes] | None:
+def _compile_regex_if_present(source: bytes | None) -> re.Pattern[bytes] | None:
     return None if source is None else re.compile(source, _FLAGS)
 
 
 def translate(alternative: OsRegexAlternative) -> TranslatedRegex:
-    """Return the expressions for `alternative`."""
-    solid = [item for item in alternative.items if item.kind != PAREN]
-    if not solid or _has_neighboring_parens(alternative):
+    """Translate one OS_Regex alternative to Python regular expressions."""
+    matching_items = [item for item in alternative.items if item.kind != PAREN]
+    if not matching_items or _has_adjacent_parentheses(alternative):
         return TranslatedRegex(None, False, None, None, None)
     return TranslatedRegex(
-        loose=loose_expression(alternative),
-        is_exact=_is_exact(alternative, solid),
-        strict=_strict_expression(alternative),
-        begin=_begin_expression(alternative, solid),
-        tail=_classify_tail(alternative),
+        loose=build_loose_regex(alternative),
+        is_exact=_is_loose_regex_exact(alternative, matching_items),
+        strict=_build_non_backtracking_regex(alternative),
+        begin=_build_match_prefix_regex(alternative, matching_items),
+        tail=_describe_final_repetition(alternative),
     )
 
 
-def _has_neighboring_parens(alternative: OsRegexAlternative) -> bool:
+def _has_adjacent_parentheses(alternative: OsRegexAlternative) -> bool:
     items = alternative.items
     return any(a.kind == PAREN == b.kind for a, b in itertools.pairwise(items))
 
 
 @cache
 def _format_byte_class(members: frozenset[int]) -> bytes:
-    """Return a bracket expression, or a shorter equal form."""
+    """Return the regex character class for a set of bytes, or a shorter equivalent such as `.` or a single byte."""
     if members == ALL or len(members) == 256:
         return b"."
     if len(members) == 1:
@@ -118,111 +132,130 @@ def _format_byte_class(members: frozenset[int]) -> bytes:
     ranges: list[bytes] = []
     low = -1
     ordered = sorted(members)
-    for at, byte in enumerate(ordered):
+    for index, byte in enumerate(ordered):
         if low < 0:
             low = byte
-        if at + 1 == len(ordered) or ordered[at + 1] != byte + 1:
+        if index + 1 == len(ordered) or ordered[index + 1] != byte + 1:
             ranges.append(b"\\x%02x-\\x%02x" % (low, byte) if low != byte else b"\\x%02x" % low)
             low = -1
     return b"[" + b"".join(ranges) + b"]"
 
 
-def _translate_item(item: OsRegexItem, suffix: bytes = b"") -> bytes:
+def _pattern_item_to_regex(item: OsRegexItem, suffix: bytes = b"") -> bytes:
     return _format_byte_class(item.members) + {PLUS: b"+", STAR: b"*"}.get(item.kind, b"") + suffix
 
 
-def _next_matching_item(items: tuple[OsRegexItem, ...], at: int) -> int:
-    """Return the index of the item after a repetition at `at`, without a parenthesis; the item count if there is none."""
-    after = at + 1
+def _next_non_parenthesis_index(items: tuple[OsRegexItem, ...], index: int) -> int:
+    """Return the index of the pattern item after `index`, skipping a parenthesis; the item count if there is none."""
+    after = index + 1
     if after < len(items) and items[after].kind == PAREN:
         after += 1
     return after
 
 
-def _is_stale_prone(alternative: OsRegexAlternative) -> bool:
-    """Return True if a repetition can end by giving its byte to a ONE item: "seen" then stays set."""
+def _repetition_overlaps_next_class(alternative: OsRegexAlternative) -> bool:
+    """Return True if a repeated character class is followed by a single class that shares bytes with it, as in
+    `\\w+\\d`.
+
+    The OS_Regex interpreter may then leave its internal "seen" flag set, and skip the last items of the pattern.
+    """
     items = alternative.items
-    for at, item in enumerate(items):
-        after = _next_matching_item(items, at)
+    for index, item in enumerate(items):
+        after = _next_non_parenthesis_index(items, index)
         if item.kind >= PLUS and after < len(items) and items[after].kind == ONE:
             if item.members & items[after].members:
                 return True
     return False
 
 
-def loose_expression(alternative: OsRegexAlternative, *, keeps_start: bool = True) -> bytes | None:
-    """Return an expression that matches at least where the walk does; None if none is known.
+def build_loose_regex(alternative: OsRegexAlternative, *, keeps_start_anchor: bool = True) -> bytes | None:
+    """Return a regex that matches every subject that the OS_Regex alternative matches, and possibly more; None if none
+    is known.
 
-    `keeps_start` False drops the anchor at the start. The expression then also matches longer texts that end with the
-    subject.
+    If `keeps_start_anchor` is False, the leading `^` is dropped. The expression then also matches longer texts that end
+    with the subject.
     """
-    if _has_neighboring_parens(alternative):
+    if _has_adjacent_parentheses(alternative):
         return None
-    solid = [item for item in alternative.items if item.kind != PAREN]
-    if not solid:
+    matching_items = [item for item in alternative.items if item.kind != PAREN]
+    if not matching_items:
         return None
     at_end = alternative.at_end
-    is_prone = _is_stale_prone(alternative)
+    is_prone = _repetition_overlaps_next_class(alternative)
     if is_prone:
-        solid = [OsRegexItem(STAR, item.members) if item.kind == PLUS else item for item in solid]
+        matching_items = [
+            OsRegexItem(STAR, item.members) if item.kind == PLUS else item for item in matching_items
+        ]
         if (
             alternative.items[-1].kind < ONE
             and len(alternative.items) > 1
             and alternative.items[-2].kind == ONE
         ):
-            solid = solid[: -1 if alternative.items[-1].kind == PAREN else -2]
+            matching_items = matching_items[: -1 if alternative.items[-1].kind == PAREN else -2]
             at_end = False
         elif alternative.items[-1].kind == ONE:
-            solid = solid[:-1]
+            matching_items = matching_items[:-1]
             at_end = False
     else:
-        solid = [
-            OsRegexItem(STAR, item.members) if _may_be_skipped_at_end(solid, at) else item
-            for at, item in enumerate(solid)
+        matching_items = [
+            OsRegexItem(STAR, item.members) if _is_skippable_final_repetition(matching_items, index) else item
+            for index, item in enumerate(matching_items)
         ]
-    pieces = [_translate_item(item) for item in solid]
-    if _may_lack_its_single(solid) or (is_prone and len(solid) > 1 and solid[-1].kind == STAR):
-        pieces[-2] = b"(?:" + pieces[-2] + rb"|\Z)"
-    start = rb"\A" if alternative.at_start and keeps_start else b""
-    return start + b"".join(pieces) + (rb"\Z" if at_end else b"")
+    parts = [_pattern_item_to_regex(item) for item in matching_items]
+    if _has_skippable_class_before_final_star(matching_items) or (
+        is_prone and len(matching_items) > 1 and matching_items[-1].kind == STAR
+    ):
+        parts[-2] = b"(?:" + parts[-2] + rb"|\Z)"
+    start = rb"\A" if alternative.at_start and keeps_start_anchor else b""
+    return start + b"".join(parts) + (rb"\Z" if at_end else b"")
 
 
-def _may_be_skipped_at_end(solid: list[OsRegexItem], at: int) -> bool:
-    """Return True for a PLUS after a STAR near the end: the walk with captures accepts subjects that end before it."""
-    return at > 0 and solid[at].kind == PLUS and solid[at - 1].kind == STAR and at >= len(solid) - 3
+def _is_skippable_final_repetition(items: list[OsRegexItem], index: int) -> bool:
+    """Return True if `items[index]` is a `+` repetition that follows a `*` and is among the last three items of the
+    pattern.
+
+    In a pattern with captures, OS_Regex also accepts a text that ends before such a repetition.
+    """
+    return (
+        index > 0 and items[index].kind == PLUS and items[index - 1].kind == STAR and index >= len(items) - 3
+    )
 
 
-def _may_lack_its_single(solid: list[OsRegexItem]) -> bool:
-    r"""Return True for patterns such as `\d+\s\S*`: the walk accepts subjects that end before the single class."""
-    return len(solid) > 2 and solid[-1].kind == STAR and solid[-2].kind == ONE and solid[-3].kind >= PLUS
+def _has_skippable_class_before_final_star(items: list[OsRegexItem]) -> bool:
+    r"""Return True if the pattern ends with a repetition, a single character class and a `*` repetition, as in
+    `\d+\s\S*`.
+
+    OS_Regex then also accepts a text that ends before the single class.
+    """
+    return len(items) > 2 and items[-1].kind == STAR and items[-2].kind == ONE and items[-3].kind >= PLUS
 
 
-def _is_exact(alternative: OsRegexAlternative, solid: list[OsRegexItem]) -> bool:
-    for at, item in enumerate(solid):
-        if item.kind >= PLUS and item.members & _following_bytes(solid, at):
+def _is_loose_regex_exact(alternative: OsRegexAlternative, matching_items: list[OsRegexItem]) -> bool:
+    for index, item in enumerate(matching_items):
+        if item.kind >= PLUS and item.members & _bytes_that_may_follow_item(matching_items, index):
             return False
-        if _may_be_skipped_at_end(solid, at):
+        if _is_skippable_final_repetition(matching_items, index):
             return False
-    if solid[-1].kind == STAR:
-        if len(solid) == 1 or solid[-2].kind == STAR:
+    if matching_items[-1].kind == STAR:
+        if len(matching_items) == 1 or matching_items[-2].kind == STAR:
             return False
-        if _may_lack_its_single(solid):
+        if _has_skippable_class_before_final_star(matching_items):
             return False
-    if alternative.at_start or solid[0].kind <= ONE:
+    if alternative.at_start or matching_items[0].kind <= ONE:
         return True
-    return len(solid) == 1 or solid[1].kind <= ONE
+    return len(matching_items) == 1 or matching_items[1].kind <= ONE
 
 
-def _following_bytes(solid: list[OsRegexItem], at: int) -> frozenset[int]:
+def _bytes_that_may_follow_item(items: list[OsRegexItem], index: int) -> frozenset[int]:
     following: frozenset[int] = frozenset()
-    for item in solid[at + 1 :]:
+    for item in items[index + 1 :]:
         following |= item.members
         if item.kind != STAR:
             break
     return following
 
 
-def _classify_tail(alternative: OsRegexAlternative) -> TailClass | None:
+def _describe_final_repetition(alternative: OsRegexAlternative) -> TailClass | None:
     items = alternative.items
     if items[-1].kind >= PLUS:
         return TailClass(items[-1].kind == PLUS, False)
@@ -231,64 +264,79 @@ def _classify_tail(alternative: OsRegexAlternative) -> TailClass | None:
     return None
 
 
-def _strict_expression(alternative: OsRegexAlternative) -> bytes | None:
-    """Return one attempt of the walk without a resume. The repetition at the end is an extra last group."""
+def _build_non_backtracking_regex(alternative: OsRegexAlternative) -> bytes | None:
+    """Return a regex equal to one match attempt of the OS_Regex interpreter without backtracking.
+
+    A final repetition becomes an extra last group.
+    """
     items = alternative.items
-    solid = [item for item in items if item.kind != PAREN]
-    if solid[-1].kind == STAR and (len(solid) == 1 or solid[-2].kind == STAR):
+    matching_items = [item for item in items if item.kind != PAREN]
+    if matching_items[-1].kind == STAR and (len(matching_items) == 1 or matching_items[-2].kind == STAR):
         return None
-    pieces: list[bytes] = []
+    parts: list[bytes] = []
     is_stale = False
     shared: frozenset[int] = frozenset()
-    for at, item in enumerate(items):
+    for index, item in enumerate(items):
         if item.kind == PAREN:
-            pieces.append(b"(" if item.index % 2 == 0 else b")")
+            parts.append(b"(" if item.index % 2 == 0 else b")")
             continue
         if item.kind <= ONE:
-            pieces.append(_format_byte_class(item.members))
+            parts.append(_format_byte_class(item.members))
             continue
         if is_stale:
             return None
-        after = _next_matching_item(items, at)
+        after = _next_non_parenthesis_index(items, index)
         is_tail = after == len(items)
         if is_tail and item.kind == STAR and shared:
             return None
         following = frozenset() if is_tail else items[after].members
-        run = _repetition_expression(item, following, shared)
-        pieces.append(b"(" + run + b")" if is_tail else run)
+        run = _build_possessive_repetition_regex(item, following, shared)
+        parts.append(b"(" + run + b")" if is_tail else run)
         shared = item.members & following if not is_tail and items[after].kind >= PLUS else frozenset()
         is_stale = bool(not is_tail and items[after].kind == ONE and item.members & following)
     start = rb"\A" if alternative.at_start else b""
-    return start + b"".join(pieces) + (rb"\Z" if alternative.at_end else b"")
+    return start + b"".join(parts) + (rb"\Z" if alternative.at_end else b"")
 
 
-def _repetition_expression(item: OsRegexItem, following: frozenset[int], shared: frozenset[int]) -> bytes:
-    """Return the expression of a repetition. `shared` bytes may have entered it from the repetition before."""
+def _build_possessive_repetition_regex(
+    item: OsRegexItem, following_bytes: frozenset[int], bytes_shared_with_previous: frozenset[int]
+) -> bytes:
+    """Return the possessive regex for a `+` or `*` repetition of an OS_Regex pattern.
+
+    `bytes_shared_with_previous` are the bytes that it may take over from the previous repetition.
+    """
     members = _format_byte_class(item.members)
-    stays = item.members - following
+    stays = item.members - following_bytes
     rest = _format_byte_class(stays) + b"*+" if stays else b""
     if item.kind == PLUS:
-        return members + rest if following & item.members else members + b"++"
-    entered = _format_byte_class(shared) + b"?+" if shared else b""
+        return members + rest if following_bytes & item.members else members + b"++"
+    entered = _format_byte_class(bytes_shared_with_previous) + b"?+" if bytes_shared_with_previous else b""
     return entered + rest
 
 
-def _begin_expression(alternative: OsRegexAlternative, solid: list[OsRegexItem]) -> bytes | None:
-    """Return the fixed beginning of every attempt; None if only the start of the subject is tried."""
-    if alternative.at_start or solid[0].kind == STAR:
+def _build_match_prefix_regex(
+    alternative: OsRegexAlternative, matching_items: list[OsRegexItem]
+) -> bytes | None:
+    """Return a regex for the fixed beginning of every match.
+
+    Return None if the pattern is anchored at the start or begins with a `*` repetition.
+    """
+    if alternative.at_start or matching_items[0].kind == STAR:
         return None
-    if solid[0].kind == PLUS:
-        return _format_byte_class(solid[0].members)
-    pieces: list[bytes] = []
-    for item in solid:
+    if matching_items[0].kind == PLUS:
+        return _format_byte_class(matching_items[0].members)
+    parts: list[bytes] = []
+    for item in matching_items:
         if item.kind > ONE:
             break
-        pieces.append(_format_byte_class(item.members))
-    return b"".join(pieces)
+        parts.append(_format_byte_class(item.members))
+    return b"".join(parts)
 
 
 def leading_literal(alternative: OsRegexAlternative) -> bytes:
-    """Return the lower-case text at the start of every match; empty if there is none."""
+    """Return the lower-case literal text with which every match of the OS_Regex alternative begins; empty if there is
+    none.
+    """
     text = b""
     for item in alternative.items:
         if item.kind == PAREN:
@@ -296,43 +344,43 @@ def leading_literal(alternative: OsRegexAlternative) -> bytes:
         if item.kind > ONE or len(item.members) != 1:
             break
         text += bytes(item.members)
-    return b"" if _has_neighboring_parens(alternative) else text
+    return b"" if _has_adjacent_parentheses(alternative) else text
 
 
-def first_members(alternative: OsRegexAlternative) -> frozenset[int] | None:
+def possible_first_bytes(alternative: OsRegexAlternative) -> frozenset[int] | None:
     """Return the possible first bytes of a match in lower case; None if they are not known."""
     first = next((item for item in alternative.items if item.kind != PAREN), None)
     if (
         not alternative.at_start
         or first is None
         or first.kind == STAR
-        or _has_neighboring_parens(alternative)
+        or _has_adjacent_parentheses(alternative)
     ):
         return None
     return first.members
 
 
-def _rarity(text: bytes) -> tuple[int, bool]:
+def _literal_selectivity_sort_key(text: bytes) -> tuple[int, bool]:
     return len(text), text in RARE_BYTES
 
 
 def longest_literal(alternative: OsRegexAlternative) -> bytes:
     """Return the longest lower-case text that every match contains; empty if none is known."""
     best = leading_literal(alternative)
-    if _has_neighboring_parens(alternative):
+    if _has_adjacent_parentheses(alternative):
         return best
     current = b""
-    solid = [item for item in alternative.items if item.kind != PAREN]
-    sure = solid
-    if _is_stale_prone(alternative):
+    matching_items = [item for item in alternative.items if item.kind != PAREN]
+    required_items = matching_items
+    if _repetition_overlaps_next_class(alternative):
         # "seen" may stay set after a repetition: the walk then skips the last item and repetitions before it
-        sure = solid[:-3]
-    elif _may_lack_its_single(solid):
-        sure = solid[:-2]
-    for item in sure:
+        required_items = matching_items[:-3]
+    elif _has_skippable_class_before_final_star(matching_items):
+        required_items = matching_items[:-2]
+    for item in required_items:
         if item.kind <= ONE and len(item.members) == 1:
             current += bytes(item.members)
-            best = max(best, current, key=_rarity)
+            best = max(best, current, key=_literal_selectivity_sort_key)
         else:
             current = b""
     return best

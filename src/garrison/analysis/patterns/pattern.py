@@ -1,7 +1,7 @@
 """The common interface of all pattern languages. Pure.
 
     pattern.test(subject)      True for a match
-    pattern.find(subject)      index of the last matched byte, None without a match
+    pattern.find_match_end(subject)      index of the last matched byte, None without a match
     pattern.extract(subject)   the match with its captures
 
 Source: docs/protocol/decoding.md 3.
@@ -26,21 +26,24 @@ class Pattern:
         """Return True if `subject` matches."""
         raise NotImplementedError
 
-    def find(self, subject: bytes) -> int | None:
+    def find_match_end(self, subject: bytes) -> int | None:
         """Return the index of the last matched byte (-1 for an empty match at the start); None without a match."""
         raise NotImplementedError
 
     def extract(self, subject: bytes) -> OsRegexMatch | None:
-        """Return the match with its captures, None without a match."""
+        """Return the match with its captures, or None if `subject` does not match."""
         raise NotImplementedError
 
-    def required(self) -> frozenset[bytes]:
-        """Return lower-case texts of which every match contains at least one; empty if none is known."""
+    def required_substrings(self) -> frozenset[bytes]:
+        """Return lower-case strings for prefiltering: a text can match only if it contains at least one of them.
+
+        An empty set means that no such strings are known.
+        """
         raise NotImplementedError
 
-    def loose(self) -> bytes | None:
-        """Return an expression for `linear.compile_finder` that matches at least where this pattern does; None if none is
-        known.
+    def superset_regex(self) -> bytes | None:
+        """Return an RE2 expression that matches every subject that this pattern matches, and possibly more; None if
+        none is known.
         """
         return None
 

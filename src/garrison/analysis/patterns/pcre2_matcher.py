@@ -3,8 +3,8 @@ r"""PCRE2 searches over bytes with little overhead. Pure.
     Matcher(rb"user=(\w+)( \d+)?").search(b"user=ana")   ->  Match(end=8, groups=[b"ana", None])
 
 The Python layer of the `pcre2` package costs more than most matches. This module calls the functions of its inner
-module `_cy` in the same way as that layer (version 0.7, which is pinned). A test compares both. If `_cy` differs, the
-normal layer is used.
+module `_cy` in the same way as that layer (version 0.7, which is pinned). A test compares the two ways. If `_cy` has
+another interface, the package's public API is used.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ except (ImportError, AttributeError):  # another version of the package
 
 
 class Match:
-    """The end of a match, and the texts of all groups; None for groups without a match."""
+    """The result of a PCRE2 search: the end offset of the match and the captured groups.
+
+    A group that did not match is None.
+    """
 
     __slots__ = ("end", "groups")
 
@@ -36,7 +39,10 @@ class Match:
 
 
 class Matcher:
-    """One compiled expression. Raises `pcre2.PatternError`; searches raise `pcre2.LibraryError` at a limit."""
+    """A compiled PCRE2 expression.
+
+    Construction raises `pcre2.PatternError`; a search raises `pcre2.LibraryError` when it hits a match limit.
+    """
 
     __slots__ = ("_code", "_groups", "_search")
 
@@ -46,8 +52,8 @@ class Matcher:
         self._groups = range(1, compiled.groups + 1)
         self._code: Any = getattr(compiled, "_pcre2_code", None) if _match is not None else None
 
-    def fits(self, subject: bytes) -> bool:
-        """Return True if there is a match."""
+    def matches(self, subject: bytes) -> bool:
+        """Return True if the expression matches anywhere in `subject`."""
         if _match is None or self._code is None:
             return self._search(subject) is not None
         return _match(self._code, subject, len(subject), 0, _CONTEXT, 0)[0] is not None

@@ -1,4 +1,4 @@
-"""Patterns of the language PCRE2. Pure.
+"""Implements decoder and rule patterns of `type="pcre2"`, with limits on search time. Pure.
 
 Source: docs/protocol/decoding.md 3.6; docs/decisions/008-pattern-engines.md.
 """
@@ -11,7 +11,7 @@ from typing import Any
 import pcre2
 
 from garrison.analysis.patterns import work_limit
-from garrison.analysis.patterns.linear import Search, loose_like_pcre2, search_like_pcre2
+from garrison.analysis.patterns.linear import Search, compile_pcre2_with_re2, pcre2_to_re2_superset
 from garrison.analysis.patterns.pattern import PCRE2, Pattern
 from garrison.analysis.patterns.pcre2_literals import required_literals
 from garrison.analysis.patterns.pcre2_matcher import Match, Matcher
@@ -19,8 +19,8 @@ from garrison.analysis.patterns.regex_pattern import LOWER_CASE
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.core.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
 
-MAX_SCANNED_AT_A_PLACE = 1_000_000_000
-"""Estimated bytes that PCRE2 may read from one start position."""
+MAX_SCAN_PER_START_BYTES = 1_000_000_000
+"""Approximate maximum number of bytes that PCRE2 may read while matching from one start position."""
 
 _ONE_CHARACTER = re.compile(rb"\\[^A]|\[\^?+\]?+(?:\\.|[^\]\\])*+\]", re.DOTALL)
 _INNER_GROUP = re.compile(rb"\([^()]*\)")
@@ -29,11 +29,13 @@ _UNCLEAR = re.compile(rb"\\[QEc]|\[:\^?[a-z]+:\]|\(\*|\(\?(?:[#C]|[\^a-zA-Z]*[mx
 
 
 class Pcre2Pattern(Pattern):
-    """PCRE2 over bytes, without options and with the library's own limits. An error during a search means "no match".
+    """A compiled PCRE2 pattern of a rule or decoder.
 
-    The library limits the work for one start position only. Long subjects are therefore searched in linear time if
-    possible.
-    Otherwise each start position is tried on its own, so that the time limit of the event can stop the search.
+    It uses PCRE2's default options and limits, and treats a search error as "no match".
+
+    The library limits the work for one start position only. Long texts are therefore searched with RE2, in linear time,
+    if possible. Otherwise each start position is tried on its own, so that the time limit of the event can stop the
+    search.
     """
 
     def __init__(self, source: bytes) -> None:
@@ -48,47 +50,50 @@ class Pcre2Pattern(Pattern):
         self._is_linear_made = False
         self._is_cheap = False
 
-    def _compile_with_limit(self, length: int) -> Any:
-        """Return the pattern with a limit for subjects of about `length` bytes.
+    def _compile_with_match_limit(self, subject_length: int) -> Any:
+        """Compile and cache the pattern with a PCRE2 match limit that suits texts of about `subject_length` bytes.
 
-        It runs without PCRE2's JIT compiler, because JIT code counts few of its steps and may run for minutes.
+        JIT compilation is off, because JIT code counts few of its steps toward the limit and may run for minutes.
         """
-        size = 1 << length.bit_length()
+        size = 1 << subject_length.bit_length()
         compiled = self._by_size.get(size)
         if compiled is None:
-            limit = max(2 * size, MAX_SCANNED_AT_A_PLACE // size)
+            limit = max(2 * size, MAX_SCAN_PER_START_BYTES // size)
             compiled = self._by_size[size] = pcre2.compile(
                 b"(*LIMIT_MATCH=%d)" % limit + self.source, jit=False
             )
         return compiled
 
-    def _match_long(self, subject: bytes) -> Match | None:
-        """Return the match for a long subject; None also if the search was stopped."""
+    def _search_long_text_within_limit(self, subject: bytes) -> Match | None:
+        """Search a long subject within the event's time limit.
+
+        Return None if nothing matches or the search was aborted.
+        """
         try:
-            if WORK_LIMIT.is_spent():
+            if WORK_LIMIT.is_exceeded():
                 raise SearchGivenUp
-            match = self._search_long(subject)
+            match = self._search_long_text_or_raise(subject)
         except (pcre2.LibraryError, SearchGivenUp):
-            WORK_LIMIT.cut()
+            WORK_LIMIT.record_abort()
             return None
         return None if match is None else Match(match.end(), list(match.groups()))
 
-    def _search_long(self, subject: bytes) -> Any:
-        required = self.required()
-        if required and not _contains_any(LOWER_CASE.lowered(subject), required):
+    def _search_long_text_or_raise(self, subject: bytes) -> Any:
+        required = self.required_substrings()
+        if required and not _contains_any_substring(LOWER_CASE.lowered(subject), required):
             return None
         if not self._is_linear_made:
-            self._linear = search_like_pcre2(self.source)
-            self._is_cheap = _is_cheap(self.source)
+            self._linear = compile_pcre2_with_re2(self.source)
+            self._is_cheap = _is_cheap_to_search(self.source)
             self._is_linear_made = True
         linear = self._linear
         if linear is not None and b"\v" not in subject and not subject.endswith(b"\n"):
             return linear(subject)
-        counted = self._compile_with_limit(len(subject))
+        counted = self._compile_with_match_limit(len(subject))
         if self._is_cheap:
             return counted.search(subject)
         for start in range(len(subject) + 1):
-            if WORK_LIMIT.is_spent():
+            if WORK_LIMIT.is_exceeded():
                 raise SearchGivenUp
             match = counted.match(subject, start)
             if match is not None:
@@ -97,28 +102,28 @@ class Pcre2Pattern(Pattern):
 
     def test(self, subject: bytes) -> bool:
         if len(subject) > work_limit.LONG_BYTES:
-            return self._match_long(subject) is not None
+            return self._search_long_text_within_limit(subject) is not None
         try:
-            return self._matcher.fits(subject)
+            return self._matcher.matches(subject)
         except pcre2.LibraryError:
-            WORK_LIMIT.cut()
+            WORK_LIMIT.record_abort()
             return False
 
-    def _match(self, subject: bytes) -> Match | None:
+    def _search_within_limits(self, subject: bytes) -> Match | None:
         if len(subject) > work_limit.LONG_BYTES:
-            return self._match_long(subject)
+            return self._search_long_text_within_limit(subject)
         try:
             return self._matcher.search(subject)
         except pcre2.LibraryError:
-            WORK_LIMIT.cut()
+            WORK_LIMIT.record_abort()
             return None
 
-    def find(self, subject: bytes) -> int | None:
-        match = self._match(subject)
+    def find_match_end(self, subject: bytes) -> int | None:
+        match = self._search_within_limits(subject)
         return None if match is None else match.end - 1
 
     def extract(self, subject: bytes) -> OsRegexMatch | None:
-        match = self._match(subject)
+        match = self._search_within_limits(subject)
         if match is None:
             return None
         groups = match.groups
@@ -126,20 +131,23 @@ class Pcre2Pattern(Pattern):
             groups.pop()
         return OsRegexMatch(match.end - 1, tuple([group or b"" for group in groups]))
 
-    def required(self) -> frozenset[bytes]:
+    def required_substrings(self) -> frozenset[bytes]:
         if self._required is None:
             self._required = required_literals(self.source)
         return self._required
 
-    def loose(self) -> bytes | None:
-        return loose_like_pcre2(self.source)
+    def superset_regex(self) -> bytes | None:
+        return pcre2_to_re2_superset(self.source)
 
     def first_bytes(self) -> frozenset[int] | None:
         return None
 
 
 def is_anchored(source: bytes) -> bool:
-    """Return True if every branch of a valid pattern begins at the start of the subject; False also if unsure."""
+    """Return True if every branch of a valid PCRE2 pattern is anchored at the start of the subject.
+
+    Return False if that is uncertain.
+    """
     if b"|" not in source:
         return source.removeprefix(b"(?i)").startswith((b"^", rb"\A")) and b"(?m" not in source
     if _UNCLEAR.search(source):
@@ -150,16 +158,16 @@ def is_anchored(source: bytes) -> bool:
     return all(branch.startswith((b"^", rb"\A")) for branch in outline.split(b"|"))
 
 
-def _is_cheap(source: bytes) -> bool:
-    """Return True if only the start of a subject is tried, or if nothing in the pattern repeats."""
+def _is_cheap_to_search(source: bytes) -> bool:
+    """Return True if the pattern is anchored at the start of the subject, or contains no repetition."""
     if is_anchored(source):
         return True
     plain = source.removeprefix(b"(*UTF)").replace(rb"\N{U+", b"")
     return not any(byte in b"*+{" for byte in plain)
 
 
-def _contains_any(low: bytes, texts: frozenset[bytes]) -> bool:
-    for text in texts:  # noqa: SIM110 - a generator costs more than the searches
-        if low.find(text) >= 0:
+def _contains_any_substring(lowered: bytes, substrings: frozenset[bytes]) -> bool:
+    for text in substrings:  # noqa: SIM110 - a generator costs more than the searches
+        if lowered.find(text) >= 0:
             return True
     return False

@@ -1,12 +1,12 @@
-"""Finds the patterns that can match a log, with one pass over the log. Pure, by Hyperscan.
+"""Uses Hyperscan to find, in one pass over a log, which rule and decoder patterns can match that log. Pure.
 
-    table = RequiredTexts(); number = table.add(pattern.required()); ...
-    scanner = Prefilter(table.text_sets).scanner()
+    table = RequiredTexts(); number = table.add(pattern.required_substrings()); ...
+    scanner = Prefilter(table.text_sets).create_scanner()
     scanner.scan(b"... log ...")  ->  {3, 17, 204}      numbers of the text sets that occur
 
-A pattern can match only if one of its required texts occurs in the log, in either letter case. If the pattern's number
-is not in the result, it need not be tried. Only plain texts are searched, because Hyperscan's own expressions miss some
-matches. Without the library all patterns are tried, with the same verdicts.
+A pattern can match only if one of its required texts occurs in the log, in either letter case. A pattern whose
+prefilter id is not in the scan result can be skipped. Only plain texts are searched, because Hyperscan's own
+expressions miss some matches. Without the library all patterns are tried, with the same verdicts.
 Source: docs/decisions/008-pattern-engines.md.
 """
 
@@ -24,61 +24,77 @@ except ImportError:  # a platform without the wheel
 
 NO_PREFILTER: Final = -1
 MIN_TEXT_BYTES: Final = 2
-"""Shorter texts are ignored unless they are rare. Smaller: every log hits; larger: more patterns are always tried."""
+"""Minimum length of a prefilter literal, except for rare bytes.
+
+A lower value hits on every log; a higher one leaves more patterns unfiltered.
+"""
 MAX_TEXT_BYTES: Final = 64
-"""Only this much of a text is searched."""
+"""Prefilter literals are truncated to this length."""
 
 MIN_SELECTIVE_BYTES: Final = 8
-"""Shorter texts such as `user` and `from` occur in many logs. Measured: 6 and 8 are equally fast, 4 and none slower."""
+"""Minimum length of a prefilter literal for patterns that are rarely tried.
+
+Shorter literals, such as `user`, occur in too many logs.
+
+In benchmarks, minimums of 6 and 8 were equally fast; 4 and no minimum were slower.
+"""
 
 TextSet = frozenset[bytes]
 
 
 class RequiredTexts:
-    """Numbers the sets of required texts; equal sets share a number."""
+    """Assigns a prefilter id to each set of literals that a pattern requires; equal sets share an id."""
 
     def __init__(self) -> None:
         self._numbers: dict[TextSet, int] = {}
 
     def add(self, texts: TextSet) -> int:
-        """Return the number of a set of lower-case texts; NO_PREFILTER if it is empty or its texts occur in every log."""
-        if not texts or not all(map(_is_useful, texts)):
+        """Register the lower-case literals that a pattern requires, and return their prefilter id.
+
+        Return NO_PREFILTER if the set is empty, or if a literal is too common to be useful.
+        """
+        if not texts or not all(map(_is_usable_as_prefilter_literal, texts)):
             return NO_PREFILTER
         text_set = frozenset(text[:MAX_TEXT_BYTES] for text in texts)
         return self._numbers.setdefault(text_set, len(self._numbers))
 
-    def add_selective(self, texts: TextSet) -> int:
-        """Return the number for a pattern that is rarely tried; NO_PREFILTER also if its texts occur in many logs.
+    def add_if_selective(self, texts: TextSet) -> int:
+        """Register a pattern's required literals only if all are long enough to be rare.
 
-        Reporting a hit costs as much as trying the pattern once.
+        Return their prefilter id, or NO_PREFILTER if they were not registered.
+
+        Use this for rarely tried patterns, because each Hyperscan hit costs as much as trying the pattern once.
         """
         return self.add(texts) if texts and min(map(len, texts)) >= MIN_SELECTIVE_BYTES else NO_PREFILTER
 
     @property
     def text_sets(self) -> tuple[TextSet, ...]:
-        """All sets, by number."""
+        """All registered literal sets, indexed by prefilter id."""
         return tuple(self._numbers)
 
 
 class Prefilter:
-    """All required texts in one automaton."""
+    """A Hyperscan database of the literal strings that rule and decoder patterns require.
+
+    It is used to skip patterns that cannot match a log.
+    """
 
     def __init__(self, text_sets: Sequence[TextSet]) -> None:
         texts = [(number, text) for number, text_set in enumerate(text_sets) for text in sorted(text_set)]
-        self._database = _compile(texts) if texts else None
+        self._database = _compile_hyperscan_database(texts) if texts else None
 
     @staticmethod
     def is_available() -> bool:
         """Return True if Hyperscan is installed."""
         return hyperscan is not None
 
-    def scanner(self) -> LogScanner:
+    def create_scanner(self) -> LogScanner:
         """Return a scanner with its own working memory, for one thread at a time."""
         return LogScanner(self._database)
 
 
 class LogScanner:
-    """Scans logs one by one. `failures` counts the scans that Hyperscan aborted."""
+    """Scans logs for the prefilter's literals with Hyperscan. `failures` counts the scans that Hyperscan aborted."""
 
     def __init__(self, database: Any) -> None:
         self._scan = database.scan if database is not None else None
@@ -86,8 +102,9 @@ class LogScanner:
         self.failures = 0
 
     def scan(self, log: bytes) -> set[int] | None:
-        """Return the numbers of the text sets that occur in `log`; None if Hyperscan aborted: then all patterns are
-        tried.
+        """Return the prefilter ids of the literal sets that occur in `log`.
+
+        Return None if Hyperscan aborted; all patterns must then be tried.
         """
         hits: set[int] = set()
         if self._scan is not None:
@@ -100,15 +117,15 @@ class LogScanner:
         return hits
 
 
-def _is_useful(text: bytes) -> bool:
+def _is_usable_as_prefilter_literal(text: bytes) -> bool:
     return b"\0" not in text and (len(text) >= MIN_TEXT_BYTES or text in RARE_BYTES)
 
 
-def _record_hit(number: int, start: int, end: int, flags: int, found: set[int]) -> None:
-    found.add(number)
+def _record_hit(prefilter_id: int, start: int, end: int, flags: int, hits: set[int]) -> None:
+    hits.add(prefilter_id)
 
 
-def _compile(texts: Sequence[tuple[int, bytes]]) -> Any:
+def _compile_hyperscan_database(texts: Sequence[tuple[int, bytes]]) -> Any:
     database = hyperscan.Database(mode=hyperscan.HS_MODE_BLOCK)
     database.compile(
         expressions=[text for _, text in texts],

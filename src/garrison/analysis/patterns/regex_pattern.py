@@ -1,4 +1,5 @@
-"""OS_Regex patterns: equivalent regular expressions where they are proven, else the walk of `osregex`. Pure.
+"""Matches OS_Regex patterns, with Python regexes where they are proven equivalent, and otherwise with the interpreter
+in `osregex`. Pure.
 
 Source: docs/protocol/decoding.md 3.2, 3.3; docs/decisions/008-pattern-engines.md.
 """
@@ -13,9 +14,9 @@ from garrison.analysis.patterns import work_limit
 from garrison.analysis.patterns.linear import Finder, compile_finder
 from garrison.analysis.patterns.osregex_translation import (
     TranslatedRegex,
-    first_members,
     leading_literal,
     longest_literal,
+    possible_first_bytes,
     translate,
 )
 from garrison.analysis.patterns.pattern import OSREGEX, Pattern
@@ -46,43 +47,48 @@ LOWER_CASE: Final = LowerCaseCache()
 
 
 class RegexPattern(Pattern):
-    """An OS_Regex pattern."""
+    """A compiled pattern in Wazuh's OS_Regex language, matched with Python regexes where possible and otherwise with an
+    interpreter.
+    """
 
     def __init__(self, source: bytes) -> None:
         super().__init__(source, OSREGEX)
         self.alternatives = osregex.parse(source)
-        self._has_groups = osregex.alternative_has_groups(self.alternatives)
-        self._fits: Callable[[bytes], bool] | None = None
+        self._has_groups = osregex.has_capture_groups(self.alternatives)
+        self._matcher: Callable[[bytes], bool] | None = None
         self._plans: tuple[SearchPlan, ...] | None = None
-        self._known_translations: tuple[TranslatedRegex, ...] | None = None
+        self._cached_translations: tuple[TranslatedRegex, ...] | None = None
         self._long_finder: Finder | None = None
         self._is_finder_made = False
 
-    def _translations(self) -> tuple[TranslatedRegex, ...]:
-        if self._known_translations is None:
-            self._known_translations = tuple([translate(alternative) for alternative in self.alternatives])
-        return self._known_translations
+    def _get_translated_regexes(self) -> tuple[TranslatedRegex, ...]:
+        if self._cached_translations is None:
+            self._cached_translations = tuple([translate(alternative) for alternative in self.alternatives])
+        return self._cached_translations
 
     def test(self, subject: bytes) -> bool:
-        fits = self._fits
+        fits = self._matcher
         if fits is None:  # compiled at the first use, because most patterns of a ruleset are never used
-            fits = self._fits = self._build_fast_test()
+            fits = self._matcher = self._build_fastest_matcher()
         return fits(subject)
 
-    def _build_fast_test(self) -> Callable[[bytes], bool]:
+    def _build_fastest_matcher(self) -> Callable[[bytes], bool]:
         if any(not alternative.items and not alternative.at_end for alternative in self.alternatives):
             return lambda subject: True
         values = self.exact_values()
         if values is not None:
             return lambda subject: subject.lower() in values
-        if all(translation.is_exact for translation in self._translations()):
-            return self._build_exact_test()
-        if all(translation.loose_source is not None for translation in self._translations()):
-            return self._build_guarded_test()
-        return self._slow_test
+        if all(translation.is_exact for translation in self._get_translated_regexes()):
+            return self._build_matcher_without_interpreter()
+        if all(translation.loose_source is not None for translation in self._get_translated_regexes()):
+            return self._build_prefiltered_matcher()
+        return self._matches_by_full_search
 
     def exact_values(self) -> frozenset[bytes] | None:
-        """Return the matching texts in lower case if the pattern is a list of `^text$`, else None."""
+        """Return the lower-case strings that a pattern such as `^a$|^b$` matches.
+
+        Return None if the pattern is not a list of anchored literals.
+        """
         values: set[bytes] = set()
         for alternative in self.alternatives:
             if not (alternative.at_start and alternative.at_end and alternative.items):
@@ -94,7 +100,7 @@ class RegexPattern(Pattern):
             values.add(b"".join(bytes(item.members) for item in alternative.items))
         return frozenset(values)
 
-    def _build_exact_test(self) -> Callable[[bytes], bool]:
+    def _build_matcher_without_interpreter(self) -> Callable[[bytes], bool]:
         if len(self.alternatives) == 1:
             alternative = self.alternatives[0]
             literal = longest_literal(alternative)
@@ -102,48 +108,57 @@ class RegexPattern(Pattern):
                 if alternative.at_start:
                     return lambda subject: subject.lower().startswith(literal)
                 return lambda subject: LOWER_CASE.lowered(subject).find(literal) >= 0
-        search, find = re.compile(self._join_loose_expressions(), re.DOTALL).search, self._find_long
+        search, find = (
+            re.compile(self._join_superset_regexes(), re.DOTALL).search,
+            self._find_candidate_start_with_re2,
+        )
 
-        def test(subject: bytes) -> bool:
+        def is_match(subject: bytes) -> bool:
             if len(subject) > work_limit.LONG_BYTES:
                 return find(subject.lower()) >= 0
             return search(subject.lower()) is not None
 
-        return test
+        return is_match
 
-    def _join_loose_expressions(self) -> bytes:
+    def _join_superset_regexes(self) -> bytes:
         return b"|".join(
             translation.loose_source
-            for translation in self._translations()
+            for translation in self._get_translated_regexes()
             if translation.loose_source is not None
         )
 
-    def _build_guarded_test(self) -> Callable[[bytes], bool]:
-        search, find = re.compile(self._join_loose_expressions(), re.DOTALL).search, self._find_long
-        slow = self._slow_test
+    def _build_prefiltered_matcher(self) -> Callable[[bytes], bool]:
+        search, find = (
+            re.compile(self._join_superset_regexes(), re.DOTALL).search,
+            self._find_candidate_start_with_re2,
+        )
+        slow = self._matches_by_full_search
 
-        def test(subject: bytes) -> bool:
+        def is_match(subject: bytes) -> bool:
             if len(subject) > work_limit.OPEN_BYTES:
                 return find(subject.lower()) >= 0 and slow(subject)
             return search(subject.lower()) is not None and slow(subject)
 
-        return test
+        return is_match
 
-    def _find_long(self, low: bytes) -> int:
-        """Return where any `loose` expression matches a long subject, -1 for nowhere, 0 if that is unknown."""
-        if WORK_LIMIT.is_spent():
-            WORK_LIMIT.cut()
+    def _find_candidate_start_with_re2(self, lowercase_text: bytes) -> int:
+        """Use RE2 to find the first offset at which the pattern may match a long text.
+
+        Return -1 if there is no match or the event's time budget is used up. Return 0 if RE2 is unavailable.
+        """
+        if WORK_LIMIT.is_exceeded():
+            WORK_LIMIT.record_abort()
             return -1
         if not self._is_finder_made:
-            self._long_finder = compile_finder(self._join_loose_expressions())
+            self._long_finder = compile_finder(self._join_superset_regexes())
             self._is_finder_made = True
         find = self._long_finder
-        return find(low) if find is not None else 0
+        return find(lowercase_text) if find is not None else 0
 
-    def _slow_test(self, subject: bytes) -> bool:
+    def _matches_by_full_search(self, subject: bytes) -> bool:
         return self._search(subject, captures=False) is not None
 
-    def find(self, subject: bytes) -> int | None:
+    def find_match_end(self, subject: bytes) -> int | None:
         match = self._search(subject, captures=False)
         return None if match is None else match.last
 
@@ -154,9 +169,9 @@ class RegexPattern(Pattern):
         low = LOWER_CASE.lowered(subject)
         plans = self._plans
         if plans is None:
-            plans = self._plans = tuple(map(SearchPlan, self.alternatives, self._translations()))
+            plans = self._plans = tuple(map(SearchPlan, self.alternatives, self._get_translated_regexes()))
         for plan in plans:
-            start = plan.start_in(low)
+            start = plan.earliest_match_start(low)
             if start < 0:
                 continue
             match = None
@@ -169,8 +184,8 @@ class RegexPattern(Pattern):
                 match = plan.attempt(low, start)
                 if match is None and plan.is_exact:
                     continue
-            if match is None or (plan.tail is not None and _is_short_tail(match, len(low))):
-                walked = self._walk(plan, low, captures=captures)
+            if match is None or (plan.tail is not None and _is_final_repetition_ambiguous(match, len(low))):
+                walked = self._match_with_osregex_interpreter(plan, low, captures=captures)
                 if walked is None:
                     continue
                 return OsRegexMatch(
@@ -179,7 +194,7 @@ class RegexPattern(Pattern):
             spans = match.regs
             last = spans[0][1] - 1
             if plan.tail is not None:
-                last = plan.tail.last(spans[-1][0], spans[-1][1], len(subject))
+                last = plan.tail.last_matched_index(spans[-1][0], spans[-1][1], len(subject))
             if not captures:
                 return OsRegexMatch(last)
             return OsRegexMatch(
@@ -187,33 +202,37 @@ class RegexPattern(Pattern):
             )
         return None
 
-    def _walk(self, plan: SearchPlan, low: bytes, *, captures: bool) -> tuple[int, list[int]] | None:
-        if plan.prefix and low.find(plan.literal) < 0:
+    def _match_with_osregex_interpreter(
+        self, search_plan: SearchPlan, lowercase_text: bytes, *, captures: bool
+    ) -> tuple[int, list[int]] | None:
+        if search_plan.prefix and lowercase_text.find(search_plan.literal) < 0:
             return None
-        if len(low) > work_limit.OPEN_BYTES:
-            if plan.first_position(low) < 0:
+        if len(lowercase_text) > work_limit.OPEN_BYTES:
+            if search_plan.find_candidate_start_with_re2(lowercase_text) < 0:
                 return None
-        elif plan.loose is not None and plan.loose(low) is None:
+        elif search_plan.loose is not None and search_plan.loose(lowercase_text) is None:
             return None
         try:
-            return osregex.match_alternative(plan.alternative, low, captures=captures and self._has_groups)
+            return osregex.match_alternative(
+                search_plan.alternative, lowercase_text, captures=captures and self._has_groups
+            )
         except SearchGivenUp:
-            WORK_LIMIT.cut()
+            WORK_LIMIT.record_abort()
             return None
 
-    def required(self) -> frozenset[bytes]:
+    def required_substrings(self) -> frozenset[bytes]:
         texts = frozenset(map(longest_literal, self.alternatives))
         return frozenset() if b"" in texts else texts
 
-    def loose(self) -> bytes | None:
-        if any(translation.loose_source is None for translation in self._translations()):
+    def superset_regex(self) -> bytes | None:
+        if any(translation.loose_source is None for translation in self._get_translated_regexes()):
             return None
-        return b"(?i:" + self._join_loose_expressions() + b")"
+        return b"(?i:" + self._join_superset_regexes() + b")"
 
     def first_bytes(self) -> frozenset[int] | None:
         possible_bytes: frozenset[int] = frozenset()
         for alternative in self.alternatives:
-            members = first_members(alternative)
+            members = possible_first_bytes(alternative)
             if members is None:
                 return None
             possible_bytes |= members
@@ -221,7 +240,11 @@ class RegexPattern(Pattern):
 
 
 class SearchPlan:
-    """The search for one alternative: `attempt` starts where `begin` matches. Open cases go to the walk.
+    """The compiled regexes and literals that speed up the search for one `|`-separated alternative of an OS_Regex
+    pattern.
+
+    The regex `begin` finds a start position, and the regex `attempt` is tried there. If that is inconclusive, the
+    OS_Regex interpreter decides.
 
     A subject without `literal` cannot match. The prefilter cannot replace this check, because it works on the whole log
     and on all alternatives together. An anchored alternative also needs `prefix` at the start of the subject.
@@ -244,7 +267,11 @@ class SearchPlan:
     )
 
     def __init__(self, alternative: OsRegexAlternative, translation: TranslatedRegex) -> None:
-        strict, begin, loose = translation.strict(), translation.begin(), translation.loose()
+        strict, begin, loose = (
+            translation.compile_strict(),
+            translation.compile_start_finder(),
+            translation.compile_loose(),
+        )
         self.alternative = alternative
         self.is_exact = translation.is_exact
         self.literal = longest_literal(alternative)
@@ -264,37 +291,42 @@ class SearchPlan:
         self._long_finder: Finder | None = None
         self._is_finder_made = False
 
-    def start_in(self, low: bytes) -> int:
-        """Return a position before which no match begins; -1 if there is no match."""
-        is_limited = self.is_exact and len(low) > work_limit.LONG_BYTES
+    def earliest_match_start(self, lowercase_text: bytes) -> int:
+        """Return the lowest offset at which this OS_Regex alternative could match the text, or -1 if it cannot match."""
+        is_limited = self.is_exact and len(lowercase_text) > work_limit.LONG_BYTES
         if self.prefix:
-            if not low.startswith(self.prefix):
+            if not lowercase_text.startswith(self.prefix):
                 return -1
-            if not (is_limited and WORK_LIMIT.is_spent()):
+            if not (is_limited and WORK_LIMIT.is_exceeded()):
                 return 0
-        place = low.find(self.literal)  # half the time of `in`, which first tries to read a number
-        if place < 0:
+        position = lowercase_text.find(
+            self.literal
+        )  # half the time of `in`, which first tries to read a number
+        if position < 0:
             return -1
         if is_limited:
-            return self.first_position(low)
-        return place if self._is_literal_first else 0
+            return self.find_candidate_start_with_re2(lowercase_text)
+        return position if self._is_literal_first else 0
 
-    def first_position(self, low: bytes) -> int:
-        """Return where `loose` matches a long subject, -1 for nowhere, 0 if that is unknown."""
-        if WORK_LIMIT.is_spent():
-            WORK_LIMIT.cut()
+    def find_candidate_start_with_re2(self, lowercase_text: bytes) -> int:
+        """Use RE2 to find the first offset at which this OS_Regex alternative may match a long text.
+
+        Return -1 if there is no match or the event's time budget is used up. Return 0 if RE2 is unavailable.
+        """
+        if WORK_LIMIT.is_exceeded():
+            WORK_LIMIT.record_abort()
             return -1
         if not self._is_finder_made:
             self._long_finder = compile_finder(self._loose_source) if self._loose_source is not None else None
             self._is_finder_made = True
         find = self._long_finder
-        return find(low) if find is not None else 0
+        return find(lowercase_text) if find is not None else 0
 
 
-def _is_short_tail(match: re.Match[bytes], length: int) -> bool:
-    """Return True if a repeated class at the end matched at most one byte, at the end of the subject.
+def _is_final_repetition_ambiguous(match: re.Match[bytes], text_length: int) -> bool:
+    """Return True if the pattern's final repetition matched at most one byte, at the very end of the text.
 
-    The walk must decide these cases: the result depends on how it entered the repetition.
+    The OS_Regex interpreter must decide these cases: the result depends on how the interpreter reached the repetition.
     """
     start, end = match.regs[-1]
-    return end == length and end - start <= 1
+    return end == text_length and end - start <= 1

@@ -1,9 +1,9 @@
-"""Limit on the work for one event, so that no log and no pattern can stall an analyzer.
+"""Limits the time that pattern searches may take for one event, so that no log or pattern can stall an analyzer.
 
-    WORK_LIMIT.begin()              an event begins
-    WORK_LIMIT.is_spent()           its time is over: stop the search, the answer is "no match"
-    WORK_LIMIT.cut()                count a search that was stopped
-    WORK_LIMIT.end()                the number of stopped searches; outside of events time is not limited
+    WORK_LIMIT.begin_event()              an event begins
+    WORK_LIMIT.is_exceeded()           its time is over: stop the search, the result is "no match"
+    WORK_LIMIT.record_abort()                count a search that was stopped
+    WORK_LIMIT.end_event()                the number of stopped searches; outside of events time is not limited
 
 An event gets MAX_S of wall time, and after that MAX_S of processor time. The second part keeps a suspended or busy
 machine from stopping searches. Usual logs need tens of microseconds, so the limit does not change their verdicts.
@@ -18,15 +18,18 @@ from collections.abc import Callable
 from typing import Final
 
 MAX_S = 0.2
-"""Time of one event."""
+"""Time budget for the pattern searches of one event, in seconds."""
 LONG_BYTES: Final = 1_024
-"""Longer texts go to RE2."""
+"""Subjects longer than this are searched with RE2, in linear time."""
 OPEN_BYTES: Final = 128
-"""The same bound for expressions with adjacent runs that share bytes: each run raises the power of the search time."""
+"""Texts longer than this are searched with RE2 if the regex has adjacent overlapping repetitions.
+
+Backtracking on such a regex takes polynomial time.
+"""
 
 
 class WorkLimit:
-    """The time of one event, and the number of searches that it stopped."""
+    """Tracks the time budget for the pattern searches of one event, and counts the searches that were aborted."""
 
     __slots__ = ("_clock", "_cpu", "_cpu_end", "_end", "cuts", "max_s")
 
@@ -35,28 +38,28 @@ class WorkLimit:
         max_s: float = MAX_S,
         *,
         clock: Callable[[], float] = time.perf_counter,
-        cpu: Callable[[], float] = time.thread_time,
+        cpu_clock: Callable[[], float] = time.thread_time,
     ) -> None:
         self.max_s = max_s
         self.cuts = 0
         self._clock = clock
-        self._cpu = cpu
+        self._cpu = cpu_clock
         self._end = math.inf
         self._cpu_end: float | None = None
 
-    def begin(self) -> None:
-        """Start the time of a new event."""
+    def begin_event(self) -> None:
+        """Start the time budget for a new event, and reset the count of aborted searches."""
         self.cuts = 0
         self._cpu_end = None
         self._end = self._clock() + self.max_s
 
-    def end(self) -> int:
-        """Return the number of stopped searches since `begin`."""
+    def end_event(self) -> int:
+        """Lift the time limit, and return the number of searches aborted since `begin_event`."""
         self._end = math.inf
         return self.cuts
 
-    def is_spent(self) -> bool:
-        """Return True if the event has used its time."""
+    def is_exceeded(self) -> bool:
+        """Return True if the current event has used up its time budget for pattern searches."""
         if self._clock() < self._end:
             return False
         if self._cpu_end is None:
@@ -64,10 +67,10 @@ class WorkLimit:
             return False
         return self._cpu() >= self._cpu_end
 
-    def cut(self) -> None:
-        """Count a search that was stopped early."""
+    def record_abort(self) -> None:
+        """Count a pattern search that was aborted at a time or match limit."""
         self.cuts += 1
 
 
 WORK_LIMIT: Final = WorkLimit()
-"""The limit for the event that this process analyzes now."""
+"""The process-wide time budget for the event that is currently being analyzed."""

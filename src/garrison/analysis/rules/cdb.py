@@ -1,4 +1,4 @@
-"""CDB lists of keys and values, and the lookups of rules. Pure.
+"""Parses Wazuh CDB lists (`key:value` files), and builds the list lookups that rules use. Pure.
 
     key:value            "key with : in it":"value"        the first of equal keys counts
 
@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from garrison.analysis.patterns.languages import MatchPattern
 
 MAX_LINE_BYTES = 65_534
-"""Length of a line, fixed by the format; the rest is ignored."""
+"""Maximum length of a line in a CDB list, fixed by the format. Longer lines are truncated."""
 
 Table = Mapping[bytes, bytes]
 
@@ -27,27 +27,27 @@ LOOKUPS = (
 
 
 def read_list(text: bytes) -> dict[bytes, bytes]:
-    """Return the table of a list; invalid lines are skipped."""
+    """Parse the `key:value` lines of a CDB list into a dict. Invalid lines are skipped."""
     table: dict[bytes, bytes] = {}
     for raw in text.split(b"\n"):
         line = raw.partition(b"\r")[0][:MAX_LINE_BYTES]
-        pair = _parse_line(line)
+        pair = _parse_key_value_line(line)
         if pair is not None:
             table.setdefault(*pair)
     return table
 
 
-def _parse_line(line: bytes) -> tuple[bytes, bytes] | None:
+def _parse_key_value_line(line: bytes) -> tuple[bytes, bytes] | None:
     quote = line.find(b'"')
     if 0 <= quote < line.find(b":"):
         key, closed, rest = line[quote + 1 :].partition(b'"')
         if not closed:
             return None
     else:
-        place = line.find(b":")
-        if place < 0:
+        colon_index = line.find(b":")
+        if colon_index < 0:
             return None
-        key, rest = line[:place], line[place:]
+        key, rest = line[:colon_index], line[colon_index:]
     _, colon, value = rest.partition(b":")
     if not colon:
         return None
@@ -59,30 +59,39 @@ def _parse_line(line: bytes) -> tuple[bytes, bytes] | None:
     return key, value
 
 
-def address_keys(value: bytes) -> list[bytes]:
-    """Return the keys for an address: itself, then its prefixes that end in a dot, the longest first."""
-    keys = [value]
-    place = len(value)
-    while (place := value.rfind(b".", 0, place)) >= 0:
-        keys.append(value[: place + 1])
+def list_ip_prefix_lookup_keys(address: bytes) -> list[bytes]:
+    """Return the CDB keys to look up for an IP address: the address, then its prefixes that end in a dot, longest
+    first.
+    """
+    keys = [address]
+    position = len(address)
+    while (position := address.rfind(b".", 0, position)) >= 0:
+        keys.append(address[: position + 1])
     return keys
 
 
-def compile_lookup(kind: str, table: Table, check: MatchPattern | None) -> Callable[[bytes], bool]:
-    """Return the test for a field's value. Without `check` no list value matches."""
+def compile_lookup(
+    lookup_type: str, cdb_list: Table, value_pattern: MatchPattern | None
+) -> Callable[[bytes], bool]:
+    """Return a predicate that looks up an event's field value in a CDB list.
 
-    def value_fits(found: bytes | None) -> bool:
-        return found is not None and check is not None and check.test(found)
+    `lookup_type` is one of `LOOKUPS`, such as `match_key`.
 
-    def by_address(value: bytes) -> bytes | None:
-        return next((table[key] for key in address_keys(value) if key in table), None)
+    The `*_value` lookups also test the stored value against `value_pattern`; without a pattern, no stored value matches.
+    """
+
+    def matches_value_pattern(list_value: bytes | None) -> bool:
+        return list_value is not None and value_pattern is not None and value_pattern.test(list_value)
+
+    def look_up_address(value: bytes) -> bytes | None:
+        return next((cdb_list[key] for key in list_ip_prefix_lookup_keys(value) if key in cdb_list), None)
 
     tests: dict[str, Callable[[bytes], bool]] = {
-        "match_key": lambda value: value in table,
-        "not_match_key": lambda value: value not in table,
-        "match_key_value": lambda value: value_fits(table.get(value)),
-        "address_match_key": lambda value: by_address(value) is not None,
-        "not_address_match_key": lambda value: by_address(value) is None,
-        "address_match_key_value": lambda value: not value_fits(by_address(value)),
+        "match_key": lambda value: value in cdb_list,
+        "not_match_key": lambda value: value not in cdb_list,
+        "match_key_value": lambda value: matches_value_pattern(cdb_list.get(value)),
+        "address_match_key": lambda value: look_up_address(value) is not None,
+        "not_address_match_key": lambda value: look_up_address(value) is None,
+        "address_match_key_value": lambda value: not matches_value_pattern(look_up_address(value)),
     }
-    return tests[kind]
+    return tests[lookup_type]

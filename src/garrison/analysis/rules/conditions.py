@@ -1,4 +1,4 @@
-"""The stateless conditions of rules, as tests of an event. Pure.
+"""Builds predicates on events for the stateless conditions of rules: patterns, addresses, times and weekdays. Pure.
 
 Source: docs/protocol/rules.md 2.3, 7.2.
 """
@@ -19,78 +19,97 @@ from garrison.analysis.program import Test
 Value = Callable[[Event], bytes | None]
 
 MAX_ADDRESS_BYTES = 64
-"""Longer texts are no addresses; this keeps them out of the cache."""
+"""Maximum length of an IP address. Longer strings are rejected before they reach the parsing cache."""
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 
 
 class BadCondition(ValueError):
-    """The text of a condition is wrong; the message has the expected form."""
+    """A rule condition, such as `<time>` or `<srcip>`, has invalid text. The message describes the expected format."""
 
 
-def static(name: str) -> Value:
-    """Return the getter of a static field."""
+def static_field_getter(name: str) -> Value:
+    """Return a function that reads the static field `name` from an event."""
     return lambda event: event.static.get(name)
 
 
-def dynamic(name: bytes) -> Value:
-    """Return the getter of a dynamic field; letter case does not matter."""
+def dynamic_field_getter(name: bytes) -> Value:
+    """Return a function that reads the dynamic field `name` from an event, ignoring the case of the name."""
     lowered = name.lower()
     return lambda event: event.by_name.get(lowered)
 
 
-def user(event: Event) -> bytes | None:
+def get_dst_or_src_user(event: Event) -> bytes | None:
     """Return the destination user, else the source user."""
     destination = event.static.get("dstuser")
     return event.static.get("srcuser") if destination is None else destination
 
 
-def source_user(event: Event) -> bytes | None:
-    """Return the source user, else the destination user. Lists use this order for `user`."""
+def get_src_or_dst_user(event: Event) -> bytes | None:
+    """Return the event's source user, or else its destination user. CDB list lookups use this order for `user`."""
     source = event.static.get("srcuser")
     return event.static.get("dstuser") if source is None else source
 
 
-SPECIAL: dict[str, Value] = {
+SPECIAL_GETTERS: dict[str, Value] = {
     "log": lambda event: event.log,
     "program_name": lambda event: event.program_name,
     "hostname": lambda event: event.hostname,
     "location": lambda event: event.location,
-    "user": user,
+    "user": get_dst_or_src_user,
 }
 
 
-def value_of(name: str) -> Value:
-    """Return the getter of the value that a condition of that name reads."""
-    return SPECIAL.get(name) or static(name)
+def static_or_builtin_field_getter(name: str) -> Value:
+    """Return a function that reads from an event the static field or built-in value `name`, such as `srcip` or
+    `hostname`.
+    """
+    return SPECIAL_GETTERS.get(name) or static_field_getter(name)
 
 
 def field_getter(name: bytes) -> Value:
-    """Return the getter of any field by its name: a static field, one of SPECIAL, or else a dynamic field."""
-    word = name.decode("latin-1")
-    return value_of(word) if word in STATIC_FIELDS or word in SPECIAL else dynamic(name)
+    """Return a function that reads the field `name` from an event.
+
+    The name may refer to a static field, a built-in value such as `hostname`, or a dynamic field.
+    """
+    field_name = name.decode("latin-1")
+    return (
+        static_or_builtin_field_getter(field_name)
+        if field_name in STATIC_FIELDS or field_name in SPECIAL_GETTERS
+        else dynamic_field_getter(name)
+    )
 
 
-def subject_getter(subject: str | bytes) -> Value:
-    """Return the getter for `RuleCondition.subject`: bytes name a dynamic field, text any other value."""
-    return dynamic(subject) if isinstance(subject, bytes) else value_of(subject)
+def condition_subject_getter(subject: str | bytes) -> Value:
+    """Return a function that reads from an event the value that a rule condition tests.
+
+    A bytes `subject` names a dynamic field. A str names a static field or a built-in value, such as `hostname`.
+    """
+    return (
+        dynamic_field_getter(subject)
+        if isinstance(subject, bytes)
+        else static_or_builtin_field_getter(subject)
+    )
 
 
-def field_matches(value: Value, pattern: Pattern, *, negated: bool) -> Test:
-    """Return the test that a field exists and matches the pattern; `negated`: exists and does not match."""
+def build_field_predicate(get_value: Value, pattern: Pattern, *, negated: bool) -> Test:
+    """Return a predicate that tests an event's field against `pattern`.
+
+    `negated` inverts the match. An event without the field never passes.
+    """
     if negated:
-        return lambda event: (field_value := value(event)) is not None and not pattern.test(field_value)
-    return lambda event: (field_value := value(event)) is not None and pattern.test(field_value)
+        return lambda event: (field_value := get_value(event)) is not None and not pattern.test(field_value)
+    return lambda event: (field_value := get_value(event)) is not None and pattern.test(field_value)
 
 
-def log_matches(pattern: Pattern, *, negated: bool) -> Test:
-    """Return the test that the log matches the pattern; `negated`: does not match."""
+def build_log_predicate(pattern: Pattern, *, negated: bool) -> Test:
+    """Return a predicate that tests an event's log text against `pattern`. `negated` inverts the result."""
     if negated:
         return lambda event: not pattern.test(event.log)
     return lambda event: pattern.test(event.log)
 
 
 class AddressRange(NamedTuple):
-    """The addresses of one IP version whose bits under `mask` equal `base`."""
+    """An IPv4 or IPv6 network, given as an integer `base` address and `mask`."""
 
     version: int
     base: int
@@ -100,38 +119,44 @@ class AddressRange(NamedTuple):
 _MAPPED = re.compile(r"::ffff:(?=\d+\.)", re.IGNORECASE)
 
 
-def read_network(text: str) -> AddressRange | None:
-    """Return the network of an address condition; None for `any`. A leading `!` is ignored. Raises `BadCondition`."""
+def parse_network(text: str) -> AddressRange | None:
+    """Parse the address or network in a rule's `<srcip>` or `<dstip>`.
+
+    Return None for the keyword `any`. A leading `!` is ignored. Raises `BadCondition` for invalid text.
+    """
     text = text.strip().removeprefix("!")
     if text == "any":
         return None
     address, slash, suffix = _MAPPED.sub("", text, count=1).partition("/")
     parsed = _parse_address(address.encode("utf-8", "replace"))
-    mask = None if parsed is None else _parse_mask(parsed[0], suffix if slash else "")
+    mask = None if parsed is None else _parse_netmask(parsed[0], suffix if slash else "")
     if parsed is None or mask is None or (slash and not suffix):
         raise BadCondition("use an address, a network such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or any")
     return AddressRange(parsed[0], parsed[1] & mask, mask)
 
 
-def _parse_mask(version: int, suffix: str) -> int | None:
-    """Return the mask for `/suffix`, all bits without a suffix; None if it is invalid."""
-    width = 32 if version == 4 else 128
-    if version == 4 and "." in suffix:
-        dotted = _parse_address(suffix.encode("utf-8", "replace"))
+def _parse_netmask(ip_version: int, mask_text: str) -> int | None:
+    """Convert a prefix length or a dotted netmask to an integer bit mask.
+
+    Empty text gives the mask of a single host. Return None for invalid text.
+    """
+    width = 32 if ip_version == 4 else 128
+    if ip_version == 4 and "." in mask_text:
+        dotted = _parse_address(mask_text.encode("utf-8", "replace"))
         return None if dotted is None else dotted[1]
-    if suffix and not (suffix.isascii() and suffix.isdigit() and int(suffix[:4]) <= width):
+    if mask_text and not (mask_text.isascii() and mask_text.isdigit() and int(mask_text[:4]) <= width):
         return None
-    bits = int(suffix[:4]) if suffix else width
+    bits = int(mask_text[:4]) if mask_text else width
     return (1 << width) - (1 << (width - bits))
 
 
-def is_address(text: bytes) -> bool:
+def is_ip_address(text: bytes) -> bool:
     """Return True for an IPv4 or IPv6 address without a zone."""
     return _parse_address(text) is not None
 
 
 def _parse_address(text: bytes) -> tuple[int, int] | None:
-    """Return (version, number) of an address in an event; None for other texts and for addresses with a zone."""
+    """Parse an IP address into (IP version, integer value). Return None for other text and for addresses with a zone."""
     return _parse_address_cached(text) if len(text) <= MAX_ADDRESS_BYTES else None
 
 
@@ -144,14 +169,18 @@ def _parse_address_cached(text: bytes) -> tuple[int, int] | None:
     return None if b"%" in text else (address.version, int(address))
 
 
-def in_networks(value: Value, networks: Sequence[AddressRange | None], *, negated: bool) -> Test:
-    """Return the test that a field's address is in one of the networks. Other texts match only if `negated`.
+def build_network_predicate(
+    get_value: Value, networks: Sequence[AddressRange | None], *, negated: bool
+) -> Test:
+    """Return a predicate that is true if the IP address in an event's field is in one of `networks`.
+
+    `negated` inverts the result, also for a value that is not an IP address.
 
     IP versions never mix: `::ffff:10.0.0.1` in an event is not an IPv4 address.
     """
 
-    def test(event: Event) -> bool:
-        field_value = value(event)
+    def is_match(event: Event) -> bool:
+        field_value = get_value(event)
         if field_value is None:
             return False
         address = _parse_address(field_value)
@@ -163,11 +192,11 @@ def in_networks(value: Value, networks: Sequence[AddressRange | None], *, negate
         )
         return inside != negated
 
-    return test
+    return is_match
 
 
-def log_size_at_least(size: int) -> Test:
-    """Return the test for `maxsize`: despite its name, it matches logs of `size` bytes or more."""
+def build_min_log_size_predicate(size: int) -> Test:
+    """Return the predicate for a rule's `maxsize`. Despite that name, it matches logs of `size` bytes or more."""
     return lambda event: event.size >= size
 
 
@@ -175,11 +204,13 @@ _CLOCK = re.compile(r" *(\d{1,2})(?::(\d{2}))? *(am|pm)? *", re.IGNORECASE | re.
 _TIME_FORM = "write hh:mm-hh:mm, such as 18:30-6:00 or 6 pm - 8 am"
 
 
-def read_time(text: str) -> Test:
-    """Return the test for `hh[:mm][am|pm] - hh[:mm][am|pm]` in local time, with whole minutes and both ends included.
+def parse_time_condition(text: str) -> Test:
+    """Parse a rule's `<time>` range, `hh[:mm][am|pm] - hh[:mm][am|pm]`, into a predicate.
 
-    A leading `!` negates it. A range over midnight means "not between the end and the begin": both ends are excluded,
-    and a `!` has no effect. Minutes above 59 are accepted. Raises `BadCondition`.
+    The predicate uses local time in whole minutes, and includes both ends of the range.
+
+    A leading `!` negates the range. A range over midnight means "not between the end and the begin": both ends are
+    excluded, and a `!` has no effect. Minutes above 59 are accepted. Raises `BadCondition`.
     """
     text = text.lstrip(" ")
     negated = text.startswith("!")
@@ -188,12 +219,12 @@ def read_time(text: str) -> Test:
         raise BadCondition(_TIME_FORM)
     begin, end = _parse_time_of_day(first), _parse_time_of_day(second)
     if begin > end:
-        return lambda event: not end <= _time_of_day(event) <= begin
-    return lambda event: (begin <= _time_of_day(event) <= end) != negated
+        return lambda event: not end <= _event_local_time_as_hhmm(event) <= begin
+    return lambda event: (begin <= _event_local_time_as_hhmm(event) <= end) != negated
 
 
 def _parse_time_of_day(text: str) -> int:
-    """Return `6:30 pm` as 1830."""
+    """Parse a time of day into the integer hhmm, for example `6:30 pm` into 1830."""
     match = _CLOCK.fullmatch(text)
     if match is None:
         raise BadCondition(_TIME_FORM)
@@ -207,13 +238,16 @@ def _parse_time_of_day(text: str) -> int:
     return hour * 100 + minute
 
 
-def _time_of_day(event: Event) -> int:
+def _event_local_time_as_hhmm(event: Event) -> int:
     local = time.localtime(event.at)
     return local.tm_hour * 100 + local.tm_min
 
 
-def read_weekdays(text: str) -> Test:
-    """Return the test for names of days, their first three letters, `weekdays` or `weekends`. Raises `BadCondition`."""
+def parse_weekday_condition(text: str) -> Test:
+    """Parse a rule's `<weekday>` (day names, their first three letters, `weekdays` or `weekends`) into a predicate.
+
+    Raises `BadCondition`.
+    """
     words = re.split(r"[ ,]+", text.strip(" ,").lower())
     days: set[int] = set()
     for word in words:
@@ -232,34 +266,34 @@ def read_weekdays(text: str) -> Test:
 _CRAWLERS = (b"66.249.", b"72.14.", b"209.85.", b"65.55.", b"207.46.", b"74.6.", b"72.30.", b"67.195.")
 
 
-def _is_simple_request(event: Event) -> bool:
+def _is_simple_http_request(event: Event) -> bool:
     url = event.static.get("url")
     return url is not None and (url == b"/" or b"?" not in url)
 
 
-def _has_same_users(event: Event) -> bool:
+def _has_same_src_and_dst_user(event: Event) -> bool:
     source, destination = event.static.get("srcuser"), event.static.get("dstuser")
     return source is None or destination is None or source == destination
 
 
-def _has_other_caller(event: Event) -> bool:
+def _is_windows_caller_not_target_user(event: Event) -> bool:
     names = [_text_after_label(event.log, label) for label in (b"Target Account Name", b"Caller User Name")]
     return None not in names and names[0] != names[1]
 
 
 def _text_after_label(log: bytes, label: bytes) -> bytes | None:
-    place = log.find(label)
-    if place < 0:
+    position = log.find(label)
+    if position < 0:
         return None
-    text = log[place + len(label) :].partition(b":")[2]
+    text = log[position + len(label) :].partition(b":")[2]
     return re.split(rb"\t|  ", text, maxsplit=1)[0]
 
 
-COMPILED: dict[str, Test] = {
-    "is_simple_http_request": _is_simple_request,
+COMPILED_RULE_TESTS: dict[str, Test] = {
+    "is_simple_http_request": _is_simple_http_request,
     "check_id_size": lambda event: len(event.static.get("id", b"")) >= 10,
-    "comp_srcuser_dstuser": _has_same_users,
+    "comp_srcuser_dstuser": _has_same_src_and_dst_user,
     "is_valid_crawler": lambda event: event.log.startswith(_CRAWLERS),
-    "comp_mswin_targetuser_calleruser_diff": _has_other_caller,
+    "comp_mswin_targetuser_calleruser_diff": _is_windows_caller_not_target_user,
 }
 """The built-in tests of `<compiled_rule>`, by name."""

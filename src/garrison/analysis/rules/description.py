@@ -10,40 +10,46 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from garrison.analysis.event import STATIC_FIELDS, Event
-from garrison.analysis.rules.conditions import Value, dynamic, static
+from garrison.analysis.rules.conditions import Value, dynamic_field_getter, static_field_getter
 
 MAX_BYTES = 1024
-"""Length of a filled description, as in 4.x: above it the template is shown."""
+"""Length limit of a rule description after its `$(field)` placeholders are filled in, as in Wazuh 4.x.
+
+A description that reaches the limit is shown with its placeholders unfilled.
+"""
 
 
-def compile_description(text: bytes) -> Callable[[Event], bytes]:
-    """Return the function that fills in `text`. Missing fields become empty."""
-    pieces: list[bytes | Value] = []
-    rest = text
+def compile_description(template: bytes) -> Callable[[Event], bytes]:
+    """Return a function that replaces the `$(field)` placeholders of a rule description with an event's values.
+
+    Missing fields become empty.
+    """
+    parts: list[bytes | Value] = []
+    rest = template
     while True:
         before, opened, after = rest.partition(b"$(")
         name, closed, tail = after.partition(b")")
         if not opened or not closed:
-            pieces.append(rest)
+            parts.append(rest)
             break
-        pieces += [before, _field_getter(name)]
+        parts += [before, _placeholder_value_getter(name)]
         rest = tail
-    if len(pieces) == 1:
-        return lambda event: text
+    if len(parts) == 1:
+        return lambda event: template
 
-    def describe(event: Event) -> bytes:
-        filled = b"".join(piece if isinstance(piece, bytes) else piece(event) or b"" for piece in pieces)
-        return text if len(filled) >= MAX_BYTES else filled
+    def fill_placeholders(event: Event) -> bytes:
+        filled = b"".join(part if isinstance(part, bytes) else part(event) or b"" for part in parts)
+        return template if len(filled) >= MAX_BYTES else filled
 
-    return describe
+    return fill_placeholders
 
 
-def _field_getter(name: bytes) -> Value:
-    word = name.decode("latin-1")
-    if word in STATIC_FIELDS:
-        return static(word)
-    if word == "program_name":
+def _placeholder_value_getter(name: bytes) -> Value:
+    field_name = name.decode("latin-1")
+    if field_name in STATIC_FIELDS:
+        return static_field_getter(field_name)
+    if field_name == "program_name":
         return lambda event: event.program_name
-    if word == "hostname":
+    if field_name == "hostname":
         return lambda event: event.hostname
-    return dynamic(name)
+    return dynamic_field_getter(name)

@@ -1,4 +1,4 @@
-"""A rule while its elements are read: collects repeated elements and checks the whole rule at the end. Pure.
+"""Holds a rule while its XML is parsed: collects repeated elements, and validates the whole rule at the end. Pure.
 
 Source: docs/protocol/rules.md 2.2, 2.4.
 """
@@ -17,11 +17,14 @@ from garrison.analysis.rules.text import RuleText
 from garrison.analysis.syntax import RuleElementNode, Spot
 from garrison.core.osregex import BadOsRegex
 
-PATTERNS = (
+PATTERN_ELEMENTS = (
     "match regex program_name hostname id url status action protocol system_name data extra_data location srcport "
     "dstport user srcgeoip dstgeoip"
 ).split()
-"""Elements with a pattern, by the name of the value that it reads."""
+"""Names of the rule elements that contain a pattern.
+
+`match` and `regex` test the log; the others test the field of that name.
+"""
 
 _IDS = re.compile(rb"[0-9, ]+")
 _NUMBER = re.compile(rb"[0-9]+")
@@ -48,24 +51,24 @@ class MitreBlocks:
     _has_warned: bool = False
 
     def add(self, block: RuleElementNode, report: DiagnosticReport) -> None:
-        """Add one block."""
+        """Collect the ids of one `<mitre>` block, or skip the block with a warning if it is invalid."""
         texts: dict[str, list[bytes]] = {"id": [], "tacticid": [], "techniqueid": []}
-        wrong = "" if block.children else "<mitre> is empty"
+        problem = "" if block.children else "<mitre> is empty"
         for child in block.children:
             name = child.name.lower()
             if name not in texts:
-                wrong = wrong or f"unknown element <{printable_excerpt(child.name)}> in <mitre>"
+                problem = problem or f"unknown element <{printable_excerpt(child.name)}> in <mitre>"
             elif not child.text:
-                wrong = wrong or f"<{child.name}> in <mitre> is empty"
+                problem = problem or f"<{child.name}> in <mitre> is empty"
             else:
                 texts[name].append(child.text)
         ids, tactics, techniques = texts["id"], texts["tacticid"], texts["techniqueid"]
-        if not wrong and ids and (tactics or techniques):
-            wrong = "<mitre> mixes ids with tactics and techniques"
-        if not wrong and not ids and (len(tactics), len(techniques)) != (1, 1):
-            wrong = f"<mitre> with {len(tactics)} tacticID and {len(techniques)} techniqueID"
-        if wrong:
-            report.warn(block.spot, f"{wrong}: the block is left out", _FORMS)
+        if not problem and ids and (tactics or techniques):
+            problem = "<mitre> mixes ids with tactics and techniques"
+        if not problem and not ids and (len(tactics), len(techniques)) != (1, 1):
+            problem = f"<mitre> with {len(tactics)} tacticID and {len(techniques)} techniqueID"
+        if problem:
+            report.warn(block.spot, f"{problem}: the block is left out", _FORMS)
             return
         self._ids += [technique for technique in dict.fromkeys(ids) if technique not in self._ids]
         self._pairs += [pair for pair in zip(tactics, techniques, strict=True) if pair not in self._pairs]
@@ -73,8 +76,8 @@ class MitreBlocks:
             self._has_warned = True
             report.warn(block.spot, "<mitre> in both forms: the ids are left out", f"use only {_PAIR}")
 
-    def mark(self) -> MitreMark | None:
-        """Return the collected data, None if there is none."""
+    def to_mitre_mark(self) -> MitreMark | None:
+        """Return the rule's collected ATT&CK ids, or None if it has none."""
         if self._pairs:
             return MitreMark(pairs=tuple(self._pairs))
         return MitreMark(ids=tuple(self._ids)) if self._ids else None
@@ -82,7 +85,7 @@ class MitreBlocks:
 
 @dataclass(slots=True)
 class RepeatedOption:
-    """The joined text of an element that may occur several times."""
+    """The concatenated text of a rule's XML element that may occur several times, such as `<match>`."""
 
     spot: Spot
     text: bytes = b""
@@ -92,7 +95,7 @@ class RepeatedOption:
 
 @dataclass(slots=True)
 class Networks:
-    """All `<srcip>` or `<dstip>` of a rule."""
+    """The networks collected from all `<srcip>` elements of a rule, or from all its `<dstip>` elements."""
 
     spot: Spot
     texts: list[str] = field(default_factory=list)
@@ -102,7 +105,10 @@ class Networks:
 
 @dataclass(slots=True)
 class RuleDraft:
-    """A rule while its elements are read. In `single` the last of equal conditions counts."""
+    """A rule whose XML is still being parsed.
+
+    `single` holds conditions such as `<time>`, where a later element replaces an earlier one.
+    """
 
     rule: RuleText
     report: DiagnosticReport
@@ -112,57 +118,66 @@ class RuleDraft:
     marks: MitreBlocks = field(default_factory=MitreBlocks)
     fields: int = 0
 
-    def text(self, name: str) -> bytes | None:
-        """Return the joined text of an element; None if it does not occur."""
-        pieces = self.pieces.get(name)
-        return None if pieces is None else pieces.text
+    def get_element_text(self, name: str) -> bytes | None:
+        """Return the concatenated text of all elements `name` in the rule; None if there is no such element."""
+        option = self.pieces.get(name)
+        return None if option is None else option.text
 
-    def skip(self, spot: Spot, found: str, expected: str) -> None:
-        """Leave the rule out, with a warning."""
-        self.report.leave_out(spot, found, expected)
+    def skip_rule(self, location: Spot, reason: str, expected: str) -> None:
+        """Mark the rule as skipped, so that it is not loaded, and add a warning with `reason` to the diagnostic
+        report.
+        """
+        self.report.warn_rule_skipped(location, reason, expected)
         self.rule.is_skipped = True
 
 
-def compile_or_report(
-    source: bytes, language: str, spot: Spot, what: str, report: DiagnosticReport
+def compile_pattern_or_report_error(
+    source: bytes, language: str, location: Spot, element_label: str, report: DiagnosticReport
 ) -> Pattern | None:
-    """Return the pattern; None after an error."""
+    """Compile a pattern and return it. If it is invalid, add an error to `report` and return None."""
     try:
         return compile_pattern(source, language)
     except BadOsRegex as error:
         report.error(
-            spot,
-            f"{what} does not compile as {language}: {error}",
+            location,
+            f"{element_label} does not compile as {language}: {error}",
             f"the pattern is {printable_excerpt(source)}",
         )
         return None
 
 
-def finish(draft: RuleDraft) -> None:
-    """Complete the rule and check the conditions that involve several elements."""
+def finalize_rule(draft: RuleDraft) -> None:
+    """Build the rule's parent references, patterns and network conditions from the collected XML elements.
+
+    Report errors that involve several elements, and a missing description.
+    """
     rule, report = draft.rule, draft.report
-    _finish_parents(draft)
+    _set_parent_rule_references(draft)
     if rule.is_skipped:
         return
-    rule.description = draft.text("description")
+    rule.description = draft.get_element_text("description")
     if rule.description is None:
         report.error(rule.spot, "a rule without a description", "add <description>")
-    groups = draft.text("group")
+    groups = draft.get_element_text("group")
     if groups is not None:
         rule.groups = (rule.groups + groups).replace(b"\n", b"")
-    rule.info, rule.cve, rule.mitre = draft.text("info"), draft.text("cve"), draft.marks.mark()
+    rule.info, rule.cve, rule.mitre = (
+        draft.get_element_text("info"),
+        draft.get_element_text("cve"),
+        draft.marks.to_mitre_mark(),
+    )
     needs_earlier = (
         rule.same or rule.different or rule.same_fields or rule.different_fields or rule.crosses_agents
     )
     if (needs_earlier or (rule.frequency or 0) > 2) and not (rule.is_composite or rule.keeps_difference):
         problem = "frequency, same_* or different_* without a condition on earlier events"
         report.error(rule.spot, problem, "add <if_matched_sid>, <if_matched_group> or <if_matched_regex>")
-    _finish_patterns(draft)
+    _compile_pattern_conditions(draft)
     rule.conditions += draft.single.values()
-    _finish_networks(draft)
+    _build_ip_address_conditions(draft)
 
 
-def _finish_parents(draft: RuleDraft) -> None:
+def _set_parent_rule_references(draft: RuleDraft) -> None:
     rule = draft.rule
     sids = draft.pieces.get("if_sid")
     if sids is not None:
@@ -170,7 +185,7 @@ def _finish_parents(draft: RuleDraft) -> None:
         if _IDS.fullmatch(sids.text) and _NUMBER.search(sids.text):
             rule.if_sid = tuple(int(word[:10]) for word in _NUMBER.findall(sids.text))
         else:
-            draft.skip(
+            draft.skip_rule(
                 sids.spot,
                 f"<if_sid> is {printable_excerpt(sids.text)!r}",
                 "write ids separated by commas or blanks",
@@ -178,46 +193,52 @@ def _finish_parents(draft: RuleDraft) -> None:
     for name in ("if_level", "if_group", "if_matched_group"):
         if name in draft.pieces and sids is None:
             rule.parent_spot = draft.pieces[name].spot
-    level = draft.text("if_level")
+    level = draft.get_element_text("if_level")
     rule.if_level = int(level[:10]) if level else None
-    rule.if_group = draft.text("if_group")
-    rule.matched_group = draft.text("if_matched_group")
+    rule.if_group = draft.get_element_text("if_group")
+    rule.matched_group = draft.get_element_text("if_matched_group")
     regex = draft.pieces.get("if_matched_regex")
     if regex is not None:
-        rule.matched_regex = compile_or_report(
+        rule.matched_regex = compile_pattern_or_report_error(
             regex.text, OSREGEX, regex.spot, "<if_matched_regex>", draft.report
         )
 
 
-def _finish_patterns(draft: RuleDraft) -> None:
-    for name in PATTERNS:
-        pieces = draft.pieces.get(name)
-        if pieces is None:
+def _compile_pattern_conditions(draft: RuleDraft) -> None:
+    for name in PATTERN_ELEMENTS:
+        option = draft.pieces.get(name)
+        if option is None:
             continue
-        pattern = compile_or_report(pieces.text, pieces.language, pieces.spot, f"<{name}>", draft.report)
+        pattern = compile_pattern_or_report_error(
+            option.text, option.language, option.spot, f"<{name}>", draft.report
+        )
         if pattern is None:
             continue
         if name in ("match", "regex"):
-            test, subject = conditions.log_matches(pattern, negated=pieces.negated), "log"
+            test, subject = conditions.build_log_predicate(pattern, negated=option.negated), "log"
         else:
-            test = conditions.field_matches(conditions.value_of(name), pattern, negated=pieces.negated)
+            test = conditions.build_field_predicate(
+                conditions.static_or_builtin_field_getter(name), pattern, negated=option.negated
+            )
             subject = name
         draft.rule.conditions.append(
             RuleCondition(
                 test=test,
                 option=name,
-                line=pieces.spot.line,
+                line=option.spot.line,
                 text=pattern.source,
                 subject=subject,
                 pattern=pattern,
-                negated=pieces.negated,
+                negated=option.negated,
             )
         )
 
 
-def _finish_networks(draft: RuleDraft) -> None:
+def _build_ip_address_conditions(draft: RuleDraft) -> None:
     for name, networks in draft.networks.items():
-        test = conditions.in_networks(conditions.static(name), networks.found, negated=networks.negated)
+        test = conditions.build_network_predicate(
+            conditions.static_field_getter(name), networks.found, negated=networks.negated
+        )
         draft.rule.conditions.append(
             RuleCondition(
                 test=test,

@@ -1,4 +1,6 @@
-"""Parses a rule file and checks each attribute and element. The tree is built later. Pure.
+"""Parses an XML rule file and validates its attributes and elements.
+
+The module `tree` links the parsed rules later. Pure.
 
     <group name="sshd,"> <rule id="100001" level="5"> <match>failed</match> <description>x</description> </rule>
     </group>
@@ -13,7 +15,7 @@ import re
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
-from garrison.analysis.rules.draft import RuleDraft, finish
+from garrison.analysis.rules.draft import RuleDraft, finalize_rule
 from garrison.analysis.rules.options import read_option
 from garrison.analysis.rules.text import RuleText, definition_digest
 from garrison.analysis.syntax import RuleElementNode, read_elements
@@ -22,10 +24,13 @@ from garrison.core.errors import RuleError
 MAX_ID_DIGITS = 6
 MAX_LEVEL = 16
 MIN_FREQUENCY, MAX_FREQUENCY = 2, 9_999
-"""The rule language fixes these limits, so that a ruleset loads here as on a stock manager."""
+"""Highest `frequency` of a rule.
 
-_CUT_DIGITS = {"maxsize": 4, "timeframe": 5, "ignore": 6, "accuracy": 4}
-"""The number of digits that count; the rest is ignored."""
+Wazuh fixes this limit and those above, so that the same rulesets load in both managers.
+"""
+
+_MAX_DIGITS = {"maxsize": 4, "timeframe": 5, "ignore": 6, "accuracy": 4}
+"""Number of leading digits read from each numeric rule attribute; further digits are ignored."""
 
 ATTRIBUTES = (
     "id",
@@ -40,11 +45,14 @@ ATTRIBUTES = (
 )
 _NUMBER = re.compile(rb"[0-9]+")
 _ANY_RULE = re.compile(rb"""<rule\b[^>]*?\bid=["']([0-9]{1,6})["']""", re.IGNORECASE)
-"""Finds the rules of an unreadable file, so that rules below them cause no second warning."""
+"""Finds the rule ids in a file whose XML is invalid.
+
+The ids are used to suppress "missing parent" warnings for the children of those rules.
+"""
 
 
 def read_rule_file(text: bytes, report: DiagnosticReport) -> list[RuleText]:
-    """Return the rules of a file in order; faults go to `report`. An empty file is valid."""
+    """Parse a rule file and return its rules in order; errors and warnings go to `report`. An empty file is valid."""
     try:
         roots = read_elements(text, report.path)
     except RuleError as error:
@@ -59,53 +67,53 @@ def read_rule_file(text: bytes, report: DiagnosticReport) -> list[RuleText]:
             detail = f"unknown root element <{printable_excerpt(root.name)}>"
             report.error(root.spot, detail, 'expected <group name="a,b,"> or <var name="X">')
         else:
-            rules += _read_group(root, report)
+            rules += _parse_rules_in_group(root, report)
     return rules
 
 
-def _read_group(root: RuleElementNode, report: DiagnosticReport) -> list[RuleText]:
-    if len(root.attributes) != 1 or root.attributes[0][0].lower() != "name":
+def _parse_rules_in_group(group_element: RuleElementNode, report: DiagnosticReport) -> list[RuleText]:
+    if len(group_element.attributes) != 1 or group_element.attributes[0][0].lower() != "name":
         expected = 'expected <group name="a,b,"> without other attributes'
-        report.error(root.spot, "<group> without a name, or with other attributes", expected)
+        report.error(group_element.spot, "<group> without a name, or with other attributes", expected)
         return []
     rules = []
-    for child in root.children:
+    for child in group_element.children:
         if child.name.lower() != "rule":
             report.error(
                 child.spot, f"unknown element <{printable_excerpt(child.name)}> in a group", "expected <rule>"
             )
             continue
-        rule = _read_rule(child, root.attributes[0][1], report)
+        rule = _read_rule(child, group_element.attributes[0][1], report)
         if rule is not None:
             rules.append(rule)
-    if not root.children:
-        report.error(root.spot, "a group without rules", "expected at least one <rule>")
+    if not group_element.children:
+        report.error(group_element.spot, "a group without rules", "expected at least one <rule>")
     return rules
 
 
 def _read_rule(element: RuleElementNode, groups: bytes, report: DiagnosticReport) -> RuleText | None:
-    """Return the rule; None if it has an error."""
+    """Parse one `<rule>` element. Return None if it has an error, which is added to `report`."""
     before = len(report.faults)
     rule = RuleText(id=0, level=0, path=report.path, spot=element.spot, groups=groups)
-    _read_attributes(element, rule, report)
+    _parse_rule_attributes(element, rule, report)
     draft = RuleDraft(rule, report)
     if not element.children:
         report.error(element.spot, "a rule without any element", "expected <description> at least")
     for child in element.children:
         read_option(child, draft)
     if not rule.is_skipped and element.children:
-        finish(draft)
+        finalize_rule(draft)
     rule.definition = definition_digest(groups, element)
     report.about = ""
-    is_good = all(fault.is_warning for fault in report.faults[before:])
+    is_good = all(diagnostic.is_warning for diagnostic in report.faults[before:])
     if not is_good or rule.is_skipped:
         report.broken.add(rule.id)
     return rule if is_good else None
 
 
-def _read_attributes(element: RuleElementNode, rule: RuleText, report: DiagnosticReport) -> None:
-    given = {name.lower(): value for name, value in element.attributes}
-    identity = given.get("id")
+def _parse_rule_attributes(element: RuleElementNode, rule: RuleText, report: DiagnosticReport) -> None:
+    attributes = {name.lower(): value for name, value in element.attributes}
+    identity = attributes.get("id")
     if identity is not None and _NUMBER.fullmatch(identity) and len(identity) <= MAX_ID_DIGITS:
         rule.id = int(identity)
         report.about = f"rule {rule.id}"
@@ -116,11 +124,11 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: Diagnosti
             f"use a number of at most {MAX_ID_DIGITS} digits",
         )
     for name in ("id", "level"):
-        if name not in given:
+        if name not in attributes:
             report.error(element.spot, f"<rule> without {name}", f'expected {name}="NUMBER"')
-    for name, value in given.items():
-        if name in ("level", "frequency", *_CUT_DIGITS):
-            _read_number(name, value, element, rule, report)
+    for name, value in attributes.items():
+        if name in ("level", "frequency", *_MAX_DIGITS):
+            _read_numeric_attribute(name, value, element, rule, report)
         elif name == "overwrite":
             if value not in (b"yes", b"no"):
                 report.error(element.spot, f'overwrite="{printable_excerpt(value)}"', "use yes or no")
@@ -134,13 +142,13 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: Diagnosti
             report.error(element.spot, problem, f"use one of {', '.join(ATTRIBUTES)}")
 
 
-def _read_number(
+def _read_numeric_attribute(
     name: str, value: bytes, element: RuleElementNode, rule: RuleText, report: DiagnosticReport
 ) -> None:
     minimum, maximum = {"level": (0, MAX_LEVEL), "frequency": (MIN_FREQUENCY, MAX_FREQUENCY)}.get(
         name, (0, None)
     )
-    number = int(value[: _CUT_DIGITS.get(name, 20)]) if _NUMBER.fullmatch(value) else -1
+    number = int(value[: _MAX_DIGITS.get(name, 20)]) if _NUMBER.fullmatch(value) else -1
     if number < minimum or (maximum is not None and number > maximum):
         expected = "use a number" if maximum is None else f"use a number from {minimum} to {maximum}"
         report.error(element.spot, f'{name}="{printable_excerpt(value)}"', expected)
@@ -155,7 +163,7 @@ def _read_number(
     elif name == "accuracy":
         rule.sorts_last = number == 0
     elif number:
-        test = conditions.log_size_at_least(number)
+        test = conditions.build_min_log_size_predicate(number)
         rule.conditions.append(
             RuleCondition(test=test, option="maxsize", line=element.line, text=b"%d" % number)
         )

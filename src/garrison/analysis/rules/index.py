@@ -3,8 +3,8 @@
     index_tree(roots)
     node.child_indexes[decoder_name].candidates(event, hits)   ->  some of node.children, in the order of trial
 
-Each child is filed once, by the first of these that it has: exact values of a field, the prefilter number of a log
-pattern, a pattern for a field. Children without any of these are always tried.
+Each child rule is indexed by one key. In order of preference, the key is a field's exact values, the prefilter id of a
+log pattern, or a field's pattern. Children without any of these are always tried.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from garrison.analysis.child_index import MAX_UNINDEXED, ChildIndex, FieldTable
+from garrison.analysis.child_index import MAX_UNINDEXED, ChildIndex, FieldConditionIndex
 from garrison.analysis.patterns.languages import exact_values
 from garrison.analysis.patterns.prefilter import NO_PREFILTER
 from garrison.analysis.program import Rule, RuleCondition, RuleNode
@@ -21,76 +21,87 @@ from garrison.analysis.rules import conditions
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IndexKey:
-    """The index key of a rule: a condition on a field, else a prefilter number. With neither it is always tried."""
+    """The key under which a rule is indexed: either a condition on a field or a prefilter id.
+
+    A rule with neither is tried on every event.
+    """
 
     condition: RuleCondition | None = None
     prefilter_id: int = NO_PREFILTER
 
 
 def index_tree(roots: Iterable[RuleNode]) -> None:
-    """Fill `child_indexes` of all nodes with many children."""
-    waiting = list(roots)
+    """Build the `child_indexes` of every rule node with many children, so that an event tries only a few of them."""
+    pending = list(roots)
     seen: set[RuleNode] = set()
-    while waiting:
-        node = waiting.pop()
+    while pending:
+        node = pending.pop()
         if node in seen:
             continue
         seen.add(node)
-        waiting += node.children
+        pending += node.children
         if len(node.children) > MAX_UNINDEXED:
-            node.child_indexes = _build_child_indexes(node.children)
+            node.child_indexes = _index_child_rules_per_decoder(node.children)
 
 
-def _build_child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex[RuleNode]]:
+def _index_child_rules_per_decoder(children: list[RuleNode]) -> dict[bytes | None, ChildIndex[RuleNode]]:
     names = {child.rule.decoded_as for child in children}
-    keys = [_index_key(child.rule) for child in children]
+    keys = [_choose_index_key(child.rule) for child in children]
     child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = {}
     for name in (None, *names):
-        places = [at for at, child in enumerate(children) if child.rule.decoded_as in (None, name)]
-        child_indexes[name] = _build_child_index([children[at] for at in places], [keys[at] for at in places])
+        positions = [
+            position for position, child in enumerate(children) if child.rule.decoded_as in (None, name)
+        ]
+        child_indexes[name] = _index_child_rules_by_keys(
+            [children[position] for position in positions], [keys[position] for position in positions]
+        )
     return child_indexes
 
 
-def _build_child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex[RuleNode]:
+def _index_child_rules_by_keys(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex[RuleNode]:
     child_index = ChildIndex(nodes)
     if len(nodes) <= MAX_UNINDEXED:
         return child_index
-    tables: dict[str | bytes, FieldTable] = {}
-    for place, key in enumerate(keys):
+    tables: dict[str | bytes, FieldConditionIndex] = {}
+    for position, key in enumerate(keys):
         condition = key.condition
         if condition is not None and condition.subject is not None:
             subject = condition.subject
             if subject not in tables:
-                tables[subject] = FieldTable()
-                _add_table(child_index, subject, tables[subject])
-            _add_condition(tables[subject], place, condition)
+                tables[subject] = FieldConditionIndex()
+                _register_field_index(child_index, subject, tables[subject])
+            _add_condition_to_field_index(tables[subject], position, condition)
         elif key.prefilter_id != NO_PREFILTER:
-            child_index.add_prefilter_id(place, key.prefilter_id)
+            child_index.add_prefiltered_child(position, key.prefilter_id)
         else:
-            child_index.add_always(place)
+            child_index.add_unconditional_child(position)
     return child_index
 
 
-def _add_table(child_index: ChildIndex[RuleNode], subject: str | bytes, table: FieldTable) -> None:
-    if isinstance(subject, bytes):
-        child_index.add_dynamic(subject.lower(), table)
-    elif subject in conditions.SPECIAL:
-        child_index.add_other(conditions.SPECIAL[subject], table)
+def _register_field_index(
+    child_index: ChildIndex[RuleNode], field_name: str | bytes, field_index: FieldConditionIndex
+) -> None:
+    if isinstance(field_name, bytes):
+        child_index.add_dynamic_field_index(field_name.lower(), field_index)
+    elif field_name in conditions.SPECIAL_GETTERS:
+        child_index.add_computed_field_index(conditions.SPECIAL_GETTERS[field_name], field_index)
     else:
-        child_index.add_static(subject, table)
+        child_index.add_static_field_index(field_name, field_index)
 
 
-def _add_condition(table: FieldTable, place: int, condition: RuleCondition) -> None:
+def _add_condition_to_field_index(
+    field_index: FieldConditionIndex, child_position: int, condition: RuleCondition
+) -> None:
     pattern = condition.pattern
     assert pattern is not None
     values = None if condition.negated else exact_values(pattern)
     if values is None:
-        table.add_pattern(place, pattern, negated=condition.negated)
+        field_index.add_pattern(child_position, pattern, negated=condition.negated)
     else:
-        table.add_values(place, values)
+        field_index.add_exact_values(child_position, values)
 
 
-def _index_key(rule: Rule) -> IndexKey:
+def _choose_index_key(rule: Rule) -> IndexKey:
     on_fields = [
         candidate
         for candidate in rule.conditions

@@ -1,4 +1,6 @@
-"""Builds a rule from its parsed text: output data, tests and search. `tree` decides its position. Pure.
+"""Builds an executable rule from a parsed `<rule>`: its alert metadata, predicates and correlation search.
+
+The module `tree` decides the rule's position in the rule tree. Pure.
 
 Source: docs/protocol/rules.md 2, 3.3, 6.2, 8.
 """
@@ -16,100 +18,111 @@ from garrison.analysis.rules.text import ListCondition, RuleText
 from garrison.analysis.source import Thresholds
 
 MAX_EFFECTIVE_LISTS = 2
-"""Effective `<list>` elements of a rule, as in 4.x."""
+"""Only this many `<list>` elements of a rule (the last ones) take effect, as in Wazuh 4.x."""
 _LEVEL_ZERO = 9_900
 
 
 class RuleBuilder:
-    """Builds rules with the thresholds and lists of one ruleset."""
+    """Builds executable rules from parsed `<rule>` elements, using the alert thresholds and CDB lists of one ruleset."""
 
     def __init__(self, thresholds: Thresholds, lists: Mapping[str, Mapping[bytes, bytes]]) -> None:
         self._thresholds = thresholds
         self._lists = lists
 
-    def rule(
+    def build_rule(
         self,
-        text: RuleText,
-        number: int,
+        parsed_rule: RuleText,
+        rule_index: int,
         lookups: tuple[Test, ...],
-        old: Rule | None,
+        overwritten: Rule | None,
         *,
         shows_frequency: bool,
     ) -> Rule:
-        """Return the rule of `text`. `old` is the rule that it overwrites. Its position and search are added later."""
-        description = text.description or b""
+        """Build an executable rule from a parsed `<rule>`. `rule_index` is its position in the ruleset.
+
+        `overwritten` is the earlier rule that the new rule replaces, if any. The caller adds the tree position and the
+        correlation search.
+        """
+        description = parsed_rule.description or b""
         return Rule(
-            number=number,
-            info=self._build_info(text, description, shows_frequency=shows_frequency),
-            category=old.category if old is not None else text.category or "syslog",
-            decoded_as=text.decoded_as,
-            tests=tuple(condition.test for condition in text.conditions),
-            conditions=tuple(text.conditions),
-            keeps_difference=text.keeps_difference,
-            asks_first_seen=text.asks_first_seen,
+            number=rule_index,
+            info=self._build_alert_metadata(parsed_rule, description, shows_frequency=shows_frequency),
+            category=overwritten.category if overwritten is not None else parsed_rule.category or "syslog",
+            decoded_as=parsed_rule.decoded_as,
+            tests=tuple(condition.test for condition in parsed_rule.conditions),
+            conditions=tuple(parsed_rule.conditions),
+            keeps_difference=parsed_rule.keeps_difference,
+            asks_first_seen=parsed_rule.asks_first_seen,
             lookups=lookups,
-            is_silent=text.is_silent,
-            ignore_s=text.ignore_s,
-            throttle=text.throttle,
-            aliases=tuple(text.aliases),
+            is_silent=parsed_rule.is_silent,
+            ignore_s=parsed_rule.ignore_s,
+            throttle=parsed_rule.throttle,
+            aliases=tuple(parsed_rule.aliases),
             describe=compile_description(description),
-            definition=(old.definition if old is not None else b"") + text.definition,
+            definition=(overwritten.definition if overwritten is not None else b"") + parsed_rule.definition,
         )
 
-    def _build_info(self, text: RuleText, description: bytes, *, shows_frequency: bool) -> RuleInfo:
-        flags = _effective_options(text, self._thresholds)
+    def _build_alert_metadata(
+        self, parsed_rule: RuleText, description: bytes, *, shows_frequency: bool
+    ) -> RuleInfo:
+        flags = _effective_options(parsed_rule, self._thresholds)
         return RuleInfo(
-            id=text.id,
-            level=sort_weight(text) if text.sorts_last else text.level,
+            id=parsed_rule.id,
+            level=evaluation_priority(parsed_rule) if parsed_rule.sorts_last else parsed_rule.level,
             description=description,
-            groups=text.groups,
-            path=text.path,
-            line=text.spot.line,
-            frequency=(text.frequency or 2) if shows_frequency else None,
-            timeframe_s=self._timeframe_s(text),
+            groups=parsed_rule.groups,
+            path=parsed_rule.path,
+            line=parsed_rule.spot.line,
+            frequency=(parsed_rule.frequency or 2) if shows_frequency else None,
+            timeframe_s=self._get_timeframe_or_default_s(parsed_rule),
             is_logged="log" in flags,
             is_mailed="mail" in flags,
             shows_full_log="no_full_log" not in flags,
             shows_counter="no_counter" not in flags,
             allows_response="no_ar" not in flags,
-            cve=text.cve,
-            info=text.info,
-            mitre=text.mitre,
+            cve=parsed_rule.cve,
+            info=parsed_rule.info,
+            mitre=parsed_rule.mitre,
         )
 
-    def _timeframe_s(self, text: RuleText) -> int:
-        return self._thresholds.timeframe_s if text.timeframe_s is None else text.timeframe_s
+    def _get_timeframe_or_default_s(self, parsed_rule: RuleText) -> int:
+        return self._thresholds.timeframe_s if parsed_rule.timeframe_s is None else parsed_rule.timeframe_s
 
-    def search(self, text: RuleText, window: int | None) -> Search:
-        """Return the search of a composite rule in the list `window`; None stands for all events."""
+    def build_correlation_search(self, parsed_rule: RuleText, window_index: int | None) -> Search:
+        """Build the search with which a composite (frequency) rule counts earlier events.
+
+        `window_index` selects the list of earlier events; None means all events.
+        """
         return Search(
-            window=window,
-            needed=max(0, (text.frequency or 2) - 2),
-            timeframe_s=self._timeframe_s(text),
-            pattern=text.matched_regex,
-            counts_alone=text.throttle is not None,
+            window=window_index,
+            needed=max(0, (parsed_rule.frequency or 2) - 2),
+            timeframe_s=self._get_timeframe_or_default_s(parsed_rule),
+            pattern=parsed_rule.matched_regex,
+            counts_alone=parsed_rule.throttle is not None,
             correlation=Correlation(
-                same=tuple(sorted(text.same)),
-                different=tuple(sorted(text.different)),
-                same_fields=tuple(name.lower() for name in text.same_fields),
-                different_fields=tuple(name.lower() for name in text.different_fields),
-                crosses_agents=text.crosses_agents,
+                same=tuple(sorted(parsed_rule.same)),
+                different=tuple(sorted(parsed_rule.different)),
+                same_fields=tuple(name.lower() for name in parsed_rule.same_fields),
+                different_fields=tuple(name.lower() for name in parsed_rule.different_fields),
+                crosses_agents=parsed_rule.crosses_agents,
             ),
         )
 
-    def lookups(self, text: RuleText, report: DiagnosticReport) -> tuple[Test, ...] | None:
-        """Return the tests of the lists; None, with a warning, if a list is not configured."""
+    def build_list_lookups(self, parsed_rule: RuleText, report: DiagnosticReport) -> tuple[Test, ...] | None:
+        """Return the predicates for a rule's `<list>` (CDB) lookups. Warn and return None if a list is not configured."""
         tests: list[Test] = []
-        for condition in text.lists:
+        for condition in parsed_rule.lists:
             table = self._lists.get(condition.name)
             if table is None:
                 table = self._lists.get(condition.name.removesuffix(".cdb"))
             if table is None:
                 problem = f"list {condition.name!r} is not configured"
-                report.leave_out(condition.spot, problem, "add a <list> of exactly that name to <ruleset>")
+                report.warn_rule_skipped(
+                    condition.spot, problem, "add a <list> of exactly that name to <ruleset>"
+                )
                 return None
-            tests.append(_list_test(condition, table))
-        for condition in text.lists[:-MAX_EFFECTIVE_LISTS]:
+            tests.append(_build_cdb_lookup_predicate(condition, table))
+        for condition in parsed_rule.lists[:-MAX_EFFECTIVE_LISTS]:
             problem = f"<list> {condition.name!r} has no effect"
             report.warn(
                 condition.spot, problem, f"only the last {MAX_EFFECTIVE_LISTS} <list> of a rule count"
@@ -117,24 +130,28 @@ class RuleBuilder:
         return tuple(tests[-MAX_EFFECTIVE_LISTS:])
 
 
-def sort_weight(text: RuleText) -> int:
-    """Return the sort weight among siblings: level 0 is highest, then high to low levels, then rules of accuracy 0."""
-    if text.sorts_last:
-        return text.level or 99
-    return text.level * 100 or _LEVEL_ZERO
+def evaluation_priority(parsed_rule: RuleText) -> int:
+    """Return a rule's evaluation priority among its siblings: level 0 first, then high to low levels, then rules with
+    `accuracy="0"`.
+    """
+    if parsed_rule.sorts_last:
+        return parsed_rule.level or 99
+    return parsed_rule.level * 100 or _LEVEL_ZERO
 
 
-def _effective_options(text: RuleText, thresholds: Thresholds) -> set[str]:
-    """Return the options in effect, including `log` and `mail`.
+def _effective_options(parsed_rule: RuleText, thresholds: Thresholds) -> set[str]:
+    """Return the set of `<options>` flags in effect for a rule.
 
-    The options apply in order. An option that removes `log` or `mail` also removes `no_counter`, as in 4.x.
+    It includes `log` if the rule's alerts are logged, and `mail` if they are emailed.
+
+    The options apply in order. An option that removes `log` or `mail` also removes `no_counter`, as in Wazuh 4.x.
     """
     flags: set[str] = set()
-    if text.level >= thresholds.log_alert_level:
+    if parsed_rule.level >= thresholds.log_alert_level:
         flags.add("log")
-    if text.level >= thresholds.email_alert_level:
+    if parsed_rule.level >= thresholds.email_alert_level:
         flags.add("mail")
-    for option in text.options:
+    for option in parsed_rule.options:
         if option in ("log_alert", "alert_by_email"):
             flags.add("log" if option == "log_alert" else "mail")
         elif option in ("no_log", "no_email_alert"):
@@ -146,11 +163,11 @@ def _effective_options(text: RuleText, thresholds: Thresholds) -> set[str]:
     return flags
 
 
-def _list_test(condition: ListCondition, table: Mapping[bytes, bytes]) -> Test:
-    value, holds = condition.value, cdb.compile_lookup(condition.lookup, table, condition.check)
+def _build_cdb_lookup_predicate(condition: ListCondition, cdb_list: Mapping[bytes, bytes]) -> Test:
+    value, holds = condition.value, cdb.compile_lookup(condition.lookup, cdb_list, condition.check)
 
-    def test(event: Event) -> bool:
+    def is_match(event: Event) -> bool:
         field_value = value(event)
         return field_value is not None and holds(field_value)
 
-    return test
+    return is_match

@@ -1,4 +1,4 @@
-"""One parsed `<rule>`, before it has a position in the tree. Values only.
+"""Data classes for a parsed `<rule>` that is not yet linked into the rule tree.
 
 Source: docs/protocol/rules.md 2.
 """
@@ -36,37 +36,40 @@ SAME = {
     "protocol": "protocol",
     "action": "action",
 }
-"""Names after `same_` in any letter case, and their fields; `field` stands for a dynamic one."""
+"""Maps the case-insensitive suffixes of `<same_*>` options to event fields; `field` stands for a dynamic field."""
 
 SAME_EXACT = {word: word for word in "id url data extra_data status system_name srcgeoip dstgeoip".split()}
-"""Names after `same_` that must be written in lower case."""
+"""Maps the suffixes of `<same_*>` options that must be in lower case to event fields."""
 
 DIFFERENT = dict(_BOTH)
-"""Names after `different_` in any letter case."""
+"""Maps the case-insensitive suffixes of `<different_*>` options to event fields."""
 
 DIFFERENT_EXACT = {
     word: word
     for word in "srcip id url protocol action data extra_data status system_name srcgeoip dstgeoip".split()
 }
-"""Names after `different_` that must be written in lower case."""
+"""Maps the suffixes of `<different_*>` options that must be in lower case to event fields."""
 
 NOT_SAME = {"user": "dstuser", "field": "field"}
-"""Names after `not_same_` in any letter case."""
+"""Maps the case-insensitive suffixes of `<not_same_*>` options to event fields."""
 
 NOT_SAME_EXACT = {"source_ip": "srcip", "id": "id"}
-"""Names after `not_same_` that must be written in lower case."""
+"""Maps the suffixes of `<not_same_*>` options that must be in lower case to event fields."""
 
 CORRELATION_OPTIONS = (
     ("same_", SAME, SAME_EXACT, True),
     ("different_", DIFFERENT, DIFFERENT_EXACT, False),
     ("not_same_", NOT_SAME, NOT_SAME_EXACT, False),
 )
-"""(prefix, names in any letter case, names in lower case, True if the values must be equal)."""
+"""Lookup tables for the rule options `same_*`, `different_*` and `not_same_*`.
+
+Each entry is (prefix, case-insensitive suffixes, lower-case-only suffixes, whether the field values must be equal).
+"""
 
 
 @dataclass(slots=True)
 class ListCondition:
-    """One `<list>`; the list itself is looked up later."""
+    """A rule's parsed `<list>` condition. The CDB list that it names is resolved later."""
 
     name: str
     spot: Spot
@@ -77,10 +80,12 @@ class ListCondition:
 
 @dataclass(slots=True, eq=False)
 class RuleText:
-    """The content of a `<rule>`. `frequency` is None if it is missing. `options` keep the order of the file.
+    """The parsed attributes and elements of one `<rule>`.
 
-    `decoders` holds all `<decoded_as>` with their positions; the last one counts. Equal texts have the same
-    `definition`; comments and line numbers do not matter.
+    `frequency` is None if the attribute is missing. `options` keeps the order of the file.
+
+    `decoders` holds all `<decoded_as>` with their positions; the last one counts. `definition` is a hash of the rule's
+    XML that ignores comments and line numbers.
     """
 
     id: int
@@ -124,31 +129,39 @@ class RuleText:
 
     @property
     def decoded_as(self) -> bytes | None:
-        """The required decoder of the event; None for any."""
+        """The name of the decoder that an event must have to match this rule; None for any decoder."""
         return self.decoders[-1][0] if self.decoders else None
 
     @property
     def is_composite(self) -> bool:
-        """True if the rule needs earlier events."""
+        """True if the rule correlates with earlier events through `if_matched_sid`, `if_matched_group` or
+        `if_matched_regex`.
+        """
         return (
             self.matched_sid is not None or self.matched_group is not None or self.matched_regex is not None
         )
 
     @property
-    def searches(self) -> bool:
-        """True if the rule searches earlier events; `check_diff` in the same rule replaces the search."""
+    def searches_earlier_events(self) -> bool:
+        """True if the rule counts earlier events with an `if_matched_*` option.
+
+        False if it also has `check_diff`, which replaces that count.
+        """
         return self.is_composite and not self.keeps_difference
 
 
 def definition_digest(groups: bytes, element: RuleElementNode) -> bytes:
-    """Return a digest of `element` and its group's name. Positions and comments do not change it."""
+    """Return a hash of a `<rule>` element and its group's name, to detect changed rules.
+
+    Line numbers and comments do not affect it.
+    """
     digest = hashlib.blake2b(groups, digest_size=16)
-    waiting = [(0, element)]
-    while waiting:
-        depth, node = waiting.pop()
-        pieces = [b"%d" % depth, node.name.encode("utf-8", "replace"), node.text]
-        pieces += (piece for name, value in node.attributes for piece in (name.encode(), value))
-        for piece in pieces:
-            digest.update(b"%d:" % len(piece) + piece)
-        waiting += ((depth + 1, child) for child in reversed(node.children))
+    pending = [(0, element)]
+    while pending:
+        depth, node = pending.pop()
+        parts = [b"%d" % depth, node.name.encode("utf-8", "replace"), node.text]
+        parts += (part for name, value in node.attributes for part in (name.encode(), value))
+        for part in parts:
+            digest.update(b"%d:" % len(part) + part)
+        pending += ((depth + 1, child) for child in reversed(node.children))
     return digest.digest()

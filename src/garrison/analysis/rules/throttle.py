@@ -1,4 +1,5 @@
-"""The rule option `<throttle>`: a series of similar events raises few alerts, which carry a count. Pure.
+"""Implements the rule option `<throttle>`, which limits the alerts for a series of similar events and adds an event
+count to them. Pure.
 
     <throttle timeframe="3600" series="ssh">srcip</throttle>
 
@@ -20,23 +21,29 @@ from garrison.analysis.event import FROM_NETWORK, Event
 from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, Topic
 
 COUNT_FIELD: Final = b"throttle.count"
-"""The number of events in the series so far. Every event but the first has this field."""
+"""Name of the field that holds the number of events in a throttled series so far. Every event but the first gets it."""
 FIRST_REMINDER: Final = 1_000
-"""Events before the first reminder."""
+"""Number of events in a throttled series at which the first reminder alert is raised."""
 SERIES_BYTES: Final = 130
-"""Memory of one series without its key."""
-SERIES_WORTH: Final = 0.1
-"""A full table drops series before counts, because a lost series only repeats an alert."""
+"""Estimated memory of one throttled series, without its key."""
+SERIES_PRIORITY: Final = 0.1
+"""Retention priority of a throttled series in the detection state table.
+
+A series is evicted before correlation counters, because losing a series only causes a repeated alert.
+"""
 MAX_KEY_BYTES: Final = 1_024
-"""Events with longer values always alert."""
+"""Maximum total length of the field values that identify a series. Events with longer values are never throttled."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ThrottleOption:
-    """The `<throttle>` of one rule. Without `opens`, the rule only joins a series that another rule opened.
+    """The parsed `<throttle>` option of one rule, which limits alerts for a series of similar events.
+
+    If `opens` is False, the rule cannot start a series and only adds to an existing one.
 
     An event must have all `values` to be throttled. It may lack the `optional_values`, whose names end in `?`.
-    An open series named `joins` takes the event instead, if it has the same values and at least the event's level.
+    `joins` names another series that counts the event instead. That series must be active, have the same field values,
+    and have at least the event's level.
     """
 
     series: bytes
@@ -47,47 +54,63 @@ class ThrottleOption:
     joins: bytes = b""
 
 
-def first_value(values: Sequence[Callable[[Event], bytes | None]]) -> Callable[[Event], bytes | None]:
-    """Return a reader for `srcip|dstuser`: the first field that the event has.
+def first_present_getter(
+    getters: Sequence[Callable[[Event], bytes | None]],
+) -> Callable[[Event], bytes | None]:
+    """Return a function that reads the first non-empty field of an event, for alternatives such as `srcip|dstuser`.
 
-    Later fields get a prefix, so that a user who is named like an address does not open the series of that address.
+    Values of later fields get a prefix, so that a user name and an identical IP address belong to different throttle
+    series.
     """
 
-    def read(event: Event) -> bytes | None:
-        for place, value_of in enumerate(values):
-            value = value_of(event)
+    def get_first_non_empty_field(event: Event) -> bytes | None:
+        for index, get_value in enumerate(getters):
+            value = get_value(event)
             if value:
-                return b"\0" * place + value
+                return b"\0" * index + value
         return None
 
-    return values[0] if len(values) == 1 else read
+    return getters[0] if len(getters) == 1 else get_first_non_empty_field
 
 
 class AlertSeries:
-    """One series. `seen_at` is the last event of its highest `level`; times are seconds since 1970."""
+    """A series of similar events whose alerts are throttled.
+
+    `seen_at` is the time of the last event of the highest `level`, in seconds since 1970.
+    """
 
     __slots__ = ("alerted_at", "count", "level", "reminds_at", "seen_at")
 
-    def __init__(self, at: float, level: int) -> None:
-        self.alerted_at = at
-        self.seen_at = at
+    def __init__(self, timestamp: float, level: int) -> None:
+        self.alerted_at = timestamp
+        self.seen_at = timestamp
         self.level = level
         self.count = 1
         self.reminds_at = FIRST_REMINDER
 
-    def is_open(self, at: float, timeframe_s: int) -> bool:
-        """Return False after a pause of `timeframe_s`, or if the clock went back as far."""
-        return abs(at - self.seen_at) < timeframe_s
+    def is_open(self, timestamp: float, timeframe_s: int) -> bool:
+        """Return True if the throttled series is still active at `timestamp`.
 
-    def add(self, level: int, at: float, timeframe_s: int) -> bool:
-        """Count an event; return True if it raises an alert. Reminders wait for an event of the highest level."""
+        A series ends `timeframe_s` seconds after its last event of the highest level.
+        """
+        return abs(timestamp - self.seen_at) < timeframe_s
+
+    def count_event_and_decide_alert(self, level: int, timestamp: float, timeframe_s: int) -> bool:
+        """Add an event to this throttled series, and return True if the event should raise an alert.
+
+        It does so if its level is a new maximum, or equals the maximum while a reminder is due.
+        """
         self.count += 1
         if level < self.level:
             return False
-        self.seen_at = at
-        if level == self.level and self.count < self.reminds_at and abs(at - self.alerted_at) < timeframe_s:
+        self.seen_at = timestamp
+        if (
+            level == self.level
+            and self.count < self.reminds_at
+            and abs(timestamp - self.alerted_at) < timeframe_s
+        ):
             return False
-        self.alerted_at = at
+        self.alerted_at = timestamp
         self.level = level
         while self.reminds_at <= self.count:
             self.reminds_at *= 10
@@ -95,7 +118,10 @@ class AlertSeries:
 
 
 class Throttles:
-    """The open series of these `options` in `table`. The next event of a series that was cut alerts again."""
+    """Applies the `<throttle>` options of rules, storing the active series in `table`.
+
+    If a series is evicted, its next event alerts again.
+    """
 
     def __init__(self, options: Iterable[ThrottleOption], table: MemoryTable) -> None:
         self._table = table
@@ -106,48 +132,57 @@ class Throttles:
                 self._topics[name] = (THROTTLES, name, b"")
                 self._lifetimes_s[name] = max(self._lifetimes_s.get(name, 0), option.timeframe_s)
 
-    def admits(self, option: ThrottleOption, event: Event, level: int) -> bool:
-        """Return True if the event raises an alert, and add COUNT_FIELD to it. Events that lack a field always alert."""
-        values = _series_values(option, event)
+    def admit_alert(self, throttle_option: ThrottleOption, event: Event, level: int) -> bool:
+        """Count the event in its throttled series, and return True if the event may raise an alert.
+
+        The count is stored in the event's `throttle.count` field.
+
+        Events that lack a required field always alert.
+        """
+        values = _series_key_values(throttle_option, event)
         if values is None:
             return True
-        if option.joins:
-            joined: AlertSeries | None = self._table.get((self._topics[option.joins], *values))
-            if joined is not None and joined.level >= level and joined.is_open(event.at, option.timeframe_s):
+        if throttle_option.joins:
+            joined: AlertSeries | None = self._table.get((self._topics[throttle_option.joins], *values))
+            if (
+                joined is not None
+                and joined.level >= level
+                and joined.is_open(event.at, throttle_option.timeframe_s)
+            ):
                 joined.count += 1
                 add_internal_field(event, COUNT_FIELD, b"%d" % joined.count)
                 return False
-        key = (self._topics[option.series], *values)
+        key = (self._topics[throttle_option.series], *values)
         series: AlertSeries | None = self._table.get(key)
         is_admitted = True
-        if series is not None and series.is_open(event.at, option.timeframe_s):
-            is_admitted = series.add(level, event.at, option.timeframe_s)
+        if series is not None and series.is_open(event.at, throttle_option.timeframe_s):
+            is_admitted = series.count_event_and_decide_alert(level, event.at, throttle_option.timeframe_s)
             add_internal_field(event, COUNT_FIELD, b"%d" % series.count)
-        elif option.opens:
+        elif throttle_option.opens:
             series = AlertSeries(event.at, level)
         else:
             return True
         size = SERIES_BYTES + VALUE_BYTES * len(values) + sum(map(len, values))
-        expires_at = series.seen_at + self._lifetimes_s[option.series]
-        self._table.put(key, series, event.sender(), size, event.at, expires_at, SERIES_WORTH)
+        expires_at = series.seen_at + self._lifetimes_s[throttle_option.series]
+        self._table.put(key, series, event.sender_id(), size, event.at, expires_at, SERIES_PRIORITY)
         return is_admitted
 
 
-def _series_values(option: ThrottleOption, event: Event) -> list[bytes] | None:
+def _series_key_values(throttle_option: ThrottleOption, event: Event) -> list[bytes] | None:
     host = event.header_host or event.hostname  # one agent may read the logs of many hosts
     # two devices may have one name
-    sender = event.sender() if event.queue == FROM_NETWORK else event.agent_id
+    sender = event.sender_id() if event.queue == FROM_NETWORK else event.agent_id
     parts = [sender, host]
     size = len(host)
-    for value_of in option.values:
-        value = value_of(event)
+    for get_value in throttle_option.values:
+        value = get_value(event)
         if not value:
             return None
         parts.append(value)
         size += len(value)
-    for place, value_of in enumerate(option.optional_values):
-        value = value_of(event)
+    for index, get_value in enumerate(throttle_option.optional_values):
+        value = get_value(event)
         if value:
-            parts.append(b"%d=%s" % (place, value))
+            parts.append(b"%d=%s" % (index, value))
             size += len(value)
     return parts if size <= MAX_KEY_BYTES else None

@@ -15,20 +15,21 @@ from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import osmatch
 from garrison.analysis.program import Rule, RuleNode, Search, Test
-from garrison.analysis.rules.rule_builder import RuleBuilder, sort_weight
+from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.source import Thresholds
-from garrison.analysis.starter import ROOT_IDS, is_starter
+from garrison.analysis.starter import ROOT_IDS, is_starter_ruleset_file
 
 _NOT_OVERWRITTEN = ("if_sid", "if_level", "if_group", "matched_sid", "matched_group")
 """Options that an overwriting rule cannot change."""
 
 
 class TreeBuilder:
-    """Adds rules one by one, in loading order.
+    """Builds the rule tree by adding parsed rules one at a time, in loading order.
 
-    With `keeps_apart`, the starter rules and all below them are a fallback. A site's rule then selects them by group or
-    level only if it selects no other rule, so that they cannot change the counts of the site's rules.
+    With `separates_starter`, the built-in starter rules and their descendants form a fallback. A site's rule then gets
+    a fallback parent through `if_group` or `if_level` only if no other rule qualifies. This keeps the starter rules
+    from changing the counts of the site's rules.
     """
 
     def __init__(
@@ -37,17 +38,17 @@ class TreeBuilder:
         decoder_names: frozenset[bytes],
         lists: Mapping[str, Mapping[bytes, bytes]],
         *,
-        keeps_apart: bool = False,
+        separates_starter: bool = False,
     ) -> None:
-        self._keeps_apart = keeps_apart
+        self._separates_starter = separates_starter
         self._builder = RuleBuilder(thresholds, lists)
         self._decoder_names = decoder_names
         self._roots: list[RuleNode] = []
         self._nodes: list[RuleNode] = []
-        self._of_groups: dict[bytes, dict[int, RuleNode]] = {}
-        """Nodes by the group text of their rules, and by their index in `_nodes`."""
+        self._nodes_by_groups: dict[bytes, dict[int, RuleNode]] = {}
+        """Maps the group list of a rule to its tree nodes, keyed by their index in `_nodes`."""
         self._matching_groups: dict[bytes, tuple[int, list[bytes]]] = {}
-        """For the text of an `if_group`: the number of checked keys of `_of_groups`, and the matching keys."""
+        """Cache per `if_group` pattern: how many keys of `_nodes_by_groups` were checked, and which of them matched."""
         self._has_new_weights = False
         self._places: dict[int, tuple[list[RuleNode], RuleNode | None]] = {}
         self._by_id: dict[int, list[RuleNode]] = {}
@@ -56,160 +57,192 @@ class TreeBuilder:
         self._feeds: dict[int, list[int]] = {}
         self._sid_windows: dict[int, int] = {}
         self._counted_by_id: set[tuple[int, bool]] = set()
-        """The ids in `if_matched_sid`, each with True if a starter rule names it, and False if a site's rule does."""
+        """A (rule id, is_starter) pair for each rule id that an `if_matched_sid` names.
+
+        `is_starter` is True if the referring rule belongs to the starter ruleset.
+        """
         self._starter_windows: set[int] = set()
         self._searched: dict[int, int | None] = {}
         self._windows: list[tuple[bytes, bytes]] = []
         self._broken: set[int] = set()
         self.rules: list[Rule] = []
 
-    def record_missing(self, ids: Iterable[int]) -> None:
-        """Note rules that were left out with a fault, so that rules below them cause no second warning."""
-        self._broken.update(ids)
+    def record_failed_rule_ids(self, rule_ids: Iterable[int]) -> None:
+        """Remember the ids of rules that failed to load, so that their child rules cause no second warning."""
+        self._broken.update(rule_ids)
 
     @property
     def roots(self) -> list[RuleNode]:
-        """The root nodes in the order of trial."""
+        """The root nodes of the rule tree, in evaluation order."""
         return self._roots
 
     @property
-    def ids(self) -> Container[int]:
-        """The ids of the rules in the tree; it grows with `add`."""
+    def rule_ids(self) -> Container[int]:
+        """A live view of the ids of all rules added to the tree so far."""
         return self._by_id
 
     @property
     def windows(self) -> list[tuple[bytes, bytes]]:
-        """The names of the event lists that composite rules read; complete after `link`."""
+        """A (label, fingerprint) pair for each correlation window, which is a list of earlier events that composite
+        rules count.
+
+        The pairs are final after `link_rules_to_correlation_windows`.
+        """
         return self._windows
 
-    def add(self, text: RuleText, report: DiagnosticReport) -> bool:
-        """Add a rule to the tree. Return False if it is left out; `report` or that of its parent then has the reason."""
-        if text.is_skipped:
+    def add(self, parsed_rule: RuleText, report: DiagnosticReport) -> bool:
+        """Add a rule to the tree.
+
+        Return False if it is skipped; the reason is in `report`, or was reported for its parent rule.
+        """
+        if parsed_rule.is_skipped:
             return False
-        report.about = f"rule {text.id}"
-        is_added = self._add(text, report)
+        report.about = f"rule {parsed_rule.id}"
+        is_added = self._insert_or_overwrite_rule(parsed_rule, report)
         report.about = ""
         return is_added
 
-    def _add(self, text: RuleText, report: DiagnosticReport) -> bool:
-        known = self._texts.get(text.id)
-        if known is not None and not text.overwrites:
-            first = f"it is defined at {known.path}:{known.spot.line}, which stays"
-            report.leave_out(text.spot, "defined twice", f'{first}; or add overwrite="yes"')
+    def _insert_or_overwrite_rule(self, parsed_rule: RuleText, report: DiagnosticReport) -> bool:
+        existing = self._texts.get(parsed_rule.id)
+        if existing is not None and not parsed_rule.overwrites:
+            first = f"it is defined at {existing.path}:{existing.spot.line}, which stays"
+            report.warn_rule_skipped(parsed_rule.spot, "defined twice", f'{first}; or add overwrite="yes"')
             return False
-        if not self._has_decoders(text, report):
+        if not self._has_only_known_decoders(parsed_rule, report):
             return False
-        lookups = self._builder.lookups(text, report)
+        lookups = self._builder.build_list_lookups(parsed_rule, report)
         if lookups is None:
-            self._broken.add(text.id)
+            self._broken.add(parsed_rule.id)
             return False
-        if known is not None and text.id >= ROOT_IDS:
-            self._overwrite(text, lookups, report)
+        if existing is not None and parsed_rule.id >= ROOT_IDS:
+            self._overwrite_existing_rule(parsed_rule, lookups, report)
             return True
-        if text.overwrites and known is None:
+        if parsed_rule.overwrites and existing is None:
             report.warn(
-                text.spot, "it overwrites no rule and is added as a new one", "use the id of an earlier rule"
+                parsed_rule.spot,
+                "it overwrites no rule and is added as a new one",
+                "use the id of an earlier rule",
             )
-        return self._insert_new_rule(text, lookups, report)
+        return self._insert_new_rule(parsed_rule, lookups, report)
 
-    def _has_decoders(self, text: RuleText, report: DiagnosticReport) -> bool:
-        missing = [(name, spot) for name, spot in text.decoders if name not in self._decoder_names]
+    def _has_only_known_decoders(self, parsed_rule: RuleText, report: DiagnosticReport) -> bool:
+        missing = [(name, spot) for name, spot in parsed_rule.decoders if name not in self._decoder_names]
         for name, spot in missing:
             report.error(
                 spot,
                 f"decoder {printable_excerpt(name)!r} is unknown",
                 "use the exact name of a loaded decoder",
             )
-            self._broken.add(text.id)
+            self._broken.add(parsed_rule.id)
         return not missing
 
     # -- placing ----------------------------------------------------------------------------------------------------
 
-    def _insert_new_rule(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> bool:
+    def _insert_new_rule(
+        self, parsed_rule: RuleText, cdb_lookups: tuple[Test, ...], report: DiagnosticReport
+    ) -> bool:
         number = len(self.rules)
-        self._weights[number] = sort_weight(text)
-        rule = self._builder.rule(text, number, lookups, None, shows_frequency=text.is_composite)
-        parents = self._find_parents(text, rule, report)
-        if not parents and text.id >= ROOT_IDS:
-            self._broken.add(text.id)
+        self._weights[number] = evaluation_priority(parsed_rule)
+        rule = self._builder.build_rule(
+            parsed_rule, number, cdb_lookups, None, shows_frequency=parsed_rule.is_composite
+        )
+        parents = self._find_parents(parsed_rule, rule, report)
+        if not parents and parsed_rule.id >= ROOT_IDS:
+            self._broken.add(parsed_rule.id)
             return False
-        if self._keeps_apart and parents:
-            rule.is_fallback = is_starter(text.path) or all(parent.rule.is_fallback for parent in parents)
+        if self._separates_starter and parents:
+            rule.is_fallback = is_starter_ruleset_file(parsed_rule.path) or all(
+                parent.rule.is_fallback for parent in parents
+            )
         self.rules.append(rule)
         self._feeds[number] = []
-        if text.id < ROOT_IDS:
-            self._insert(RuleNode(rule), None)
+        if parsed_rule.id < ROOT_IDS:
+            self._insert_node_by_priority(RuleNode(rule), None)
         for parent in parents:
             rule.category = parent.rule.category
-            self._insert(RuleNode(rule), parent)
-        self._texts.setdefault(text.id, text)
-        rule.search = self._build_search(text, rule)
+            self._insert_node_by_priority(RuleNode(rule), parent)
+        self._texts.setdefault(parsed_rule.id, parsed_rule)
+        rule.search = self._set_up_correlation_search(parsed_rule, rule)
         return True
 
-    def _find_parents(self, text: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
-        """Return the parent nodes; none after a warning. The order of the checks decides between several options."""
-        sids, group = text.if_sid, text.if_group
-        if sids is None and group is None and text.matched_group is not None:
-            group = text.matched_group
-        if sids is None and group is None and text.matched_sid is not None:
-            sids = (text.matched_sid,)
-        spot = text.parent_spot
-        if text.id < ROOT_IDS:
+    def _find_parents(self, parsed_rule: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
+        """Return the nodes under which a rule belongs, by `if_sid`, `if_level`, `if_group` or category, in that
+        precedence.
+
+        Warn and return an empty list if none exists.
+        """
+        sids, group = parsed_rule.if_sid, parsed_rule.if_group
+        if sids is None and group is None and parsed_rule.matched_group is not None:
+            group = parsed_rule.matched_group
+        if sids is None and group is None and parsed_rule.matched_sid is not None:
+            sids = (parsed_rule.matched_sid,)
+        spot = parsed_rule.parent_spot
+        if parsed_rule.id < ROOT_IDS:
             return []
         if sids is not None:
-            return self._parents_by_id(text, sids, report)
-        if text.if_level is not None:
-            wanted = text.if_level * 100
-            nodes = _prefer_non_fallback(
-                [node for node in self._nodes if self._weights[node.rule.number] >= wanted > 0]
+            return self._find_parents_by_rule_id(parsed_rule, sids, report)
+        if parsed_rule.if_level is not None:
+            min_weight = parsed_rule.if_level * 100
+            nodes = _prefer_non_fallback_nodes(
+                [node for node in self._nodes if self._weights[node.rule.number] >= min_weight > 0]
             )
             if not nodes:
-                report.leave_out(spot, "no rule has that level or more", "use the level of an earlier rule")
+                report.warn_rule_skipped(
+                    spot, "no rule has that level or more", "use the level of an earlier rule"
+                )
             return nodes
         if group is not None:
-            nodes = _prefer_non_fallback(self._nodes_in_group(group))
+            nodes = _prefer_non_fallback_nodes(self._nodes_in_group(group))
             if not nodes:
                 reason = f"no earlier rule has a group like {printable_excerpt(group)!r}"
-                report.leave_out(spot, reason, "use a part of an earlier rule's groups")
+                report.warn_rule_skipped(spot, reason, "use a part of an earlier rule's groups")
             return nodes
         root = next((node for node in self._roots if node.rule.category == rule.category), None)
         if root is None:
             reason = f"no root rule (id below {ROOT_IDS}) has category {rule.category}"
-            report.leave_out(text.spot, reason, "add a parent with <if_sid>, or the file with the root rules")
+            report.warn_rule_skipped(
+                parsed_rule.spot, reason, "add a parent with <if_sid>, or the file with the root rules"
+            )
         return [] if root is None else [root]
 
-    def _nodes_in_group(self, wanted: bytes) -> list[RuleNode]:
-        """Return the nodes of all rules in a matching group, in loading order."""
-        seen, matching = self._matching_groups.get(wanted, (0, []))
-        fits = osmatch.compile_word_match(wanted)
-        matching += filter(fits, islice(self._of_groups, seen, None))
-        self._matching_groups[wanted] = len(self._of_groups), matching
+    def _nodes_in_group(self, group_pattern: bytes) -> list[RuleNode]:
+        """Return the nodes of all rules whose groups match `group_pattern`, in loading order."""
+        seen, matching = self._matching_groups.get(group_pattern, (0, []))
+        matches = osmatch.compile_word_match(group_pattern)
+        matching += filter(matches, islice(self._nodes_by_groups, seen, None))
+        self._matching_groups[group_pattern] = len(self._nodes_by_groups), matching
         numbered_nodes: list[tuple[int, RuleNode]] = []
         for groups in matching:
-            numbered_nodes += self._of_groups[groups].items()
+            numbered_nodes += self._nodes_by_groups[groups].items()
         return [node for _, node in sorted(numbered_nodes, key=itemgetter(0))]
 
-    def _parents_by_id(
-        self, text: RuleText, sids: tuple[int, ...], report: DiagnosticReport
+    def _find_parents_by_rule_id(
+        self, parsed_rule: RuleText, parent_ids: tuple[int, ...], report: DiagnosticReport
     ) -> list[RuleNode]:
-        parents = [node for sid in sids for node in self._nodes_of(sid)]
-        missing = [sid for sid in sids if sid not in self._by_id and sid not in self._broken]
+        parents = [node for sid in parent_ids for node in self._find_reachable_nodes_of_rule(sid)]
+        missing = [sid for sid in parent_ids if sid not in self._by_id and sid not in self._broken]
         if missing:
             several = "s" if len(missing) > 1 else ""
             problem = (
                 f"its parent{several} {', '.join(map(str, missing))} {'are' if several else 'is'} not loaded"
             )
             expected = "use an earlier rule: one above it, or one in a file that sorts before"
-            (report.warn if parents else report.leave_out)(text.parent_spot, problem, expected)
+            (report.warn if parents else report.warn_rule_skipped)(parsed_rule.parent_spot, problem, expected)
         return parents
 
-    def _nodes_of(self, sid: int) -> list[RuleNode]:
-        """Return the nodes of a rule that a search from the roots finds; see `_is_reachable`."""
-        nodes = self._by_id.get(sid, [])
-        return nodes if len(nodes) < 2 else [node for node in nodes if self._is_reachable(node)]
+    def _find_reachable_nodes_of_rule(self, rule_id: int) -> list[RuleNode]:
+        """Return the tree nodes of a rule, which has one node under each of its parents.
 
-    def _is_reachable(self, node: RuleNode) -> bool:
-        """Return False after a sibling with the same id: the specified search stops at the first one."""
+        Omit nodes that Wazuh's search by rule id would miss.
+        """
+        nodes = self._by_id.get(rule_id, [])
+        return nodes if len(nodes) < 2 else [node for node in nodes if self._is_found_by_rule_id_search(node)]
+
+    def _is_found_by_rule_id_search(self, node: RuleNode) -> bool:
+        """Return True if Wazuh's search by rule id would find this tree node.
+
+        The search misses the node if an earlier sibling of the node, or of an ancestor, has the same rule id.
+        """
         sid, step = node.rule.info.id, node
         while True:
             siblings, parent = self._places[id(step)]
@@ -222,123 +255,143 @@ class TreeBuilder:
                 return True
             step = parent
 
-    def _insert(self, node: RuleNode, parent: RuleNode | None) -> None:
+    def _insert_node_by_priority(self, node: RuleNode, parent: RuleNode | None) -> None:
         siblings = self._roots if parent is None else parent.children
         weight = self._weights[node.rule.number]
         if self._has_new_weights:
             lighter = (
-                at for at, sibling in enumerate(siblings) if self._weights[sibling.rule.number] < weight
+                index for index, sibling in enumerate(siblings) if self._weights[sibling.rule.number] < weight
             )
-            place = next(lighter, len(siblings))
+            position = next(lighter, len(siblings))
         else:  # the highest weight comes first
-            place = bisect_right(siblings, -weight, key=lambda sibling: -self._weights[sibling.rule.number])
-        siblings.insert(place, node)
+            position = bisect_right(
+                siblings, -weight, key=lambda sibling: -self._weights[sibling.rule.number]
+            )
+        siblings.insert(position, node)
         self._places[id(node)] = (siblings, parent)
-        self._of_groups.setdefault(node.rule.info.groups, {})[len(self._nodes)] = node
+        self._nodes_by_groups.setdefault(node.rule.info.groups, {})[len(self._nodes)] = node
         self._nodes.append(node)
         self._by_id.setdefault(node.rule.info.id, []).append(node)
 
     # -- composite rules ----------------------------------------------------------------------------------------------
 
-    def _build_search(self, text: RuleText, rule: Rule) -> Search | None:
-        if not text.is_composite:
+    def _set_up_correlation_search(self, parsed_rule: RuleText, rule: Rule) -> Search | None:
+        if not parsed_rule.is_composite:
             return None
         window: int | None = None
-        if text.matched_sid is not None:
-            window = self._window_of(text.matched_sid)
-            if text.matched_sid in self._by_id:
-                self._counted_by_id.add((text.matched_sid, is_starter(text.path)))
-        elif text.matched_group is not None:
-            window = self._new_window(text.id, b"group " + text.matched_group)
-            if is_starter(text.path):
+        if parsed_rule.matched_sid is not None:
+            window = self._get_or_create_if_matched_sid_window(parsed_rule.matched_sid)
+            if parsed_rule.matched_sid in self._by_id:
+                self._counted_by_id.add((parsed_rule.matched_sid, is_starter_ruleset_file(parsed_rule.path)))
+        elif parsed_rule.matched_group is not None:
+            window = self._create_correlation_window(parsed_rule.id, b"group " + parsed_rule.matched_group)
+            if is_starter_ruleset_file(parsed_rule.path):
                 self._starter_windows.add(window)
-            fits = osmatch.compile_match(text.matched_group).test
-            counted = [earlier for earlier in self.rules if fits(earlier.info.groups)]
+            matches = osmatch.compile_match(parsed_rule.matched_group).test
+            counted = [earlier for earlier in self.rules if matches(earlier.info.groups)]
             for earlier in counted:
                 if rule.is_fallback or not earlier.is_fallback:
                     nodes = sum(node.rule is earlier for node in self._by_id.get(earlier.info.id, []))
                     self._feeds[earlier.number] += [window] * nodes
         self._searched[rule.number] = window
-        return self._builder.search(text, window) if text.searches else None
+        return (
+            self._builder.build_correlation_search(parsed_rule, window)
+            if parsed_rule.searches_earlier_events
+            else None
+        )
 
-    def _window_of(self, sid: int) -> int | None:
-        if sid not in self._sid_windows:
-            if sid not in self._by_id:
-                return self._new_window(sid, b"missing")
-            self._sid_windows[sid] = self._new_window(sid, b"")
-        return self._sid_windows[sid]
+    def _get_or_create_if_matched_sid_window(self, rule_id: int) -> int | None:
+        if rule_id not in self._sid_windows:
+            if rule_id not in self._by_id:
+                return self._create_correlation_window(rule_id, b"missing")
+            self._sid_windows[rule_id] = self._create_correlation_window(rule_id, b"")
+        return self._sid_windows[rule_id]
 
-    def _new_window(self, rule_id: int, detail: bytes) -> int:
-        self._windows.append((b"rule %d" % rule_id, detail))
+    def _create_correlation_window(self, rule_id: int, fingerprint: bytes) -> int:
+        self._windows.append((b"rule %d" % rule_id, fingerprint))
         return len(self._windows) - 1
 
     # -- overwriting --------------------------------------------------------------------------------------------------
 
-    def _overwrite(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> None:
-        nodes = self._by_id[text.id]
-        old, first = nodes[0].rule, self._texts[text.id]
-        self._weights[old.number] = sort_weight(text)
+    def _overwrite_existing_rule(
+        self, parsed_rule: RuleText, cdb_lookups: tuple[Test, ...], report: DiagnosticReport
+    ) -> None:
+        nodes = self._by_id[parsed_rule.id]
+        old, first = nodes[0].rule, self._texts[parsed_rule.id]
+        self._weights[old.number] = evaluation_priority(parsed_rule)
         self._has_new_weights = True
-        rule = self._builder.rule(
-            text, old.number, lookups, old, shows_frequency=old.number in self._searched
+        rule = self._builder.build_rule(
+            parsed_rule, old.number, cdb_lookups, old, shows_frequency=old.number in self._searched
         )
         rule.is_fallback = old.is_fallback
-        if old.number in self._searched and text.searches:
-            rule.search = self._builder.search(text, self._searched[old.number])
+        if old.number in self._searched and parsed_rule.searches_earlier_events:
+            rule.search = self._builder.build_correlation_search(parsed_rule, self._searched[old.number])
         for name in _NOT_OVERWRITTEN:
-            before, after = getattr(first, name), getattr(text, name)
+            before, after = getattr(first, name), getattr(parsed_rule, name)
             if after is not None and after != before:
                 word = name.replace("matched", "if_matched")
                 expected = f"its value is set at {first.path}:{first.spot.line}"
                 report.warn(
-                    text.parent_spot, f"{word} cannot be overwritten: the rule keeps its parents", expected
+                    parsed_rule.parent_spot,
+                    f"{word} cannot be overwritten: the rule keeps its parents",
+                    expected,
                 )
         for node in nodes:
             node.rule = rule
         self.rules[old.number] = rule
-        moved = self._of_groups.get(old.info.groups, {})
+        moved = self._nodes_by_groups.get(old.info.groups, {})
         for number in [number for number, node in moved.items() if node.rule is rule]:
-            self._of_groups.setdefault(rule.info.groups, {})[number] = moved.pop(number)
+            self._nodes_by_groups.setdefault(rule.info.groups, {})[number] = moved.pop(number)
 
-    def link(self) -> None:
-        """Set the windows that each rule feeds, after all rules are added.
+    def link_rules_to_correlation_windows(self) -> None:
+        """Assign to each rule the correlation windows that record its matches. Call this after all rules are added.
 
-        In 4.x, a rule that is counted by its id no longer counts for a group. This holds within the site's
-        rules and within the starter's, so that neither can switch off a count of the other.
+        As in Wazuh 4.x, `if_matched_group` ignores the matches of a rule that some `if_matched_sid` refers to. This
+        applies separately to the site's rules and to the starter rules, so that neither can disable the other's counts.
         """
         for rule in self.rules:
-            own = self._sid_windows.get(rule.info.id)
-            of_groups = tuple(
+            sid_window = self._sid_windows.get(rule.info.id)
+            group_windows = tuple(
                 window
                 for window in self._feeds[rule.number]
                 if (rule.info.id, window in self._starter_windows) not in self._counted_by_id
             )
-            rule.feeds = of_groups if own is None else (own, *of_groups)
-            if own is not None:  # events of a changed rule no longer count
-                self._windows[own] = (self._windows[own][0], blake2b(rule.definition, digest_size=8).digest())
+            rule.feeds = group_windows if sid_window is None else (sid_window, *group_windows)
+            if sid_window is not None:  # events of a changed rule no longer count
+                self._windows[sid_window] = (
+                    self._windows[sid_window][0],
+                    blake2b(rule.definition, digest_size=8).digest(),
+                )
 
-    def take_fallback(self, site_decoders: Container[bytes]) -> list[RuleNode]:
-        """Move the starter rules from the roots to a second set of roots, and return these.
+    def split_off_fallback_roots(self, site_decoders: Container[bytes]) -> list[RuleNode]:
+        """Move the starter rules out of the main tree into a separate fallback tree, and return its roots.
 
-        The site's top rules stand there too if the starter's decoders can make them match: they name such a decoder,
-        or they read fields of any decoder.
+        The fallback tree also includes those top-level site rules that may match events from the starter's decoders.
+        Such a rule names a starter decoder, or tests fields without naming a decoder.
         """
         roots = []
         for root in self._roots:
             children = [
                 child
                 for child in root.children
-                if child.rule.is_fallback or _needs_decoder(child.rule, site_decoders)
+                if child.rule.is_fallback or _may_match_starter_decoder_events(child.rule, site_decoders)
             ]
             root.children = [child for child in root.children if not child.rule.is_fallback]
             roots.append(RuleNode(root.rule, children))
         return roots
 
-    def without_general_rules(self) -> list[RuleNode]:
-        """Return roots that lack the starter rules for log lines of any decoder, such as the one for error words."""
+    def roots_without_generic_rules(self) -> list[RuleNode]:
+        """Return copies of the root nodes without the generic starter rules.
+
+        A generic rule, such as the one for error keywords, applies to events of any decoder.
+        """
 
         def is_general(rule: Rule) -> bool:
-            return is_starter(rule.info.path) and rule.decoded_as is None and rule.category == "syslog"
+            return (
+                is_starter_ruleset_file(rule.info.path)
+                and rule.decoded_as is None
+                and rule.category == "syslog"
+            )
 
         return [
             RuleNode(root.rule, [node for node in root.children if not is_general(node.rule)])
@@ -346,13 +399,13 @@ class TreeBuilder:
         ]
 
 
-def _needs_decoder(rule: Rule, site_decoders: Container[bytes]) -> bool:
+def _may_match_starter_decoder_events(rule: Rule, site_decoders: Container[bytes]) -> bool:
     if rule.decoded_as is not None:
         return rule.decoded_as not in site_decoders
     subjects = (condition.subject for condition in rule.conditions)
     return any(isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user") for subject in subjects)
 
 
-def _prefer_non_fallback(nodes: list[RuleNode]) -> list[RuleNode]:
-    """Return the nodes outside of the fallback; all if there are none."""
+def _prefer_non_fallback_nodes(nodes: list[RuleNode]) -> list[RuleNode]:
+    """Return the nodes whose rules are not fallback (starter) rules, or all `nodes` if there are no others."""
     return [node for node in nodes if not node.rule.is_fallback] or nodes

@@ -1,1 +1,3 @@
-"""Sigma rules beside the rule tree: their log sources, their index, and their verdict."""
+"""Evaluates Sigma rules alongside the Wazuh rule tree: maps their log sources, indexes them, and builds their
+verdicts.
+"""

@@ -1,9 +1,10 @@
-"""Events of the Linux audit log as Sigma records. Pure.
+"""Converts Linux audit log events to records that Sigma rules can match. Pure.
 
     type=SYSCALL msg=audit(1.0:7): ... exe="/usr/bin/id" type=EXECVE msg=audit(1.0:7): argc=2 a0="id" a1=612062
         ->  linux/auditd twice, and linux/process_creation with Image=/usr/bin/id, CommandLine=id a b
 
-Agents join the records of one event in the log format `audit`. `Image` has two values for a program behind a link.
+With the log format `audit`, agents join all audit records of one event into one log. If a program was started through a
+link, `Image` holds both paths.
 Source: the Linux audit field dictionary.
 """
 
@@ -14,7 +15,13 @@ import re
 
 from garrison.analysis.decoders.audit_text import parse_audit_arguments
 from garrison.analysis.event import Event
-from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
+from garrison.analysis.sigma.record import (
+    SEPARATOR,
+    WHOLE_TEXT,
+    RecordReader,
+    SigmaRecord,
+    normalize_field_name,
+)
 
 _AUDITD, _PROCESS, _FILE = "linux/auditd", "linux/process_creation", "linux/file_event"
 
@@ -29,7 +36,7 @@ _UNLOGGED = (b"parentimage", b"parentcommandline", b"parentuser")
 _Values = dict[bytes, bytes]
 
 
-def _read_records(event: Event) -> list[SigmaRecord]:
+def _convert_audit_event_to_sigma(event: Event) -> list[SigmaRecord]:
     if _HEAD.match(event.log) is None:
         return []
     parts = [_parse_fields(text) for text in _NEXT_RECORD.split(event.log) if not text.startswith(b"node=")]
@@ -47,7 +54,7 @@ def _read_records(event: Event) -> list[SigmaRecord]:
     if arguments := list(parse_audit_arguments(event.log).values()):
         # Without the record SYSCALL only the command's name is known. Rules expect a slash in front of it.
         image = process[b"image"] or posixpath.join(b"/", arguments[0])
-        if (started_as := _invoked_path(parts, folder)) and started_as != image:
+        if (started_as := _find_invoked_program_path(parts, folder)) and started_as != image:
             image += SEPARATOR + started_as
         records.append(
             SigmaRecord(
@@ -64,7 +71,10 @@ def _read_records(event: Event) -> list[SigmaRecord]:
 
 
 def _parse_fields(text: bytes) -> _Values:
-    """Return the fields of one record. In an enriched log a field has two values: `uid=0` and `UID="root"`."""
+    """Parse the `key=value` fields of one Linux audit record.
+
+    In an enriched audit log, a field can have two values, such as `uid=0` and `UID="root"`.
+    """
     fields: dict[bytes, list[bytes]] = {WHOLE_TEXT: [text]}
     is_execve = text.startswith(b"type=EXECVE ")
     for name, quoted, bare in _PAIR.findall(text):
@@ -72,22 +82,25 @@ def _parse_fields(text: bytes) -> _Values:
         if (name in _ENCODED or (is_execve and _ARGUMENT.fullmatch(name))) and _HEX.fullmatch(bare):
             value = bytes.fromhex(bare.decode()).replace(SEPARATOR, b" ")
             fields[WHOLE_TEXT].append(value)
-        fields.setdefault(field_key(name.partition(b"[")[0]), []).append(value)
+        fields.setdefault(normalize_field_name(name.partition(b"[")[0]), []).append(value)
     return {key: (b"" if is_execve and key else SEPARATOR).join(values) for key, values in fields.items()}
 
 
-def _invoked_path(parts: list[_Values], folder: bytes) -> bytes:
-    """Return the path in the first PATH record, by which a program was started; it may be a link or a script."""
-    for values in parts:
+def _find_invoked_program_path(audit_records: list[_Values], working_dir: bytes) -> bytes:
+    """Return the path by which a program was started, taken from the first PATH audit record.
+
+    The path may name a symbolic link or a script.
+    """
+    for values in audit_records:
         if (
             values.get(b"type") == b"PATH"
             and values.get(b"item") == b"0"
             and values.get(b"name", b"(null)") != b"(null)"
         ):
-            path = posixpath.join(folder or b"/", values[b"name"])
+            path = posixpath.join(working_dir or b"/", values[b"name"])
             # A path with `..` could begin or end like that of a program which a rule's filter trusts.
             return b"/" + posixpath.basename(path) if b"/../" in path else posixpath.normpath(path)
     return b""
 
 
-READER = RecordReader(_read_records, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))
+READER = RecordReader(_convert_audit_event_to_sigma, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))

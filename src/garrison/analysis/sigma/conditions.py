@@ -1,6 +1,7 @@
-"""Compiles the formula of a Sigma rule into a test of records. Pure.
+"""Compiles the condition of a Sigma rule into a predicate on event records. Pure.
 
-Texts are searched as plain bytes and expressions by RE2, so the time grows linearly with the length of a field.
+Strings are searched as plain bytes, and regular expressions are searched with RE2, so the time grows linearly with the
+length of a field.
 Source: the Sigma specification 2.1, appendix "modifiers".
 """
 
@@ -13,10 +14,10 @@ from typing import Final
 
 from garrison.analysis.patterns.linear import compile_utf8_finder
 from garrison.analysis.sigma import model
-from garrison.analysis.sigma.record import EDGE, SigmaRecord, field_key
+from garrison.analysis.sigma.record import EDGE, SigmaRecord, normalize_field_name
 
 MAX_DEPTH: Final = 60
-"""Nested conditions."""
+"""Maximum nesting depth of a Sigma condition."""
 TOO_DEEP: Final = "the condition has too many nested levels"
 
 RecordTest = Callable[[SigmaRecord], bool]
@@ -38,26 +39,41 @@ _EDGES: Final = {
 
 
 def compile_formula(formula: model.Formula, depth: int = 0, is_negated: bool = False) -> RecordTest:
-    """Return the test of a formula. Raises `ValueError` for an invalid expression or network, and for deep nesting."""
+    """Compile a Sigma condition into a predicate on records.
+
+    Raises `ValueError` for an invalid regex or network, or too deep nesting.
+    """
     if depth > MAX_DEPTH:
         raise ValueError(TOO_DEEP)
     if isinstance(formula, model.Conjunction):
-        return _all_of([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
+        return _combine_predicates_with_and(
+            [compile_formula(part, depth + 1, is_negated) for part in formula.parts]
+        )
     if isinstance(formula, model.Disjunction):
-        return _any_of([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
+        return _combine_predicates_with_or(
+            [compile_formula(part, depth + 1, is_negated) for part in formula.parts]
+        )
     if isinstance(formula, model.Negation):
         inner = compile_formula(formula.part, depth + 1, not is_negated)
         return lambda record: not inner(record)
-    key = field_key(formula.field.encode())
+    key = normalize_field_name(formula.field.encode())
     if isinstance(formula, model.ExistsTest) and is_negated:
         # A rule for empty user agents must not match every line of a log without user agents.
-        return lambda record: bool(record.folded(key)) or key in record.unlogged
-    return _field_test(key, formula)
+        return lambda record: bool(record.normalized_text(key)) or key in record.unlogged
+    return _compile_field_predicate(key, formula)
 
 
-def needles_of(test: model.TextTest) -> list[bytes]:
-    """Return the texts of which one occurs in `SigmaRecord.folded` exactly if the test holds."""
-    lists = (test.equals, test.startswith, test.endswith, test.contains)
+def search_strings_for(text_condition: model.TextTest) -> list[bytes]:
+    """Convert a Sigma text condition (equals, startswith, endswith, contains) to plain substrings.
+
+    The condition holds exactly if one of them occurs in the field's `SigmaRecord.normalized_text`.
+    """
+    lists = (
+        text_condition.equals,
+        text_condition.startswith,
+        text_condition.endswith,
+        text_condition.contains,
+    )
     return [
         before + text.encode().lower() + after
         for (before, after), texts in zip(_EDGES.values(), lists, strict=True)
@@ -65,57 +81,59 @@ def needles_of(test: model.TextTest) -> list[bytes]:
     ]
 
 
-def _field_test(key: bytes, test: model.FieldTest) -> RecordTest:
-    if isinstance(test, model.TextTest):
-        return _has_needle(key, needles_of(test))
-    if isinstance(test, model.ExistsTest):
-        return _has_needle(key, [EDGE])
-    if isinstance(test, model.RegexTest):
-        return _any_value(key, _compile_regex_test(test.pattern))
-    if isinstance(test, model.NetworkTest):
-        return _any_value(key, _compile_network_test(test.network))
-    if isinstance(test, model.NumberTest):
-        return _any_value(key, _compile_comparison(test))
-    other = field_key(test.other.encode())
-    before, after = _EDGES[test.relation]
+def _compile_field_predicate(field_key: bytes, field_condition: model.FieldTest) -> RecordTest:
+    if isinstance(field_condition, model.TextTest):
+        return _compile_substring_test(field_key, search_strings_for(field_condition))
+    if isinstance(field_condition, model.ExistsTest):
+        return _compile_substring_test(field_key, [EDGE])
+    if isinstance(field_condition, model.RegexTest):
+        return _build_any_field_value_predicate(field_key, _compile_regex_test(field_condition.pattern))
+    if isinstance(field_condition, model.NetworkTest):
+        return _build_any_field_value_predicate(field_key, _compile_cidr_predicate(field_condition.network))
+    if isinstance(field_condition, model.NumberTest):
+        return _build_any_field_value_predicate(field_key, _compile_numeric_comparison(field_condition))
+    other = normalize_field_name(field_condition.other.encode())
+    before, after = _EDGES[field_condition.relation]
     return lambda record: any(
-        before + text + after in record.folded(key) for text in record.folded(other).split(EDGE) if text
+        before + text + after in record.normalized_text(field_key)
+        for text in record.normalized_text(other).split(EDGE)
+        if text
     )
 
 
-def _all_of(parts: list[RecordTest]) -> RecordTest:
-    def test(record: SigmaRecord) -> bool:
-        for part in parts:  # noqa: SIM110 - a generator costs more than most parts
+def _combine_predicates_with_and(predicates: list[RecordTest]) -> RecordTest:
+    def matches_all(record: SigmaRecord) -> bool:
+        for part in predicates:  # noqa: SIM110 - a generator costs more than most parts
             if not part(record):
                 return False
         return True
 
-    return test
+    return matches_all
 
 
-def _any_of(parts: list[RecordTest]) -> RecordTest:
-    def test(record: SigmaRecord) -> bool:
-        for part in parts:  # noqa: SIM110 - a generator costs more than most parts
+def _combine_predicates_with_or(predicates: list[RecordTest]) -> RecordTest:
+    def matches_any(record: SigmaRecord) -> bool:
+        for part in predicates:  # noqa: SIM110 - a generator costs more than most parts
             if part(record):
                 return True
         return False
 
-    return test
+    return matches_any
 
 
-def _has_needle(key: bytes, needles: list[bytes]) -> RecordTest:
-    def test(record: SigmaRecord) -> bool:
-        text = record.folded(key)
-        for needle in needles:  # noqa: SIM110 - a generator costs more than the searches
+def _compile_substring_test(field_key: bytes, substrings: list[bytes]) -> RecordTest:
+    def contains_any_substring(record: SigmaRecord) -> bool:
+        text = record.normalized_text(field_key)
+        for needle in substrings:  # noqa: SIM110 - a generator costs more than the searches
             if text.find(needle) >= 0:  # `in` takes twice the time for bytes
                 return True
         return False
 
-    return test
+    return contains_any_substring
 
 
-def _any_value(key: bytes, holds: _ValueTest) -> RecordTest:
-    return lambda record: any(map(holds, record.texts(key)))
+def _build_any_field_value_predicate(field_key: bytes, value_predicate: _ValueTest) -> RecordTest:
+    return lambda record: any(map(value_predicate, record.get_field_values(field_key)))
 
 
 def _compile_regex_test(pattern: str) -> _ValueTest:
@@ -126,14 +144,14 @@ def _compile_regex_test(pattern: str) -> _ValueTest:
 
 
 def _as_utf8(value: bytes) -> bytes:
-    """Replace invalid bytes, because `.` would not match them."""
+    """Return `value` as valid UTF-8, replacing invalid bytes, because the regex `.` would not match them."""
     return value if value.isascii() else value.decode("utf-8", "replace").encode()
 
 
-def _compile_network_test(text: str) -> _ValueTest:
-    network = ipaddress.ip_network(text)
+def _compile_cidr_predicate(cidr: str) -> _ValueTest:
+    network = ipaddress.ip_network(cidr)
 
-    def holds(value: bytes) -> bool:
+    def is_in_network(value: bytes) -> bool:
         try:
             address = ipaddress.ip_address(value.decode("ascii"))
         except ValueError:
@@ -141,16 +159,18 @@ def _compile_network_test(text: str) -> _ValueTest:
         mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
         return address in network or (mapped is not None and mapped in network)
 
-    return holds
+    return is_in_network
 
 
-def _compile_comparison(test: model.NumberTest) -> _ValueTest:
-    compare = _RELATIONS[test.relation]
+def _compile_numeric_comparison(number_condition: model.NumberTest) -> _ValueTest:
+    compare = _RELATIONS[number_condition.relation]
 
-    def holds(value: bytes) -> bool:
+    def satisfies_comparison(value: bytes) -> bool:
         try:
-            return compare(float(int(value, 16) if value.startswith(b"0x") else value), test.number)
+            return compare(
+                float(int(value, 16) if value.startswith(b"0x") else value), number_condition.number
+            )
         except (ValueError, OverflowError):
             return False
 
-    return holds
+    return satisfies_comparison

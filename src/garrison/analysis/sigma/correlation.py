@@ -1,7 +1,9 @@
-"""The memory of Sigma correlations: events, values or rules that each group showed within a time span. Pure.
+"""Tracks the state of Sigma correlation rules.
 
-A group is named by its rule, the rule's logic and the values of `group-by`. So it outlives a reload of the ruleset
-unless its rule changed. A group starts again after each alert. Source: the Sigma correlation specification 2.1.
+For each `group-by` group, it counts the events, distinct values or matched rules within a time span. Pure.
+
+A group is keyed by its rule, the rule's logic and the `group-by` values. It therefore survives a ruleset reload unless
+its rule changed. A group is reset after each alert. Source: the Sigma correlation specification 2.1.
 """
 
 from __future__ import annotations
@@ -10,78 +12,97 @@ from collections.abc import Mapping
 from hashlib import blake2b
 
 from garrison.analysis.event import Event
-from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, worth_of_count
+from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, retention_priority
 from garrison.analysis.sigma.model import CorrelationLogic
-from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, field_key
+from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, normalize_field_name
 
 GROUP_BYTES, ENTRY_BYTES = 450, 120
-"""Memory of an empty group with its key, and of each entry."""
+"""Estimated memory of one entry of a correlation group. GROUP_BYTES is that of an empty group with its key."""
 
 _Entries = dict[int | bytes, float]
-"""The time of each counted event, value or rule, the oldest first; for a sequence, its start by the step reached."""
+"""Maps each counted event, value or rule to its time, oldest first.
+
+For an ordered sequence, maps each step reached to the sequence's start time.
+"""
 
 
 class CorrelationGroups:
-    """The groups of all correlations, in `table`."""
+    """Counts events per `group-by` group for all Sigma correlation rules, and stores the counts in `table`."""
 
     def __init__(self, table: MemoryTable) -> None:
         self._table = table
         self._events = 0
 
-    def count(
-        self, uuid: str, logic: CorrelationLogic, matched: Mapping[str, SigmaRecord], event: Event
+    def count_event(
+        self,
+        correlation_uuid: str,
+        logic: CorrelationLogic,
+        records_by_matched_rule: Mapping[str, SigmaRecord],
+        event: Event,
     ) -> SigmaRecord | None:
-        """Count one event that `matched` some rules. Return its record if the correlation is complete, else None."""
+        """Count an event towards one Sigma correlation rule.
+
+        `records_by_matched_rule` maps the UUID of each Sigma rule that the event matched to the matching record.
+
+        Return the record that makes the correlation fire, or None if it does not fire.
+        """
         self._events += 1
         # The last step comes first, so that one event cannot take two steps of a sequence.
         for step in reversed(range(len(logic.rules))):
             rule = logic.rules[step]
-            record = matched.get(rule.uuid)
-            if record is None or (group := _digest(record, rule.group_by)) is None:
+            record = records_by_matched_rule.get(rule.uuid)
+            if record is None or (group := _hash_field_values(record, rule.group_by)) is None:
                 continue
-            key = ((SIGMA_GROUPS, uuid.encode(), b""), logic, group)
+            key = ((SIGMA_GROUPS, correlation_uuid.encode(), b""), logic, group)
             entries: _Entries = self._table.get(key) or {}
-            if self._add_and_check_complete(entries, logic, step, record, event.at):
+            if self._add_match_and_test_threshold(entries, logic, step, record, event.at):
                 self._table.remove(key)
                 return record
             if entries:
                 size = GROUP_BYTES + ENTRY_BYTES * len(entries)
-                worth = worth_of_count(len(entries), logic.count - 1)
+                priority = retention_priority(len(entries), logic.count - 1)
                 self._table.put(
-                    key, entries, event.sender(), size, event.at, event.at + logic.timespan_s, worth
+                    key, entries, event.sender_id(), size, event.at, event.at + logic.timespan_s, priority
                 )
         return None
 
-    def _add_and_check_complete(
-        self, entries: _Entries, logic: CorrelationLogic, step: int, record: SigmaRecord, at: float
+    def _add_match_and_test_threshold(
+        self,
+        group_entries: _Entries,
+        logic: CorrelationLogic,
+        rule_position: int,
+        record: SigmaRecord,
+        timestamp: float,
     ) -> bool:
-        earliest = at - logic.timespan_s
-        if entries and next(iter(entries.values())) > at:  # the clock went back, and no entry would expire
-            entries.update({name: min(seen_at, at) for name, seen_at in entries.items()})
+        earliest = timestamp - logic.timespan_s
+        if (
+            group_entries and next(iter(group_entries.values())) > timestamp
+        ):  # the clock went back, and no entry would expire
+            group_entries.update({name: min(seen_at, timestamp) for name, seen_at in group_entries.items()})
         entry: int | bytes | None
         match logic.kind:
             case "temporal_ordered":
-                began = entries.get(step - 1) if step else at
+                began = group_entries.get(rule_position - 1) if rule_position else timestamp
                 if began is None or began < earliest:
                     return False
-                entries[step] = began
-                return step == len(logic.rules) - 1
+                group_entries[rule_position] = began
+                return rule_position == len(logic.rules) - 1
             case "temporal":
-                entry = step
+                entry = rule_position
             case "event_count":
                 entry = self._events
             case "value_count":
-                entry = _digest(record, (logic.rules[step].field,))
+                entry = _hash_field_values(record, (logic.rules[rule_position].field,))
         if entry is None:
             return False
-        entries.pop(entry, None)
-        entries[entry] = at
-        while entries[oldest := next(iter(entries))] < earliest:
-            del entries[oldest]
-        return len(entries) >= logic.count
+        group_entries.pop(entry, None)
+        group_entries[entry] = timestamp
+        while group_entries[oldest := next(iter(group_entries))] < earliest:
+            del group_entries[oldest]
+        return len(group_entries) >= logic.count
 
 
-def _digest(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:
-    """Return a short stand-in for the values of some fields; None if one is missing."""
-    values = [record.folded(field_key(name.encode())) for name in fields]
+def _hash_field_values(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:
+    """Return a 16-byte hash of the record's values for `fields`; None if any of them is missing."""
+    values = [record.normalized_text(normalize_field_name(name.encode())) for name in fields]
     return blake2b(SEPARATOR.join(values), digest_size=16).digest() if all(values) else None

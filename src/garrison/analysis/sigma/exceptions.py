@@ -2,7 +2,8 @@
 
     <rule id="119000" level="0"> <if_sid>300007</if_sid> <hostname>^backup$</hostname> ... </rule>
 
-They stand in rule files, so they outlive an update of the set. They are no part of the rule tree.
+These exceptions are defined in XML rule files, so they survive an update of the Sigma rule set. They are not part of
+the rule tree.
 """
 
 from __future__ import annotations
@@ -16,23 +17,33 @@ from garrison.analysis.sigma.program import SigmaProgram
 
 
 class SigmaExceptions:
-    """Collects the conditions of the exceptions in `by_uuid`. An XML rule wins an id that a Sigma rule has too."""
+    """Collects the XML rules that suppress Sigma rules.
 
-    def __init__(self, program: SigmaProgram, tree_ids: Container[int]) -> None:
+    `by_uuid` maps each Sigma rule's UUID to the conditions that suppress it.
+
+    If an XML rule and a Sigma rule have the same id, `if_sid` refers to the XML rule.
+    """
+
+    def __init__(self, program: SigmaProgram, xml_rule_ids: Container[int]) -> None:
         self._uuids = {info.id: uuid for uuid, info in program.rules.items()}
-        self._tree_ids = tree_ids
+        self._tree_ids = xml_rule_ids
         self.left_out = 0
         self.by_uuid: dict[str, list[tuple[Test, ...]]] = {}
 
-    def takes(self, rule: RuleText, report: DiagnosticReport) -> bool:
-        """Return True if the rule has Sigma rules and no XML rule as parents. Warns if it is no exception."""
+    def try_add_exception(self, rule: RuleText, report: DiagnosticReport) -> bool:
+        """Register an XML rule as an exception that suppresses the Sigma rules named in its `if_sid`.
+
+        An invalid exception is skipped with a warning.
+
+        Return False if the rule is an ordinary XML rule: its `if_sid` names an XML rule, or names no Sigma rule.
+        """
         parents = rule.if_sid or ()
         uuids = [self._uuids[parent] for parent in parents if parent in self._uuids]
         if not uuids or any(parent in self._tree_ids for parent in parents):
             return False
-        if advice := _suggest_fix(rule):
+        if advice := _suggest_fix_if_invalid_exception(rule):
             problem = f"rule {rule.id}: it is no valid exception to a Sigma rule"
-            report.leave_out(rule.parent_spot, problem, advice)
+            report.warn_rule_skipped(rule.parent_spot, problem, advice)
             self.left_out += 1
         else:
             for uuid in uuids:
@@ -42,7 +53,7 @@ class SigmaExceptions:
         return True
 
 
-def _suggest_fix(rule: RuleText) -> str:
+def _suggest_fix_if_invalid_exception(rule: RuleText) -> str:
     if rule.level and "no_log" not in rule.options:
         return 'use level="0"; Sigma rules have no children that alert'
     if rule.is_composite or rule.keeps_difference or rule.asks_first_seen or rule.lists or rule.decoders:

@@ -1,4 +1,4 @@
-"""JSON logs of cloud services and other products as Sigma records. Pure.
+"""Converts JSON logs of cloud services and other products to records that Sigma rules can match. Pure.
 
     {"integration":"aws","aws":{"eventSource":"iam.amazonaws.com","eventName":"CreateUser","resources":[{"type":"a"}]}}
         ->  aws/cloudtrail with eventName=CreateUser, resources.type=a, resources={"type":"a"}
@@ -17,20 +17,29 @@ import orjson
 
 from garrison.analysis.decoders import cjson
 from garrison.analysis.event import Event
-from garrison.analysis.modules.module_json import encode_text, is_object, member, members
-from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
+from garrison.analysis.modules.module_json import encode_text, get_member, is_object, iter_members
+from garrison.analysis.sigma.record import (
+    SEPARATOR,
+    WHOLE_TEXT,
+    RecordReader,
+    SigmaRecord,
+    normalize_field_name,
+)
 
 MAX_LEVELS = 12
-"""Levels that become fields; deeper ones stay text."""
+"""Maximum JSON nesting depth that is flattened into fields; deeper values stay JSON text."""
 MAX_NAME_BYTES = 256
-"""Length of a dotted name."""
+"""Maximum length of a dotted field name; members with longer names are skipped."""
 
 
 @dataclass(frozen=True, slots=True)
 class JsonProduct:
-    """A log has these `sources` if it has all members of `marks`; `name=a|b` also demands one of these values.
+    """Recognizes the JSON logs of one product.
 
-    `names` maps further names that rules use to the members that they mean.
+    A log gets the Sigma log sources in `sources` if it has every JSON member listed in `marks`. An entry `name=a|b`
+    also requires the value `a` or `b`.
+
+    `names` maps additional Sigma field names to the JSON members that hold their values.
     """
 
     sources: tuple[str, ...]
@@ -127,19 +136,19 @@ PRODUCTS = (
 )
 
 
-def _parse_marks(product: JsonProduct) -> dict[str, list[str]]:
+def _parse_members_identifying_product(product: JsonProduct) -> dict[str, list[str]]:
     marks = (mark.partition("=") for mark in product.marks)
     return {name.lower(): values.split("|") if values else [] for name, _, values in marks}
 
 
-_MARKS = [(product, _parse_marks(product)) for product in PRODUCTS]
+_MARKS = [(product, _parse_members_identifying_product(product)) for product in PRODUCTS]
 
 
-def _read_records(event: Event) -> list[SigmaRecord]:
+def _convert_json_event_to_sigma(event: Event) -> list[SigmaRecord]:
     if not event.log.startswith(b"{"):
         return []
     try:
-        log_members = _unwrap_members(cjson.parse_quickly(event.log))
+        log_members = _list_members_including_wrapped(cjson.parse_with_fast_path(event.log))
     except cjson.NotJson:  # the JSON decoder reports it
         return []
     top = {name.lower(): value for name, value in log_members}
@@ -149,56 +158,80 @@ def _read_records(event: Event) -> list[SigmaRecord]:
             for name, values in marks.items()
         ):
             return [
-                SigmaRecord(product.sources, _collect_fields(product, log_members) | {WHOLE_TEXT: event.log})
+                SigmaRecord(
+                    product.sources,
+                    _flatten_members_to_sigma_fields(product, log_members) | {WHOLE_TEXT: event.log},
+                )
             ]
     return []
 
 
-def _unwrap_members(log: Any) -> list[tuple[str, Any]]:
-    """Return the members of a log, and those inside a module's wrapper and inside Azure's `properties`."""
-    module = member(log, "integration")
-    own_members = [(name, value) for name, value in members(log) if name != module]
+def _list_members_including_wrapped(parsed_log: Any) -> list[tuple[str, Any]]:
+    """Return the (name, value) pairs of a JSON log.
+
+    Members nested in an agent module's wrapper object or in Azure's `properties` are included as if they were
+    top-level.
+    """
+    module = get_member(parsed_log, "integration")
+    own_members = [(name, value) for name, value in iter_members(parsed_log) if name != module]
     if isinstance(module, str):
-        own_members += members(member(log, module))
-    return [*members(member(log, "properties")), *own_members]
+        own_members += iter_members(get_member(parsed_log, module))
+    return [*iter_members(get_member(parsed_log, "properties")), *own_members]
 
 
-def _collect_fields(product: JsonProduct, found: list[tuple[str, Any]]) -> dict[bytes, bytes]:
+def _flatten_members_to_sigma_fields(
+    product: JsonProduct, log_members: list[tuple[str, Any]]
+) -> dict[bytes, bytes]:
     lists: dict[bytes, list[bytes]] = {}
-    for name, value in found:
-        _add_value(lists, field_key(encode_text(name)), value, 1)
-    for theirs, ours in product.names.items():
-        lists.setdefault(field_key(theirs.encode()), []).extend(lists.get(field_key(ours.encode()), []))
+    for name, value in log_members:
+        _flatten_json_value(lists, normalize_field_name(encode_text(name)), value, 1)
+    for sigma_name, member_name in product.names.items():
+        lists.setdefault(normalize_field_name(sigma_name.encode()), []).extend(
+            lists.get(normalize_field_name(member_name.encode()), [])
+        )
     if _PROCESS in product.sources:
         lists[b"commandline"] = [b" ".join(lists[b"commandline"])]
     elif product.names is _AZURE_SIGN_IN:  # rules use the word of Azure's portal
         lists.setdefault(b"status", []).append(b"Success" if b"0" in lists[b"resulttype"] else b"Failure")
-        if ("networkLocationDetails", []) in found:  # and the text of Log Analytics for this empty array
+        if (
+            "networkLocationDetails",
+            [],
+        ) in log_members:  # and the text of Log Analytics for this empty array
             lists[b"networklocationdetails"] = [b"[]"]
     return {key: SEPARATOR.join(dict.fromkeys(filter(None, texts))) for key, texts in lists.items()}
 
 
-def _add_value(lists: dict[bytes, list[bytes]], key: bytes, value: Any, level: int) -> None:
-    """Add a value under `key`: an array element by element, an object as its text and as its members."""
+def _flatten_json_value(values_by_key: dict[bytes, list[bytes]], key: bytes, value: Any, depth: int) -> None:
+    """Flatten a JSON value into `values_by_key`.
+
+    Array elements are added under the same key. An object is added as JSON text, and its members are added under dotted
+    keys.
+    """
     if value is None or len(key) > MAX_NAME_BYTES:
         return
-    if type(value) is list and level < MAX_LEVELS:
+    if type(value) is list and depth < MAX_LEVELS:
         for element in value:
-            _add_value(lists, key, element, level + 1)
+            _flatten_json_value(values_by_key, key, element, depth + 1)
         return
-    lists.setdefault(key, []).append(encode_text(value) if isinstance(value, str) else _format_value(value))
-    if is_object(value) and level < MAX_LEVELS:
-        for name, inner in members(value):
-            _add_value(lists, key + b"." + field_key(encode_text(name)), inner, level + 1)
+    values_by_key.setdefault(key, []).append(
+        encode_text(value) if isinstance(value, str) else _serialize_json_value(value)
+    )
+    if is_object(value) and depth < MAX_LEVELS:
+        for name, inner in iter_members(value):
+            _flatten_json_value(
+                values_by_key, key + b"." + normalize_field_name(encode_text(name)), inner, depth + 1
+            )
 
 
-def _format_value(value: Any) -> bytes:
+def _serialize_json_value(value: Any) -> bytes:
     if isinstance(value, float):
-        return cjson.format_number(value).encode()
+        return cjson.format_field_number(value).encode()
     try:
         return orjson.dumps(value, option=orjson.OPT_PASSTHROUGH_SUBCLASS)
     except TypeError:  # a value of the tolerant parser
         return encode_text(cjson.format_compact(value))
 
 
-READER = RecordReader(_read_records, {source: None for product in PRODUCTS for source in product.sources})
+READER = RecordReader(
+    _convert_json_event_to_sigma, {source: None for product in PRODUCTS for source in product.sources}
+)

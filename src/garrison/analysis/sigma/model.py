@@ -1,9 +1,10 @@
-r"""A set of converted Sigma rules, and its file `NAME.sigma.jsonl` with one rule on each line. Pure.
+r"""Defines converted Sigma rules and their file format, `NAME.sigma.jsonl`, which has one rule per line. Pure.
 
     {"id":300000,"uuid":"...","title":"...","level":12,"logic":{"op":"detect","source":"windows/process_creation",
      "condition":{"op":"text","field":"Image","endswith":["\\whoami.exe"]}}}
 
-Conditions keep Sigma's field names; the field "" is the whole text of an event. Nodes read this form without pySigma.
+Conditions keep Sigma's field names; the field "" is the whole text of an event. Cluster nodes read this format without
+needing pySigma.
 Source: docs/decisions/030-sigma-beside-the-tree.md.
 """
 
@@ -22,7 +23,7 @@ SET_SUFFIX = ".sigma.jsonl"
 LAST_ID = 999_999
 
 MAX_COUNT = 10_000
-"""Events that a correlation may demand."""
+"""Highest event count that a Sigma correlation rule may require."""
 
 
 class _Strict(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -34,7 +35,7 @@ class _Operation(_Strict, frozen=True, tag_field="op"):
 
 
 class TextTest(_Operation, frozen=True, tag="text"):
-    """True if the field matches one of the texts. ASCII letters match in either case."""
+    """Sigma condition that a field equals, starts with, ends with or contains one of the strings, ignoring ASCII case."""
 
     field: str
     equals: tuple[str, ...] = ()
@@ -44,27 +45,27 @@ class TextTest(_Operation, frozen=True, tag="text"):
 
 
 class RegexTest(_Operation, frozen=True, tag="regex"):
-    """True if the expression is found in the field."""
+    """Sigma condition that a regular expression is found in a field."""
 
     field: str
     pattern: str
 
 
 class ExistsTest(_Operation, frozen=True, tag="exists"):
-    """True if the field has a value other than the empty text and `-`."""
+    """Sigma condition that a field has a value other than the empty string and `-`."""
 
     field: str
 
 
 class NetworkTest(_Operation, frozen=True, tag="cidr"):
-    """True if the field is an address in the network."""
+    """Sigma condition that a field is an IP address in a CIDR network."""
 
     field: str
     network: str
 
 
 class NumberTest(_Operation, frozen=True, tag="number"):
-    """True if the field is a number with this relation to `number`."""
+    """Sigma condition that compares a numeric field with `number`."""
 
     field: str
     relation: Literal["lt", "lte", "gt", "gte", "neq"]
@@ -72,7 +73,7 @@ class NumberTest(_Operation, frozen=True, tag="number"):
 
 
 class ReferenceTest(_Operation, frozen=True, tag="fieldref"):
-    """True if the field matches the text of the field `other`."""
+    """Sigma condition that compares a field with the text of the field `other`."""
 
     field: str
     other: str
@@ -80,19 +81,19 @@ class ReferenceTest(_Operation, frozen=True, tag="fieldref"):
 
 
 class Conjunction(_Operation, frozen=True, tag="and"):
-    """True if all parts hold."""
+    """Logical AND of Sigma conditions."""
 
     parts: tuple[Formula, ...]
 
 
 class Disjunction(_Operation, frozen=True, tag="or"):
-    """True if at least one part holds."""
+    """Logical OR of Sigma conditions."""
 
     parts: tuple[Formula, ...]
 
 
 class Negation(_Operation, frozen=True, tag="not"):
-    """True if the part does not hold."""
+    """Logical NOT of a Sigma condition."""
 
     part: Formula
 
@@ -102,14 +103,17 @@ Formula = FieldTest | Conjunction | Disjunction | Negation
 
 
 class DetectionLogic(_Operation, frozen=True, tag="detect"):
-    """A condition on single events of one log source."""
+    """The logic of an ordinary Sigma rule: a condition that is tested on each event of one log source."""
 
     source: str
     condition: Formula
 
 
 class CorrelatedRule(_Strict, frozen=True):
-    """A rule that a correlation counts, with this rule's names for the grouping fields and for the counted field."""
+    """A Sigma rule whose matches a correlation counts.
+
+    `group_by` and `field` give the names that this rule uses for the grouping fields and the counted field.
+    """
 
     uuid: str
     group_by: tuple[str, ...] = ()
@@ -120,9 +124,12 @@ CorrelationKind = Literal["event_count", "value_count", "temporal", "temporal_or
 
 
 class CorrelationLogic(_Operation, frozen=True, tag="correlate"):
-    """A condition on matches of other rules: `count` events, values or rules within the time span.
+    """The logic of a Sigma correlation rule.
 
-    The counted rules raise their own alerts only with `generate`.
+    It fires when other rules yield `count` events, distinct values or matched rules within `timespan_s` seconds; `kind`
+    selects which.
+
+    The counted rules raise their own alerts only if `generate` is True.
     """
 
     kind: CorrelationKind
@@ -144,13 +151,16 @@ class ConvertedRule(_Strict, frozen=True):
     techniques: tuple[str, ...] = ()
 
 
-def encode_set(rules: Iterable[ConvertedRule]) -> bytes:
-    """Return the text of a set, in the order of the ids."""
+def encode_rule_set(rules: Iterable[ConvertedRule]) -> bytes:
+    """Serialize converted Sigma rules as JSON Lines, sorted by id."""
     return b"".join(msgspec.json.encode(rule) + b"\n" for rule in sorted(rules, key=lambda rule: rule.id))
 
 
-def decode_set(file: SourceFile, faults: list[Diagnostic]) -> dict[int, ConvertedRule]:
-    """Return the rules of a set by their line numbers. Each wrong line adds an error to `faults`."""
+def decode_rule_set(file: SourceFile, diagnostics: list[Diagnostic]) -> dict[int, ConvertedRule]:
+    """Parse a `.sigma.jsonl` file and return its rules by line number.
+
+    Each invalid line adds an error to `diagnostics`.
+    """
     rules = {}
     for line, text in enumerate(file.text.split(b"\n"), start=1):
         if not text.strip():
@@ -159,5 +169,5 @@ def decode_set(file: SourceFile, faults: list[Diagnostic]) -> dict[int, Converte
             rules[line] = msgspec.json.decode(text, type=ConvertedRule)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             problem, expected = printable(str(error), 200), "a rule that `garrison sigma` wrote"
-            faults.append(Diagnostic(path=file.path, line=line, found=problem, expected=expected))
+            diagnostics.append(Diagnostic(path=file.path, line=line, found=problem, expected=expected))
     return rules

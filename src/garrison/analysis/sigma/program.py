@@ -1,4 +1,4 @@
-"""The compiled Sigma rules of a ruleset: `compile` builds them and `run` evaluates them. Values only."""
+"""Data classes for compiled Sigma rules. The module `compile` builds them, and the module `run` evaluates them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.event import Event, RuleInfo
 from garrison.analysis.sigma.conditions import RecordTest
-from garrison.analysis.sigma.index import DemandIndex
+from garrison.analysis.sigma.index import RequirementIndex
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import RecordReader
 from garrison.core.errors import Diagnostic
@@ -15,18 +15,22 @@ from garrison.core.errors import Diagnostic
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceRules:
-    """The rules of one log source with their tests, in the order of the index. Without an index all are tried."""
+    """The compiled Sigma rules of one log source, as (UUID, predicate) pairs.
+
+    `index` selects candidate rules by their position; if it is None, every rule is tried.
+    """
 
     rules: Sequence[tuple[str, RecordTest]]
-    index: DemandIndex | None
+    index: RequirementIndex | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SigmaProgram:
-    """All Sigma rules, named by their ids in Sigma. A program never changes.
+    """All compiled Sigma rules, keyed by their UUIDs. Immutable.
 
-    Each of `correlations` follows those that it counts. `silent` rules only feed correlations. `readers` has the log
-    formats for which there are rules. A rule does not match an event that passes all tests of one of its `exceptions`.
+    `correlations` is in dependency order. The rules in `silent` only feed correlations and raise no alerts. `readers`
+    converts the log formats for which there are rules. A rule does not match an event that passes all tests of one of
+    its `exceptions`.
     """
 
     rules: Mapping[str, RuleInfo] = field(default_factory=dict)

@@ -1,10 +1,10 @@
-r"""An event as Sigma rules see it: its log sources, and its fields under Sigma's names. Pure.
+r"""Represents an event for Sigma matching: its log sources, and its field values under Sigma's field names. Pure.
 
     values["image"]     C:\Windows\CMD.exe
-    folded("image")     |c:\windows\cmd.exe|        `|` stands for the byte EDGE
+    normalized_text("image")     |c:\windows\cmd.exe|        `|` stands for the byte EDGE
 
-The edges turn `equals`, `startswith` and `endswith` into searches for a part: `\cmd.exe|`. A field with several values
-has an edge between them, so the same search tests each value.
+The EDGE bytes turn `equals`, `startswith` and `endswith` into substring searches, such as `\cmd.exe|`. A field with
+several values has an edge between them, so the same search tests each value.
 """
 
 from __future__ import annotations
@@ -16,26 +16,37 @@ from typing import Final
 from garrison.analysis.event import Event
 
 EDGE: Final = b"\xff"
-"""UTF-8 has no such byte, so no rule contains it. Folding replaces it in events."""
+"""Byte that marks the start and end of each normalized field value.
+
+It is invalid in UTF-8, so no rule contains it; normalization replaces it in events.
+"""
 
 SEPARATOR: Final = b"\0"
-"""Separates the values of one field. The analysis has replaced this byte in all logs."""
+"""Byte (NUL) that separates multiple values of one field.
+
+It cannot occur in a value, because the analyzer replaces NUL bytes in all logs.
+"""
 
 WHOLE_TEXT: Final = b""
-"""The name of the field that keywords search."""
+"""Key of the pseudo-field with the whole log text, which Sigma keyword conditions search."""
 
 _FOLDING: Final = EDGE + bytes(range(1, 255)).lower() + b"\xfe"
 
 
-def field_key(name: bytes) -> bytes:
-    """Return a field's name without letter case, spaces and underscores, because rules and products differ in these."""
+def normalize_field_name(name: bytes) -> bytes:
+    """Return a field name in lower case, without spaces and underscores.
+
+    Sigma rules and log sources often spell the same field differently.
+    """
     return name.lower().translate(None, b" _")
 
 
 class SigmaRecord:
-    """The fields of one event by `field_key`. Without a field WHOLE_TEXT, keywords search all values.
+    """The fields of one event for Sigma matching, keyed by `normalize_field_name`.
 
-    `unlogged` has the fields that the format of this log lacks. Nothing shows that they were empty.
+    Without a WHOLE_TEXT field, keywords search all values.
+
+    `unlogged` lists the fields that this log format does not record. Their values are unknown, not empty.
     """
 
     __slots__ = ("_folded", "sources", "unlogged", "values")
@@ -48,32 +59,35 @@ class SigmaRecord:
         self.values = values
         self._folded: dict[bytes, bytes] = {}
 
-    def _value(self, key: bytes) -> bytes:
-        value = self.values.get(key)
+    def _get_raw_field_value(self, field_key: bytes) -> bytes:
+        value = self.values.get(field_key)
         if value is None:
-            return b"" if key else b"\n".join(self.values.values())
+            return b"" if field_key else b"\n".join(self.values.values())
         return b"" if value == b"-" else value
 
-    def texts(self, key: bytes) -> list[bytes]:
-        """Return the values of a field as they were logged; none if it is missing, empty or `-`."""
-        value = self._value(key)
+    def get_field_values(self, key: bytes) -> list[bytes]:
+        """Return the values of a field as they were logged. The result is empty if the field is missing, empty or `-`."""
+        value = self._get_raw_field_value(key)
         return value.split(SEPARATOR) if value else []
 
-    def folded(self, key: bytes) -> bytes:
-        """Return the values in lower case between edges; empty if the field is missing, empty or `-`."""
-        folded_text = self._folded.get(key)
+    def normalized_text(self, field_key: bytes) -> bytes:
+        """Return a field's values in lower case, each enclosed in the EDGE delimiter byte.
+
+        Return empty bytes if the field has no value, or has the placeholder `-`.
+        """
+        folded_text = self._folded.get(field_key)
         if folded_text is None:
-            value = self._value(key)
-            folded_text = self._folded[key] = EDGE + value.translate(_FOLDING) + EDGE if value else b""
+            value = self._get_raw_field_value(field_key)
+            folded_text = self._folded[field_key] = EDGE + value.translate(_FOLDING) + EDGE if value else b""
         return folded_text
 
 
 @dataclass(frozen=True, slots=True)
 class RecordReader:
-    """One log format. `read` returns the records of an event; none for events of other formats.
+    """Converts events of one log format to Sigma records. `read` returns no records for events of other formats.
 
-    `sources` maps each log source to its field names, separated by spaces; None if the event decides the names.
-    Events of the agents' modules reach only the readers with `reads_modules`.
+    `sources` maps each log source to its space-separated field names, or to None if the names vary by event.
+    A reader receives events from agent modules only if `reads_modules` is True.
     """
 
     read: Callable[[Event], Sequence[SigmaRecord]]

@@ -1,8 +1,8 @@
-"""Tests an event against all Sigma rules. Pure, except for the given memory.
+"""Evaluates all Sigma rules against an event. Pure, except for the `SigmaMemory` state that the caller passes in.
 
     event ─▶ records with their log sources ─▶ candidates of the index ─▶ tests ─▶ correlations ─▶ one verdict
 
-Nothing here changes the event or the memory of the rule tree.
+The evaluation changes neither the event nor the state of the XML rules.
 """
 
 from __future__ import annotations
@@ -20,9 +20,15 @@ from garrison.analysis.sigma.program import SigmaProgram, SourceRules
 from garrison.analysis.sigma.record import SigmaRecord
 
 MAX_GROUPS: Final = 23
-"""Rules that an alert names in `groups`. The format allows 1,023 bytes there, and each rule takes 43."""
+"""Maximum number of Sigma rules listed in an alert's `groups`.
+
+The format allows 1,023 bytes there, and each rule takes 43.
+"""
 MAX_COMBINATIONS: Final = 4_096
-"""Cached combinations of rules."""
+"""Size limit of the cache of merged rule metadata.
+
+The cache has one entry for each set of Sigma rules that matched the same event.
+"""
 
 
 @dataclass(slots=True)
@@ -34,7 +40,10 @@ class SigmaMemory:
 
 
 class SigmaMatcher:
-    """Evaluates one program in one thread. `tries_all` ignores the index; the verdicts are the same."""
+    """Evaluates compiled Sigma rules against events, in one thread.
+
+    `tries_all` bypasses the index; the verdicts are the same.
+    """
 
     def __init__(self, program: SigmaProgram, *, tries_all: bool = False) -> None:
         self._program = program
@@ -43,8 +52,8 @@ class SigmaMatcher:
         self._scanners: dict[FieldSearch, LogScanner] = {}
         self._combinations: dict[frozenset[str], RuleInfo] = {}
 
-    def verdict(self, event: Event, memory: SigmaMemory) -> Verdict | None:
-        """Return one verdict for all matching rules; None if no rule matches that raises alerts."""
+    def evaluate(self, event: Event, memory: SigmaMemory) -> Verdict | None:
+        """Return one merged verdict for all Sigma rules that match the event; None if no alerting rule matches."""
         program = self._program
         matched: dict[str, SigmaRecord] = {}
         for reader in self._module_readers if event.queue in MODULES else program.readers:
@@ -52,21 +61,23 @@ class SigmaMatcher:
                 for source in record.sources:
                     rules = program.sources.get(source)
                     if rules is not None:
-                        self._match(rules, record, matched)
+                        self._add_matching_rules(rules, record, matched)
         if not matched:
             return None
         if program.exceptions:
-            matched = {uuid: record for uuid, record in matched.items() if not self._is_excepted(uuid, event)}
+            matched = {
+                uuid: record for uuid, record in matched.items() if not self._is_suppressed(uuid, event)
+            }
         for uuid, logic in program.correlations.items():
-            if self._is_excepted(uuid, event):
+            if self._is_suppressed(uuid, event):
                 continue
-            last = memory.groups.count(uuid, logic, matched, event)
+            last = memory.groups.count_event(uuid, logic, matched, event)
             if last is not None:
                 matched[uuid] = last
         alerting = frozenset(matched) - program.silent
         if not alerting:
             return None
-        info = self._cached_combined_rule(alerting)
+        info = self._get_merged_rule_metadata(alerting)
         for match in info.matches:
             memory.fired[match.id] = memory.fired.get(match.id, 0) + 1
         return Verdict(
@@ -79,34 +90,42 @@ class SigmaMatcher:
             is_mailed=info.is_mailed,
         )
 
-    def _is_excepted(self, uuid: str, event: Event) -> bool:
-        return any(all(test(event) for test in tests) for tests in self._program.exceptions.get(uuid, ()))
+    def _is_suppressed(self, rule_uuid: str, event: Event) -> bool:
+        return any(
+            all(test(event) for test in tests) for tests in self._program.exceptions.get(rule_uuid, ())
+        )
 
-    def _match(self, source: SourceRules, record: SigmaRecord, matched: dict[str, SigmaRecord]) -> None:
-        rules = source.rules
-        places: Sequence[int]
-        if source.index is None or self._tries_all:
-            places = range(len(rules))
+    def _add_matching_rules(
+        self, source_rules: SourceRules, record: SigmaRecord, records_by_matched_rule: dict[str, SigmaRecord]
+    ) -> None:
+        rules = source_rules.rules
+        positions: Sequence[int]
+        if source_rules.index is None or self._tries_all:
+            positions = range(len(rules))
         else:
-            places = source.index.candidates(record, self._scanners)
-        for place in places:
-            uuid, test = rules[place]
-            if uuid not in matched and test(record):
-                matched[uuid] = record
+            positions = source_rules.index.find_candidate_rule_positions(record, self._scanners)
+        for position in positions:
+            uuid, test = rules[position]
+            if uuid not in records_by_matched_rule and test(record):
+                records_by_matched_rule[uuid] = record
 
-    def _cached_combined_rule(self, uuids: frozenset[str]) -> RuleInfo:
-        combined = self._combinations.get(uuids)
+    def _get_merged_rule_metadata(self, rule_uuids: frozenset[str]) -> RuleInfo:
+        combined = self._combinations.get(rule_uuids)
         if combined is None:
             if len(self._combinations) >= MAX_COMBINATIONS:
                 self._combinations.clear()
-            combined = self._combinations[uuids] = _combine_rules(
-                [self._program.rules[uuid] for uuid in uuids]
+            combined = self._combinations[rule_uuids] = _combine_rules(
+                [self._program.rules[uuid] for uuid in rule_uuids]
             )
         return combined
 
 
 def _combine_rules(rules: list[RuleInfo]) -> RuleInfo:
-    """Return the rule with the highest level and then the lowest id, with the groups and techniques of all."""
+    """Merge the Sigma rules that matched one event into one rule for the alert.
+
+    The rule with the highest level is the base; the lowest id breaks ties. The groups and ATT&CK techniques of all
+    rules are added.
+    """
     rules = sorted(rules, key=lambda rule: (-rule.level, rule.id))
     matches = tuple([rule.matches[0] for rule in rules])
     techniques = dict.fromkeys(

@@ -1,4 +1,5 @@
-"""Lines of web servers, proxies, name servers, FortiGate and syslog as Sigma records. Pure.
+"""Converts text logs of web servers, proxies, DNS servers, FortiGate and syslog to records that Sigma rules can match.
+Pure.
 
 Most formats are read from the log itself, because rulesets differ in the fields that their decoders extract.
 Source: the Sigma specification 2.1, appendix "taxonomy"; the default log formats of each program.
@@ -9,7 +10,13 @@ from __future__ import annotations
 import re
 
 from garrison.analysis.event import Event
-from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
+from garrison.analysis.sigma.record import (
+    SEPARATOR,
+    WHOLE_TEXT,
+    RecordReader,
+    SigmaRecord,
+    normalize_field_name,
+)
 
 _QUOTED = rb'"((?:[^"\\]++|\\.)*+)"'
 _ACCESS = re.compile(
@@ -46,8 +53,10 @@ _SERVICES = {
 _ERROR_LOGS = {b"apache-errorlog": "apache", b"nginx-errorlog": "nginx"}
 
 
-def decoded_values(event: Event) -> dict[bytes, bytes]:
-    """Return the log and all fields of the decoders, also under the usual names of Sigma and ECS."""
+def collect_decoded_fields(event: Event) -> dict[bytes, bytes]:
+    """Return the event's log and decoded fields as Sigma record values, adding the usual Sigma and ECS names for users
+    and addresses.
+    """
     source, target = event.static.get("srcip", b""), event.static.get("dstip", b"")
     user = event.static.get("dstuser", b"")
     return {
@@ -59,13 +68,13 @@ def decoded_values(event: Event) -> dict[bytes, bytes]:
         b"destinationip": target,
         b"destination.ip": target,
         b"programname": event.program_name or b"",
-        **{field_key(name): value for name, value in event.by_name.items()},
-        **{field_key(name.encode()): value for name, value in event.static.items()},
+        **{normalize_field_name(name): value for name, value in event.by_name.items()},
+        **{normalize_field_name(name.encode()): value for name, value in event.static.items()},
         WHOLE_TEXT: event.log,
     }
 
 
-def _read_syslog(event: Event) -> list[SigmaRecord]:
+def _convert_syslog_event_to_sigma(event: Event) -> list[SigmaRecord]:
     sources: tuple[str, ...] = ()
     if event.program_name is not None:
         service = _SERVICES.get(event.program_name.lower())
@@ -73,10 +82,14 @@ def _read_syslog(event: Event) -> list[SigmaRecord]:
     if event.decoder is not None and event.decoder.name in _ERROR_LOGS:
         sources = (*sources, _ERROR_LOGS[event.decoder.name])
     # Keywords also name the program, which stands in the header.
-    return [SigmaRecord(sources, decoded_values(event) | {WHOLE_TEXT: event.full_log})] if sources else []
+    return (
+        [SigmaRecord(sources, collect_decoded_fields(event) | {WHOLE_TEXT: event.full_log})]
+        if sources
+        else []
+    )
 
 
-def _read_request(event: Event) -> list[SigmaRecord]:
+def _convert_access_log_to_sigma(event: Event) -> list[SigmaRecord]:
     source, static = "webserver", event.static
     host = referrer = agent = server = b""
     if match := _ACCESS.match(event.log):
@@ -103,13 +116,17 @@ def _read_request(event: Event) -> list[SigmaRecord]:
         **dict.fromkeys((b"cs-referer", b"cs-referrer"), referrer),
         **dict.fromkeys((b"cs-user-agent", b"c-useragent"), agent),
     }
-    values |= _url_values(url, host)
+    values |= _split_url_into_fields(url, host)
     # A format with the header shows `-` if the client sent none.
     return [SigmaRecord((source,), values, tuple(key for key in _HEADERS if not values.get(key)))]
 
 
-def _url_values(url: bytes, host: bytes) -> dict[bytes, bytes]:
-    """Return the parts of a URL. Public rules use `uri` with and without host, and `query` with and without path."""
+def _split_url_into_fields(url: bytes, host: bytes) -> dict[bytes, bytes]:
+    """Split a URL into Sigma's web log fields.
+
+    The URI fields hold two values, with and without the host, because public Sigma rules expect either. Likewise, the
+    query fields hold the query with and without the path.
+    """
     match = _URL.match(url)
     assert match is not None
     target = match[2]
@@ -117,18 +134,18 @@ def _url_values(url: bytes, host: bytes) -> dict[bytes, bytes]:
     _, dot, extension = path.rpartition(b"/")[2].rpartition(b".")
     return {
         **dict.fromkeys((b"cs-host", b"r-dns"), match[1] or host),
-        **dict.fromkeys((b"c-uri", b"cs-uri"), _join_alternatives(url, target)),
+        **dict.fromkeys((b"c-uri", b"cs-uri"), _join_as_multi_value_field(url, target)),
         **dict.fromkeys((b"c-uri-stem", b"cs-uri-stem"), path),
-        **dict.fromkeys((b"c-uri-query", b"cs-uri-query"), _join_alternatives(target, query)),
+        **dict.fromkeys((b"c-uri-query", b"cs-uri-query"), _join_as_multi_value_field(target, query)),
         b"c-uri-extension": extension if dot else b"",
     }
 
 
-def _join_alternatives(whole: bytes, part: bytes) -> bytes:
+def _join_as_multi_value_field(whole: bytes, part: bytes) -> bytes:
     return whole + SEPARATOR + part if part and part != whole else whole
 
 
-def _read_query(event: Event) -> list[SigmaRecord]:
+def _convert_dns_query_log_to_sigma(event: Event) -> list[SigmaRecord]:
     if event.log.startswith(b"{"):
         return []
     for program, pattern in _QUERIES.items():
@@ -139,17 +156,21 @@ def _read_query(event: Event) -> list[SigmaRecord]:
     return []
 
 
-def _read_fortigate(event: Event) -> list[SigmaRecord]:
+def _convert_fortigate_log_to_sigma(event: Event) -> list[SigmaRecord]:
     log = event.full_log
     if b' type="event"' not in log or b" logid=" not in log:
         return []
-    values = {field_key(name): quoted or bare for name, quoted, bare in _FORTIGATE_PAIR.findall(log)}
+    values = {
+        normalize_field_name(name): quoted or bare for name, quoted, bare in _FORTIGATE_PAIR.findall(log)
+    }
     return [SigmaRecord(("fortigate/event",), values)]
 
 
 READERS = (
-    RecordReader(_read_syslog, dict.fromkeys([*_SYSLOG, *_SERVICES.values(), *_ERROR_LOGS.values()])),
-    RecordReader(_read_request, {"webserver": _REQUEST_FIELDS, "proxy": _REQUEST_FIELDS}),
-    RecordReader(_read_query, {"dns": "query record_type src_ip"}),
-    RecordReader(_read_fortigate, {"fortigate/event": None}),
+    RecordReader(
+        _convert_syslog_event_to_sigma, dict.fromkeys([*_SYSLOG, *_SERVICES.values(), *_ERROR_LOGS.values()])
+    ),
+    RecordReader(_convert_access_log_to_sigma, {"webserver": _REQUEST_FIELDS, "proxy": _REQUEST_FIELDS}),
+    RecordReader(_convert_dns_query_log_to_sigma, {"dns": "query record_type src_ip"}),
+    RecordReader(_convert_fortigate_log_to_sigma, {"fortigate/event": None}),
 )

@@ -1,4 +1,4 @@
-"""Windows events and events of Sysmon for Linux as Sigma records. Pure.
+"""Converts Windows events and Sysmon for Linux events to records that Sigma rules can match. Pure.
 
     channel Security, event 4688   ->   sources windows, windows/security, windows/process_creation
 
@@ -10,11 +10,11 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final
 
-from garrison.analysis.decoders.fields import MAX_NAMES, MAX_REMEMBERED_NAME
+from garrison.analysis.decoders.fields import MAX_CACHED_NAME_CHARS, MAX_CACHED_NAMES
 from garrison.analysis.event import Event
 from garrison.analysis.modules.module_json import NoEvent
-from garrison.analysis.modules.windows_event import read_sections
-from garrison.analysis.sigma.record import RecordReader, SigmaRecord, field_key
+from garrison.analysis.modules.windows_event import parse_event_xml
+from garrison.analysis.sigma.record import RecordReader, SigmaRecord, normalize_field_name
 
 _CHANNELS: Final = {
     "application": "Application",
@@ -63,7 +63,7 @@ _CHANNELS: Final = {
     "windefend": "~Windows Defender/Operational",
     "wmi": "~WMI-Activity/Operational",
 }
-"""The channels of each service, separated by `|`; `~` stands for `Microsoft-Windows-`."""
+"""Maps each Sigma `service` to its Windows event channels, separated by `|`; `~` stands for `Microsoft-Windows-`."""
 
 _CATEGORIES: Final[dict[str, dict[str, tuple[int, ...]]]] = {
     "sysmon": {
@@ -103,7 +103,7 @@ _CATEGORIES: Final[dict[str, dict[str, tuple[int, ...]]]] = {
     "security": {"windows/process_creation": (4688,)},
     "windefend": {"antivirus": (1006, 1007, 1008, 1009, 1010, 1011, 1012, 1015, 1116, 1117, 1118, 1119)},
 }
-"""The event ids of each category, by service."""
+"""The Windows event ids of each Sigma `category`, by Sigma `service`."""
 
 _REGISTRY_CHANGES: Final = {
     b"CreateKey": "windows/registry_add",
@@ -124,7 +124,10 @@ _UNLOGGED_BY_4688: Final = tuple(
     b"""commandline company currentdirectory description fileversion hashes originalfilename parentcommandline
     parentimage parentuser product""".split()
 )
-"""The command line depends on a policy, and the parent on the version of Windows."""
+"""Sysmon fields that Windows event 4688 may lack.
+
+Its command line depends on a policy, and its parent image on the Windows version.
+"""
 _ANTIVIRUS_NAMES: Final = {b"signature": b"threatname", b"filename": b"path"}
 _COMMON_NAMES: Final = {b"computername": b"computer"}
 _INTEGRITY_LEVELS: Final = {
@@ -136,8 +139,11 @@ _INTEGRITY_LEVELS: Final = {
 }
 
 
-def _source_table() -> dict[tuple[bytes, bytes], tuple[str, ...]]:
-    """Return the log sources by channel in lower case and event id; the empty id stands for all others."""
+def _map_channel_events_to_log_sources() -> dict[tuple[bytes, bytes], tuple[str, ...]]:
+    """Map (lower-case channel, event id) to Sigma log sources.
+
+    The empty id stands for all other events of the channel.
+    """
     table: dict[tuple[bytes, bytes], tuple[str, ...]] = {}
     for service, channels in _CHANNELS.items():
         for channel in channels.replace("~", "Microsoft-Windows-").lower().encode().split(b"|"):
@@ -149,45 +155,51 @@ def _source_table() -> dict[tuple[bytes, bytes], tuple[str, ...]]:
     return table
 
 
-_SOURCES: Final = _source_table()
+_SOURCES: Final = _map_channel_events_to_log_sources()
 
 
-def _read_windows(event: Event) -> list[SigmaRecord]:
+def _convert_windows_event_to_sigma(event: Event) -> list[SigmaRecord]:
     event_id = event.by_name.get(b"win.system.eventid")
     if event_id is None:
         return []
     channel = event.by_name.get(b"win.system.channel", b"").lower()
     sources = _SOURCES.get((channel, event_id)) or _SOURCES.get((channel, b""), ("windows",))
     # The event's own data follows the section `system`, so it wins if both have a name, such as ProcessId.
-    values = {_key_of(name[:MAX_REMEMBERED_NAME]): value for name, value in event.dynamic}
-    _add_aliases(values, _COMMON_NAMES)
+    values = {_to_sigma_key(name[:MAX_CACHED_NAME_CHARS]): value for name, value in event.dynamic}
+    _copy_fields_to_alias_names(values, _COMMON_NAMES)
     if b"auditpolicychangesid" in values:  # rules expect the codes, which the decoder has replaced by words
         values[b"auditpolicychanges"] = values[b"auditpolicychangesid"]
     if event_id == b"4688":
-        _add_process_fields(values)
+        _add_sysmon_process_creation_fields(values)
         return [SigmaRecord(sources, values, _UNLOGGED_BY_4688)]
     if sources[-1] == "antivirus":
-        _add_aliases(values, _ANTIVIRUS_NAMES)
+        _copy_fields_to_alias_names(values, _ANTIVIRUS_NAMES)
     elif sources[-1] == "windows/registry_event" and values.get(b"eventtype") in _REGISTRY_CHANGES:
         sources = (*sources, _REGISTRY_CHANGES[values[b"eventtype"]])
     return [SigmaRecord(sources, values)]
 
 
-@lru_cache(maxsize=MAX_NAMES)
-def _key_of(name: bytes) -> bytes:
-    """Return the key of `win.SECTION.NAME`; never the empty key of the whole text."""
-    return field_key(name.split(b".", 2)[-1]) or b"."
+@lru_cache(maxsize=MAX_CACHED_NAMES)
+def _to_sigma_key(name: bytes) -> bytes:
+    """Convert the field name `win.SECTION.NAME` to its Sigma record key.
+
+    The result is never empty, because the empty key is reserved for the whole log text.
+    """
+    return normalize_field_name(name.split(b".", 2)[-1]) or b"."
 
 
-def _add_aliases(values: dict[bytes, bytes], names: dict[bytes, bytes]) -> None:
-    for theirs, ours in names.items():
-        if ours in values:
-            values.setdefault(theirs, values[ours])
+def _copy_fields_to_alias_names(values: dict[bytes, bytes], aliases: dict[bytes, bytes]) -> None:
+    for alias, original in aliases.items():
+        if original in values:
+            values.setdefault(alias, values[original])
 
 
-def _add_process_fields(values: dict[bytes, bytes]) -> None:
-    """Add Sysmon's fields to event 4688. It names a target user only if the process runs as another user."""
-    _add_aliases(values, _PROCESS_NAMES)
+def _add_sysmon_process_creation_fields(values: dict[bytes, bytes]) -> None:
+    """Add Sysmon's process fields to the values of Windows event 4688 (process creation).
+
+    That event names a target user only if the process runs as another user.
+    """
+    _copy_fields_to_alias_names(values, _PROCESS_NAMES)
     values[b"integritylevel"] = _INTEGRITY_LEVELS.get(values.get(b"mandatorylabel", b""), b"")
     role = b"target" if b"targetusername" in values else b"subject"
     values[b"logonid"] = values.get(role + b"logonid", b"")
@@ -197,23 +209,25 @@ def _add_process_fields(values: dict[bytes, bytes]) -> None:
         values[b"user"] = values.get(role + b"domainname", b"") + b"\\" + values[role + b"username"]
 
 
-def _read_linux(event: Event) -> list[SigmaRecord]:
+def _convert_linux_sysmon_event_to_sigma(event: Event) -> list[SigmaRecord]:
     if event.program_name != b"sysmon":
         return []
     try:
-        sections, _ = read_sections(event.log.decode("utf-8", "replace"), None)
+        sections, _ = parse_event_xml(event.log.decode("utf-8", "replace"), None)
     except NoEvent:  # the program also logs plain sentences
         return []
     fields = {**sections.get("system", {}), **sections.get("eventdata", {})}
     source = _LINUX_EVENTS.get(fields.get("eventID", ""))
-    values = {field_key(name.encode()): value.encode() for name, value in fields.items()}
+    values = {normalize_field_name(name.encode()): value.encode() for name, value in fields.items()}
     return [SigmaRecord((source,), values)] if source else []
 
 
 _WINDOWS_SOURCES: Final = [source for sources in _SOURCES.values() for source in sources]
 READERS: Final = (
     RecordReader(
-        _read_windows, dict.fromkeys([*_WINDOWS_SOURCES, *_REGISTRY_CHANGES.values()]), reads_modules=True
+        _convert_windows_event_to_sigma,
+        dict.fromkeys([*_WINDOWS_SOURCES, *_REGISTRY_CHANGES.values()]),
+        reads_modules=True,
     ),
-    RecordReader(_read_linux, dict.fromkeys(_LINUX_EVENTS.values())),
+    RecordReader(_convert_linux_sysmon_event_to_sigma, dict.fromkeys(_LINUX_EVENTS.values())),
 )

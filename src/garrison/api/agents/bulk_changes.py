@@ -1,4 +1,7 @@
-"""Changes of many agents in one call: some run in parallel, and the journal gets one entry for all."""
+"""Helpers for API calls that change many agents.
+
+The changes run concurrently, and the audit journal gets a single entry for the whole call.
+"""
 
 from __future__ import annotations
 
@@ -10,28 +13,39 @@ from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.cluster.audit.changes import Kind, describe_agent_change
 from garrison.core.batches import batched
-from garrison.core.tasks import run_all
+from garrison.core.tasks import run_concurrently
 
-MAX_AT_ONCE = 50
-"""Agents changed in parallel."""
+MAX_CONCURRENT_CHANGES = 50
+"""Maximum number of agents that one API call changes concurrently."""
 
 
 @asynccontextmanager
-async def record_changed_agents(call: Call, api: Api, kind: Kind, what: str = "") -> AsyncIterator[list[str]]:
-    """Collect the ids of changed agents and record them in the journal, even when the call ends early."""
-    done: list[str] = []
+async def audit_changed_agents(
+    call: Call, api: Api, audit_event_type: Kind, detail: str = ""
+) -> AsyncIterator[list[str]]:
+    """Yield a list to which the caller appends the ids of the agents that it changed.
+
+    On exit, even after an error, record these ids in the audit journal.
+    """
+    changed_ids: list[str] = []
     try:
-        yield done
+        yield changed_ids
     finally:
-        if done:
-            await api.cluster.note(kind, describe_agent_change(sorted(done, key=int), what), call.who)
+        if changed_ids:
+            await api.cluster.record_change(
+                audit_event_type,
+                describe_agent_change(sorted(changed_ids, key=int), detail),
+                call.caller_name,
+            )
 
 
-async def change_each(rows: Iterable[AgentRow], change: Callable[[AgentRow], Awaitable[None]]) -> None:
-    """Call `change` for every row, up to `MAX_AT_ONCE` in parallel."""
+async def change_agents_concurrently(
+    rows: Iterable[AgentRow], change_agent: Callable[[AgentRow], Awaitable[None]]
+) -> None:
+    """Await `change_agent` for every agent row, up to `MAX_CONCURRENT_CHANGES` at a time."""
 
-    async def once(row: AgentRow) -> None:
-        await change(row)
+    async def apply_to_row(row: AgentRow) -> None:
+        await change_agent(row)
 
-    for some in batched(rows, MAX_AT_ONCE):
-        await run_all(*(once(row) for row in some), name="api.change")
+    for batch in batched(rows, MAX_CONCURRENT_CHANGES):
+        await run_concurrently(*(apply_to_row(row) for row in batch), name="api.change")

@@ -1,4 +1,4 @@
-"""The operations that send commands or questions to agents. Source: docs/protocol/http-api.md 2.2."""
+"""API endpoints that send commands or requests to agents. Source: docs/protocol/http-api.md 2.2."""
 
 from __future__ import annotations
 
@@ -9,16 +9,22 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from garrison.api.agents.bulk_changes import record_changed_agents
+from garrison.api.agents.bulk_changes import audit_changed_agents
 from garrison.api.agents.items import MANAGER_ID, AgentRow
-from garrison.api.agents.statistics import FIRST, CollectorPages, agent_item
-from garrison.api.agents.views import all_rows, facts_of, required_row, select_rows, visible_rows
+from garrison.api.agents.statistics import FIRST, CollectorPages, parse_agent_state
+from garrison.api.agents.views import (
+    all_agent_rows,
+    filter_agents_by_permission,
+    get_agent_rbac_attributes,
+    require_agent_row,
+    select_agent_rows,
+)
 from garrison.api.http import envelope
-from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.errors import ApiError, failure, malformed_request_error
+from garrison.api.http.envelope import Failures, build_list_response_messages
+from garrison.api.http.errors import ApiError, build_api_error, malformed_request_error
 from garrison.api.http.formats import format_timestamp
 from garrison.api.http.routes import Call
-from garrison.api.nodes.statistics import DAEMONS, agent_metrics
+from garrison.api.nodes.statistics import DAEMONS, build_agent_daemon_stats
 from garrison.api.ports import Api
 from garrison.api.rpc import ShowDaemonFigures, ShowLiveConfiguration
 from garrison.cluster.audit.entries import ORDER_KINDS, describe_active_response
@@ -39,9 +45,9 @@ from garrison.query.checks import parse_version
 Answer = dict[str, Any]
 
 MAX_AGENTS_PER_COMMAND = 5000
-"""Agents in one command."""
+"""Maximum number of agents addressed by one cluster command; longer lists are sent in batches."""
 
-SENT = result_texts("agents", "were sent the command")
+SENT = build_list_response_messages("agents", "were sent the command")
 
 COMPONENTS: dict[str, tuple[str, ...]] = {
     "agent": ("client", "buffer", "labels", "internal", "anti_tampering"),
@@ -68,7 +74,7 @@ COMPONENTS: dict[str, tuple[str, ...]] = {
     "wazuh-db": ("wdb", "internal"),
     "wmodules": ("wmodules",),
 }
-CONFIGURATIONS = tuple(dict.fromkeys(each for of_one in COMPONENTS.values() for each in of_one))
+CONFIGURATIONS = tuple(dict.fromkeys(section for sections in COMPONENTS.values() for section in sections))
 
 _MODULES = {
     "agent": "agent",
@@ -77,159 +83,197 @@ _MODULES = {
     "syscheck": "syscheck",
     "wmodules": "wmodules",
 }
-"""Component -> the module of an agent that answers for it. All other components exist on managers only."""
+"""Maps each configuration component to the agent module that serves it. All other components exist only on managers."""
 
-FIRST_WITH_STATISTICS = (4, 2, 0)
-
-
-async def restart_many(call: Call, api: Api) -> Answer:
-    """Restart several or all agents."""
-    return await _send_to_many(call, api, RestartAgents(), "agent:restart")
+MIN_VERSION_WITH_STATISTICS = (4, 2, 0)
 
 
-async def reconnect_many(call: Call, api: Api) -> Answer:
-    """Make several or all agents reconnect."""
-    return await _send_to_many(call, api, ReconnectAgents(), "agent:reconnect")
+async def restart_agents(call: Call, api: Api) -> Answer:
+    """Send a restart command to the agents in the request's `agents_list`, or to all active agents if there is no
+    list.
+    """
+    return await _send_command_to_requested_agents(call, api, RestartAgents(), "agent:restart")
 
 
-async def start_scan(action: str, call: Call, api: Api) -> Answer:
-    """Start a scan on several or all agents. One order starts both file integrity and rootcheck."""
-    return await _send_to_many(call, api, ScanAgents(), action)
+async def reconnect_agents(call: Call, api: Api) -> Answer:
+    """Send a reconnect command to the agents in the request's `agents_list`, or to all active agents if there is no
+    list.
+    """
+    return await _send_command_to_requested_agents(call, api, ReconnectAgents(), "agent:reconnect")
 
 
-async def _send_to_many(call: Call, api: Api, order: OrderToAgents, action: str) -> Answer:
-    given, failures = call["agents_list"], Failures()
-    rows = select_rows(call, api, action, given, failures)
-    done = await _send_command(call, api, order, rows, failures)
-    return envelope.list_result(done, failures if given else Failures(), SENT)
+async def start_syscheck_and_rootcheck_scan(rbac_action: str, call: Call, api: Api) -> Answer:
+    """Start a scan on the agents in the request's `agents_list`, or on all active agents.
+
+    One command starts both the file integrity scan and the rootcheck scan.
+    """
+    return await _send_command_to_requested_agents(call, api, ScanAgents(), rbac_action)
 
 
-async def _send_command(
-    call: Call, api: Api, order: OrderToAgents, rows: Sequence[AgentRow], failures: Failures
+async def _send_command_to_requested_agents(
+    call: Call, api: Api, command: OrderToAgents, rbac_action: str
+) -> Answer:
+    requested_ids, failures = call["agents_list"], Failures()
+    rows = select_agent_rows(call, api, rbac_action, requested_ids, failures)
+    done = await _send_command_to_active_agents(call, api, command, rows, failures)
+    return envelope.build_list_response(done, failures if requested_ids else Failures(), SENT)
+
+
+async def _send_command_to_active_agents(
+    call: Call, api: Api, command: OrderToAgents, rows: Sequence[AgentRow], failures: Failures
 ) -> list[str]:
-    """Send the command to the active agents and return their ids. Codes 1703, 1707."""
+    """Send the command to the active agents in `rows`, and return the ids of those reached.
+
+    The manager is added to `failures` with code 1703; inactive or unreached agents are added with code 1707.
+    """
     active = []
     for row in rows:
         if row.state == "active" and not row.is_manager:
             active.append(row.agent.id)
         else:
             failures.add(row.agent.id, 1703 if row.is_manager else 1707)
-    kind = ORDER_KINDS.get(type(order))  # a scan changes nothing, so the journal has no entry for it
+    kind = ORDER_KINDS.get(type(command))  # a scan changes nothing, so the journal has no entry for it
     async with (
-        record_changed_agents(call, api, kind, describe_active_response(order))
+        audit_changed_agents(call, api, kind, describe_active_response(command))
         if kind
         else nullcontext(list[str]()) as done
     ):
-        for some in batched(active, MAX_AGENTS_PER_COMMAND):
-            answer = await api.cluster.do(replace(order, ids=some), call.who, is_noted=False)
-            reached = set(answer.reached)
-            done += [identity for identity in some if identity in reached]
+        for batch in batched(active, MAX_AGENTS_PER_COMMAND):
+            response = await api.cluster.run_command(
+                replace(command, ids=batch), call.caller_name, is_journaled=False
+            )
+            reached = set(response.reached)
+            done += [identity for identity in batch if identity in reached]
     for identity in set(active).difference(done):
         failures.add(identity, 1707)
     return sorted(done, key=int)
 
 
 async def run_active_response(call: Call, api: Api) -> Answer:
-    """Run an active response on several or all agents. Errors 1650, 1652."""
-    given, failures = call["agents_list"], Failures()
-    name, words = call.body["command"], call.body.get("arguments", [])
+    """Run an active response on several or all agents. Raises API error 1650 or 1652 for a missing or unknown command."""
+    requested_ids, failures = call["agents_list"], Failures()
+    name, arguments = call.body["command"], call.body.get("arguments", [])
     if not name.removeprefix("!"):
-        raise failure(1650)
-    if "all" in given and "ar-all" not in api.settings.get("compat.lenient"):
+        raise build_api_error(1650)
+    if "all" in requested_ids and "ar-all" not in api.settings.get("compat.lenient"):
         raise malformed_request_error(
             "agents_list: 'all' is not of the form 'numbers'; leave the parameter out for all agents"
         )
-    rows = select_rows(call, api, "active-response:command", () if "all" in given else given, failures)
-    order = OrderResponse(name, words, call.body.get("alert", {"data": {}}))
-    done = await _send_command(call, api, order, rows, failures)
-    return envelope.list_result(done, failures if given and "all" not in given else Failures(), SENT)
+    rows = select_agent_rows(
+        call, api, "active-response:command", () if "all" in requested_ids else requested_ids, failures
+    )
+    order = OrderResponse(name, arguments, call.body.get("alert", {"data": {}}))
+    done = await _send_command_to_active_agents(call, api, order, rows, failures)
+    return envelope.build_list_response(
+        done, failures if requested_ids and "all" not in requested_ids else Failures(), SENT
+    )
 
 
-async def restart_one(call: Call, api: Api) -> Answer:
+async def restart_agent(call: Call, api: Api) -> Answer:
     """Restart one agent."""
     identity, failures = call["agent_id"], Failures()
-    call.rights.require("agent:restart", facts_of(api, identity))
-    rows = select_rows(call, api, "agent:restart", [identity], failures)
-    return envelope.list_result(
-        await _send_command(call, api, RestartAgents(), rows, failures), failures, SENT
+    call.rights.require_permission("agent:restart", get_agent_rbac_attributes(api, identity))
+    rows = select_agent_rows(call, api, "agent:restart", [identity], failures)
+    return envelope.build_list_response(
+        await _send_command_to_active_agents(call, api, RestartAgents(), rows, failures), failures, SENT
     )
 
 
-async def restart_group(call: Call, api: Api) -> Answer:
-    """Restart the active agents of a group. Members that the caller may see but not restart are failures."""
+async def restart_group_agents(call: Call, api: Api) -> Answer:
+    """Restart the active agents of a group.
+
+    Members that the caller may see but not restart are reported as failed items.
+    """
     group, failures = call["group_id"], Failures()
-    call.rights.require("group:read", {"group:id": (group,)})
+    call.rights.require_permission("group:read", {"group:id": (group,)})
     if not api.groups.group_exists(group):
-        raise failure(1710, f"there is no group '{group}'")
-    members = [row.agent.id for row in visible_rows(call, all_rows(api)[1:]) if group in row.agent.groups]
-    rows = select_rows(call, api, "agent:restart", members, failures) if members else []
-    return envelope.list_result(
-        await _send_command(call, api, RestartAgents(), rows, Failures()), failures, SENT
+        raise build_api_error(1710, f"there is no group '{group}'")
+    members = [
+        row.agent.id
+        for row in filter_agents_by_permission(call, all_agent_rows(api)[1:])
+        if group in row.agent.groups
+    ]
+    rows = select_agent_rows(call, api, "agent:restart", members, failures) if members else []
+    return envelope.build_list_response(
+        await _send_command_to_active_agents(call, api, RestartAgents(), rows, Failures()), failures, SENT
     )
 
 
-async def restart_node(call: Call, api: Api) -> Answer:
-    """Restart the active agents that report to a node."""
+async def restart_node_agents(call: Call, api: Api) -> Answer:
+    """Restart the active agents that are connected to the requested cluster node."""
     node, failures = call["node_id"], Failures()
-    call.rights.require("cluster:read", {"node:id": (node,)})
-    if node not in {live_node.name for live_node in api.cluster.nodes()}:
+    call.rights.require_permission("cluster:read", {"node:id": (node,)})
+    if node not in {live_node.name for live_node in api.cluster.list_live_nodes()}:
         failures.add(node, 1730)
-        return envelope.list_result([], failures, SENT)
-    rows = select_rows(call, api, "agent:restart", (), Failures())
-    own = [row for row in rows if row.status.node == node and not row.is_manager]
-    return envelope.list_result(await _send_command(call, api, RestartAgents(), own, Failures()), None, SENT)
+        return envelope.build_list_response([], failures, SENT)
+    rows = select_agent_rows(call, api, "agent:restart", (), Failures())
+    node_rows = [row for row in rows if row.status.node == node and not row.is_manager]
+    return envelope.build_list_response(
+        await _send_command_to_active_agents(call, api, RestartAgents(), node_rows, Failures()), None, SENT
+    )
 
 
-async def check_uninstall_permission(call: Call, api: Api) -> Answer:
-    """Report whether the caller may let agents be uninstalled."""
-    call.rights.require("agent:uninstall")
-    return envelope.message_result("Uninstalling is permitted")
+async def get_uninstall_permission(call: Call, api: Api) -> Answer:
+    """Return a success message if the caller has the `agent:uninstall` permission. Raises API error 4000 otherwise."""
+    call.rights.require_permission("agent:uninstall")
+    return envelope.build_message_response("Uninstalling is permitted")
 
 
-def require_known_configuration(component: str, configuration: str) -> None:
-    """Error 1128 unless the component has this configuration."""
+def require_known_config_section(component: str, configuration: str) -> None:
+    """Raise API error 1128 if the component has no configuration section of this name."""
     if configuration not in COMPONENTS[component]:
-        raise failure(1128, f"{component} has {', '.join(COMPONENTS[component])}")
+        raise build_api_error(1128, f"{component} has {', '.join(COMPONENTS[component])}")
 
 
-async def live_config(call: Call, api: Api) -> Answer:
-    """The running configuration, as the agent reports it. Only users who may change all groups see its secrets."""
+async def get_running_config(call: Call, api: Api) -> Answer:
+    """Return a section of an agent's running configuration, as the agent reports it.
+
+    Secrets are masked unless the caller may change the configuration of all groups.
+    """
     component, configuration = call["component"], call["configuration"]
-    row = required_row(call, api, "agent:read", call["agent_id"])
-    require_known_configuration(component, configuration)
+    row = require_agent_row(call, api, "agent:read", call["agent_id"])
+    require_known_config_section(component, configuration)
     if row.is_manager:
-        question = ShowLiveConfiguration(component, configuration)
-        return envelope.data_result(await api.cluster.ask(api.cluster.name, question))
+        request = ShowLiveConfiguration(component, configuration)
+        return envelope.build_data_response(await api.cluster.call_node(api.cluster.name, request))
     if row.state != "active":
-        raise failure(1740)
+        raise build_api_error(1740)
     if component not in _MODULES:
-        raise failure(1117, f"an agent has no {component}")
-    answer = await _call_agent_expect_ok(
+        raise build_api_error(1117, f"an agent has no {component}")
+    response = await _query_agent_module_expecting_ok(
         api, call, row.agent.id, _MODULES[component], f"getconfig {configuration}"
     )
-    reported = _parse_json_object(answer)
-    if call.rights.allows_all("group:update_config", "group:id"):
-        return envelope.data_result(reported)
+    reported = _parse_json_object(response)
+    if call.rights.allows_on_all_resources("group:update_config", "group:id"):
+        return envelope.build_data_response(reported)
     try:
-        return envelope.data_result(await api.thread_pool(lambda: redact_json(reported)))
+        return envelope.build_data_response(await api.thread_pool(lambda: redact_json(reported)))
     except RecursionError as error:
-        raise failure(1118, "the agent's answer is nested too deeply") from error
+        raise build_api_error(1118, "the agent's answer is nested too deeply") from error
 
 
-async def _call_agent(api: Api, call: Call, identity: str, target: str, request: str) -> str:
-    """The agent's answer unchanged; error 1117 without an answer."""
+async def _query_agent_module(api: Api, call: Call, agent_id: str, module: str, request: str) -> str:
+    """Send a request to a module of an agent and return its raw response.
+
+    Raises API error 1117 if the agent does not respond.
+    """
     try:
-        return (await api.cluster.do(AskAgent(identity, target, request), call.who)).answer
+        return (await api.cluster.run_command(AskAgent(agent_id, module, request), call.caller_name)).answer
     except (CoordinationError, Refused) as error:
-        raise failure(1117, f"the agent did not answer: {error}") from error
+        raise build_api_error(1117, f"the agent did not answer: {error}") from error
 
 
-async def _call_agent_expect_ok(api: Api, call: Call, identity: str, target: str, request: str) -> str:
-    """The agent's answer after its `ok`; errors 1117, 1118."""
-    answer = await _call_agent(api, call, identity, target, request)
-    word, _, rest = answer.partition(" ")
-    if word != "ok":
-        raise failure(1118, f"the agent answered: {answer[:200]}")
+async def _query_agent_module_expecting_ok(
+    api: Api, call: Call, agent_id: str, module: str, request: str
+) -> str:
+    """Send a request to an agent and return its response without the leading `ok`.
+
+    Raises API error 1117 if the agent does not respond, and 1118 if the response does not begin with `ok`.
+    """
+    response = await _query_agent_module(api, call, agent_id, module, request)
+    status, _, rest = response.partition(" ")
+    if status != "ok":
+        raise build_api_error(1118, f"the agent answered: {response[:200]}")
     return rest
 
 
@@ -237,22 +281,22 @@ def _parse_json_object(text: str) -> Any:
     try:
         parsed = json.loads(text)
     except (ValueError, RecursionError) as error:
-        raise failure(1118, "the agent's answer is not JSON") from error
+        raise build_api_error(1118, "the agent's answer is not JSON") from error
     if not isinstance(parsed, dict):
-        raise failure(1118, "the agent's answer is not an object")
+        raise build_api_error(1118, "the agent's answer is not an object")
     return parsed
 
 
-async def component_stats(call: Call, api: Api) -> Answer:
-    """Statistics of an agent's client or log collector."""
+async def get_component_stats(call: Call, api: Api) -> Answer:
+    """Return the statistics of an agent's `agent` or `logcollector` component."""
     identity, component, failures = call["agent_id"], call["component"], Failures()
-    call.rights.require("agent:read", facts_of(api, identity))
-    texts = result_texts("statistics", "were returned")
-    rows = select_rows(call, api, "agent:read", [identity], failures)
+    call.rights.require_permission("agent:read", get_agent_rbac_attributes(api, identity))
+    texts = build_list_response_messages("statistics", "were returned")
+    rows = select_agent_rows(call, api, "agent:read", [identity], failures)
     if not rows:
-        return envelope.list_result([], failures, texts)
+        return envelope.build_list_response([], failures, texts)
     if identity == MANAGER_ID and component == "logcollector":
-        return envelope.list_result([await _own_collector_statistics(api)], None, texts)
+        return envelope.build_list_response([await _get_manager_collector_stats(api)], None, texts)
     agent_version = parse_version(rows[0].status.version or "")
     if identity == MANAGER_ID:
         failures.add(identity, 1310)
@@ -260,30 +304,33 @@ async def component_stats(call: Call, api: Api) -> Answer:
         failures.add(identity, 1707)
     elif agent_version is None:
         failures.add(identity, 1015)
-    elif agent_version < FIRST_WITH_STATISTICS:
+    elif agent_version < MIN_VERSION_WITH_STATISTICS:
         failures.add(identity, 1735)
     else:
         try:
-            return envelope.list_result(
-                [await _fetch_statistics(api, call, identity, component)], None, texts
+            return envelope.build_list_response(
+                [await _fetch_agent_component_stats(api, call, identity, component)], None, texts
             )
         except ApiError as error:
             failures.add(identity, error.code, error.detail)
-    return envelope.list_result([], failures, texts)
+    return envelope.build_list_response([], failures, texts)
 
 
-async def _fetch_statistics(api: Api, call: Call, identity: str, component: str) -> Answer:
+async def _fetch_agent_component_stats(api: Api, call: Call, agent_id: str, component: str) -> Answer:
     if component == "agent":
-        return agent_item(await _call_agent(api, call, identity, component, FIRST))
+        return parse_agent_state(await _query_agent_module(api, call, agent_id, component, FIRST))
     pages = CollectorPages()
-    while pages.question is not None:
-        pages.receive(await _call_agent(api, call, identity, component, pages.question))
+    while pages.next_request is not None:
+        pages.add_page(await _query_agent_module(api, call, agent_id, component, pages.next_request))
     return pages.item
 
 
-async def _own_collector_statistics(api: Api) -> Answer:
-    """The statistics of this node's log collector, which reads no files."""
-    daemon = (await api.cluster.ask(api.cluster.name, ShowDaemonFigures(DAEMONS[:1]))).items[0]
+async def _get_manager_collector_stats(api: Api) -> Answer:
+    """Return the log collector statistics of this manager node.
+
+    The lists of files are always empty, because a manager node collects no log files.
+    """
+    daemon = (await api.cluster.call_node(api.cluster.name, ShowDaemonFigures(DAEMONS[:1]))).items[0]
     began, now = (daemon[name].replace("+00:00", "Z") for name in ("uptime", "timestamp"))
     return {
         "global": {"start": began, "end": now, "files": []},
@@ -291,15 +338,19 @@ async def _own_collector_statistics(api: Api) -> Answer:
     }
 
 
-async def daemon_stats(call: Call, api: Api) -> Answer:
-    """The numbers of messages that the agent's node has received on its present connection. Codes 1701, 1703, 1707."""
+async def get_agent_daemon_stats(call: Call, api: Api) -> Answer:
+    """Return the message counters of an agent's current connection, as recorded by the node to which the agent is
+    connected.
+
+    An unknown agent (code 1701), the manager (1703) or an inactive agent (1707) is reported as a failed item.
+    """
     identity, failures, items = call["agent_id"], Failures(), []
-    for row in select_rows(call, api, "agent:read", [identity], failures):
+    for row in select_agent_rows(call, api, "agent:read", [identity], failures):
         if row.is_manager or row.state != "active":
             failures.add(identity, 1703 if row.is_manager else 1707)
             continue
         try:
-            traffic = await api.cluster.do(ShowAgentTraffic(identity), call.who)
+            traffic = await api.cluster.run_command(ShowAgentTraffic(identity), call.caller_name)
         except (CoordinationError, Refused) as error:
             failures.add(identity, 1707, f"node {row.status.node} has no figures of the agent: {error}")
             continue
@@ -307,9 +358,11 @@ async def daemon_stats(call: Call, api: Api) -> Answer:
             agent = {
                 "id": int(identity),
                 "uptime": format_timestamp(traffic.since),
-                "metrics": agent_metrics(traffic)[name],
+                "metrics": build_agent_daemon_stats(traffic)[name],
             }
             items.append(
                 {"name": name, "timestamp": format_timestamp(call.at.timestamp()), "agents": [agent]}
             )
-    return envelope.list_result(items, failures, result_texts("statistics", "were returned"))
+    return envelope.build_list_response(
+        items, failures, build_list_response_messages("statistics", "were returned")
+    )

@@ -1,4 +1,4 @@
-"""The filters of lists of agents. Pure. Source: docs/protocol/http-api.md 2.2."""
+"""Query parameters that filter agent lists, and their predicates. Pure. Source: docs/protocol/http-api.md 2.2."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from garrison.query.checks import parse_version
 from garrison.query.networks import is_in_network, is_network
 
 
-def _filter_parameter(name: str, form: formats.ValueFormat) -> Parameter:
-    return Parameter(name=name, form=form, about=f"only agents with this {name}")
+def _define_exact_match_parameter(name: str, value_format: formats.ValueFormat) -> Parameter:
+    return Parameter(name=name, form=value_format, about=f"only agents with this {name}")
 
 
 FILTERS = (
     *(
-        _filter_parameter(name, formats.ALPHANUMERIC)
+        _define_exact_match_parameter(name, formats.ALPHANUMERIC)
         for name in ("os.platform", "os.version", "manager", "version")
     ),
-    _filter_parameter("os.name", formats.SYMBOLS),  # for example Debian GNU/Linux
-    _filter_parameter("group", formats.GROUP),
-    _filter_parameter("node_name", formats.NAMES),
-    *(_filter_parameter(name, formats.ALPHANUMERIC) for name in ("name", "ip", "registerIP")),
+    _define_exact_match_parameter("os.name", formats.SYMBOLS),  # for example Debian GNU/Linux
+    _define_exact_match_parameter("group", formats.GROUP),
+    _define_exact_match_parameter("node_name", formats.NAMES),
+    *(_define_exact_match_parameter(name, formats.ALPHANUMERIC) for name in ("name", "ip", "registerIP")),
 )
-"""The filters of every list of agents; they match exactly."""
+"""The exact-match query parameters that every agent list accepts."""
 
 
 STATUS = Parameter(name="status", choices=STATES, is_list=True, about="only agents of these states")
@@ -41,50 +41,54 @@ OLDER_THAN = Parameter(name="older_than", form=formats.TIMEFRAME, about="last ke
 CONFIG_STATUS = Parameter(name="group_config_status", choices=(SYNCED, NOT_SYNCED))
 
 
-def filtered_rows(rows: Sequence[AgentRow], values: Values, at: datetime) -> Sequence[AgentRow]:
-    """The rows that pass the filters among `values`."""
-    for name, test in _field_tests(values):
+def filter_agent_rows(rows: Sequence[AgentRow], values: Values, request_time: datetime) -> Sequence[AgentRow]:
+    """Return the agent rows that pass the filter parameters in `values`."""
+    for name, test in _iter_field_predicates(values):
         rows = filter_by_field(rows, name, test, SHAPE)
-    is_old = _make_older_than_test(values, at)
+    is_old = _make_older_than_predicate(values, request_time)
     return rows if is_old is None else filter_items(rows, map(is_old, rows))
 
 
-def row_filter(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
-    """The same test for one agent; None without filters."""
+def build_row_predicate(values: Values, request_time: datetime) -> Callable[[AgentRow], bool] | None:
+    """Return a predicate that tests one agent row against the filter parameters in `values`; None if no filter is set."""
     tests: list[Callable[[AgentRow], bool]] = [
-        _make_row_test(name, test) for name, test in _field_tests(values)
+        _make_agent_field_predicate(name, test) for name, test in _iter_field_predicates(values)
     ]
-    if (is_old := _make_older_than_test(values, at)) is not None:
+    if (is_old := _make_older_than_predicate(values, request_time)) is not None:
         tests.append(is_old)
     return (lambda row: all(test(row) for test in tests)) if tests else None
 
 
-def _make_row_test(name: str, test: Callable[[Any], bool]) -> Callable[[AgentRow], bool]:
-    get = field_getter(name)
-    return lambda row: test(get(row))
+def _make_agent_field_predicate(
+    field_name: str, value_predicate: Callable[[Any], bool]
+) -> Callable[[AgentRow], bool]:
+    get = field_getter(field_name)
+    return lambda row: value_predicate(get(row))
 
 
-def _field_tests(values: Values) -> Iterator[tuple[str, Callable[[Any], bool]]]:
-    """Each filtered field with its test."""
+def _iter_field_predicates(values: Values) -> Iterator[tuple[str, Callable[[Any], bool]]]:
+    """Yield (field name, predicate) for each filter parameter set in `values`."""
     states = values.get("status") or ()
     if states and "all" not in states:
         yield "status", states.__contains__
-    if wanted := values.get("group_config_status"):
-        yield "group_config_status", wanted.__eq__
+    if config_status := values.get("group_config_status"):
+        yield "group_config_status", config_status.__eq__
     for parameter in FILTERS:
         if (text := values.get(parameter.name)) is not None:
-            yield parameter.name, _make_equality_test(parameter.name, text)
+            yield parameter.name, _make_field_equality_predicate(parameter.name, text)
 
 
-def _make_older_than_test(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
-    older = values.get("older_than")
+def _make_older_than_predicate(
+    query_parameters: Values, request_time: datetime
+) -> Callable[[AgentRow], bool] | None:
+    older = query_parameters.get("older_than")
     if not older or not (seconds := parse_duration(older)):
         return None
-    limit = at.timestamp() - seconds
-    return lambda row: _last_seen(row) < limit
+    limit = request_time.timestamp() - seconds
+    return lambda row: _last_seen_timestamp(row) < limit
 
 
-def _last_seen(row: AgentRow) -> float:
+def _last_seen_timestamp(row: AgentRow) -> float:
     if row.is_manager:
         return float("inf")
     if row.state == "never_connected":
@@ -92,11 +96,16 @@ def _last_seen(row: AgentRow) -> float:
     return row.status.last_keepalive
 
 
-def _make_equality_test(name: str, text: str) -> Callable[[Any], bool]:
-    if name == "group":
-        return lambda found: text in (found or ())
-    if name == "version" and (wanted := parse_version(text)) is not None:
-        return lambda found: parse_version(found or "") == wanted
-    if name in ("ip", "registerIP") and ":" in text and "/" not in text and is_network(text):
-        return lambda found: is_in_network(found, text)
-    return lambda found: bool(found == text)
+def _make_field_equality_predicate(field_name: str, expected_value: str) -> Callable[[Any], bool]:
+    if field_name == "group":
+        return lambda value: expected_value in (value or ())
+    if field_name == "version" and (wanted_version := parse_version(expected_value)) is not None:
+        return lambda value: parse_version(value or "") == wanted_version
+    if (
+        field_name in ("ip", "registerIP")
+        and ":" in expected_value
+        and "/" not in expected_value
+        and is_network(expected_value)
+    ):
+        return lambda value: is_in_network(value, expected_value)
+    return lambda value: bool(value == expected_value)

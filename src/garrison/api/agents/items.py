@@ -1,4 +1,5 @@
-"""The JSON objects of agents, their fields, and the filters of lists. Pure.
+"""Builds the JSON objects of agents for API responses, and defines the agent fields that lists can filter, sort and
+search. Pure.
 
 Source: docs/protocol/http-api.md 1.13, 2.2.
 """
@@ -31,13 +32,14 @@ SYNCED, NOT_SYNCED = "synced", "not synced"
 
 
 NEVER = AgentStatus(id="")
-"""The status of an agent that never connected."""
+"""The placeholder status of an agent that never connected."""
 
 
 class AgentRow(NamedTuple):
-    """One agent with its status. `manager` is the host of the node that it reports to.
+    """One agent with its connection status. `manager` is the host name of the node to which the agent reports.
 
-    It is a tuple because a list may build one for each agent, and a tuple takes half the time of a frozen dataclass.
+    This is a tuple because a listing may build a row for every agent, and a tuple is built twice as fast as a frozen
+    dataclass.
     """
 
     agent: Agent
@@ -54,13 +56,16 @@ class AgentRow(NamedTuple):
         """True for the manager itself, agent 000."""
         return self.agent.id == MANAGER_ID
 
-    def facts(self) -> Facts:
-        """The properties that rights refer to."""
+    def rbac_attributes(self) -> Facts:
+        """Return the agent's id and groups as the resource attributes that RBAC policies match."""
         return {"agent:id": (self.agent.id,), "agent:group": self.agent.groups}
 
 
-def manager_row(host_name: str, node: str, uname: str = "", added_at: float = 0.0) -> AgentRow:
-    """The manager itself as agent 000. `uname` describes its host in the format of a keepalive."""
+def build_manager_row(host_name: str, node: str, uname: str = "", added_at: float = 0.0) -> AgentRow:
+    """Return the row that lists the manager itself as agent 000.
+
+    `uname` describes its host in the format of an agent keepalive.
+    """
     host = decode_keepalive(f"{uname}\n") or Keepalive()
     agent = Agent(id=MANAGER_ID, name=host_name, ip="127.0.0.1", key="", added_at=added_at)
     status = AgentStatus(
@@ -83,36 +88,36 @@ def manager_row(host_name: str, node: str, uname: str = "", added_at: float = 0.
     return AgentRow(agent, status, host_name)
 
 
-def whole_seconds(at: float) -> float | None:
-    """Seconds since 1970 in the precision of comparisons; None for never."""
-    return float(int(at)) if at else None
+def truncate_to_whole_seconds(timestamp: float) -> float | None:
+    """Truncate a Unix timestamp to whole seconds for comparisons. Return None for 0, which means never."""
+    return float(int(timestamp)) if timestamp else None
 
 
-_SECONDS: dict[str, Callable[[AgentRow], float | None]] = {
-    "dateAdd": lambda row: whole_seconds(row.agent.added_at),
-    "lastKeepAlive": lambda row: whole_seconds(row.status.last_keepalive),
-    "disconnection_time": lambda row: whole_seconds(row.status.disconnected_at),
+_TIMESTAMP_GETTERS: dict[str, Callable[[AgentRow], float | None]] = {
+    "dateAdd": lambda row: truncate_to_whole_seconds(row.agent.added_at),
+    "lastKeepAlive": lambda row: truncate_to_whole_seconds(row.status.last_keepalive),
+    "disconnection_time": lambda row: truncate_to_whole_seconds(row.status.disconnected_at),
 }
-"""Dates as seconds since 1970, because comparing 100,000 texts would be slow."""
+"""Getters for an agent's date fields as Unix seconds, because comparing 100,000 date strings would be slow."""
 
 
-DATES = tuple(_SECONDS)
+DATES = tuple(_TIMESTAMP_GETTERS)
 
 
-def _date_getter(name: str) -> Callable[[AgentRow], str | None]:
-    seconds = _SECONDS[name]
+def _make_formatted_date_getter(name: str) -> Callable[[AgentRow], str | None]:
+    seconds = _TIMESTAMP_GETTERS[name]
     return lambda row: format_timestamp(seconds(row) or 0.0)
 
 
-def _node_name(row: AgentRow) -> str:
+def _node_name_or_unknown(row: AgentRow) -> str:
     return row.status.node or "unknown"
 
 
-def _config_status(row: AgentRow) -> str:
+def _group_config_sync_status(row: AgentRow) -> str:
     return SYNCED if row.status.group_synced or row.is_manager else NOT_SYNCED
 
 
-_READ: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
+_FIELD_READERS: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
     "id": (FieldKind.NUMBER, attrgetter("agent.id")),
     "name": (FieldKind.TEXT, attrgetter("agent.name")),
     "ip": (FieldKind.TEXT, lambda row: row.status.address or row.agent.ip),
@@ -121,12 +126,12 @@ _READ: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
     "status_code": (FieldKind.NUMBER, attrgetter("status.status_code")),
     "version": (FieldKind.VERSION, attrgetter("status.version")),
     "manager": (FieldKind.TEXT, lambda row: row.manager or None),
-    "node_name": (FieldKind.TEXT, _node_name),
+    "node_name": (FieldKind.TEXT, _node_name_or_unknown),
     "group": (FieldKind.MANY, lambda row: list(row.agent.groups) or None),
-    "group_config_status": (FieldKind.TEXT, _config_status),
+    "group_config_status": (FieldKind.TEXT, _group_config_sync_status),
     "configSum": (FieldKind.TEXT, attrgetter("status.config_sum")),
     "mergedSum": (FieldKind.TEXT, attrgetter("status.merged_sum")),
-    **{name: (FieldKind.DATE, _date_getter(name)) for name in _SECONDS},
+    **{name: (FieldKind.DATE, _make_formatted_date_getter(name)) for name in _TIMESTAMP_GETTERS},
     "os.name": (FieldKind.TEXT, attrgetter("status.os_name")),
     "os.version": (FieldKind.VERSION, attrgetter("status.os_version")),
     "os.platform": (FieldKind.TEXT, attrgetter("status.os_platform")),
@@ -137,19 +142,19 @@ _READ: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
     "os.arch": (FieldKind.TEXT, attrgetter("status.os_arch")),
     "os.build": (FieldKind.TEXT, attrgetter("status.os_build")),
 }
-FIELDS = {name: kind for name, (kind, _) in _READ.items()}
+FIELDS = {name: kind for name, (kind, _) in _FIELD_READERS.items()}
 
 
 def read_agent_field(row: AgentRow, name: str) -> Any:
-    """One field; None when the agent has none."""
-    return _READ[name][1](row)
+    """Return the value of an agent's API field `name`, or None if the agent has no such value."""
+    return _FIELD_READERS[name][1](row)
 
 
-def agent_object(row: AgentRow) -> dict[str, Any]:
-    """The agent's JSON object, without unknown values."""
+def build_agent_json(row: AgentRow) -> dict[str, Any]:
+    """Return the JSON object of an agent for API responses, without null values."""
     fields: dict[str, Any] = {}
     system: dict[str, Any] = {}
-    for name, (_, read_field) in _READ.items():
+    for name, (_, read_field) in _FIELD_READERS.items():
         if name.startswith("os."):
             system[name[3:]] = read_field(row)
         else:
@@ -160,38 +165,41 @@ def agent_object(row: AgentRow) -> dict[str, Any]:
 _DATE_SIGNS = frozenset("0123456789-:t+")
 _DATE_MARKS = frozenset("-:")
 _DAY_S = 86400
-"""Days in UTC all have this length."""
+"""Seconds in a UTC day."""
 
 
-def is_of_date(wanted: str) -> bool:
-    """True for a text that looks like a part of a date.
+def looks_like_date_part(search_text: str) -> bool:
+    """Return True if the search text looks like part of an ISO timestamp.
 
-    Digits alone do not count: people search them in names and addresses, not in the seconds of a keepalive.
+    Text of digits alone gives False, because users then mean a name or an address, not a time.
     """
-    return _DATE_SIGNS.issuperset(wanted) and not _DATE_MARKS.isdisjoint(wanted)
+    return _DATE_SIGNS.issuperset(search_text) and not _DATE_MARKS.isdisjoint(search_text)
 
 
-def date_test(wanted: str) -> Callable[[int], bool]:
-    """A test whether the text of `moment` contains the text in lower case. Each day and each time is formatted once."""
-    left, is_both, right = wanted.partition("t")
+def make_date_search_predicate(search_text: str) -> Callable[[int], bool]:
+    """Return a predicate that is true if a Unix timestamp's lower-case ISO form contains `search_text`.
 
-    def day(number: int) -> bool:
+    Results are cached per day and time of day.
+    """
+    left, is_both, right = search_text.partition("t")
+
+    def day_matches(number: int) -> bool:
         text = (format_timestamp(number * _DAY_S + 1) or "")[:10]
         return text.endswith(left) if is_both else left in text
 
-    def time(seconds: int) -> bool:
+    def time_matches(seconds: int) -> bool:
         text = f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}+00:00"
         return text.startswith(right) if is_both else left in text
 
-    days, times = ValueCache(day), ValueCache(time)
+    days, times = ValueCache(day_matches), ValueCache(time_matches)
 
-    def test(at: int) -> bool:
-        number, seconds = divmod(at, _DAY_S)
+    def timestamp_matches(timestamp: int) -> bool:
+        number, seconds = divmod(timestamp, _DAY_S)
         if is_both:
-            return bool(at) and days[number] and times[seconds]
-        return bool(at) and (days[number] or times[seconds])
+            return bool(timestamp) and days[number] and times[seconds]
+        return bool(timestamp) and (days[number] or times[seconds])
 
-    return test
+    return timestamp_matches
 
 
 _SEARCHED = ("status", "group_config_status", "node_name", "manager", "version", "configSum", "mergedSum", "os.name",
@@ -199,61 +207,76 @@ _SEARCHED = ("status", "group_config_status", "node_name", "manager", "version",
 
 
 def shared_search_text(row: AgentRow) -> str:
-    """The searchable text that an agent may share with others, in lower case."""
+    """Join an agent's status, version, OS, groups and similar fields into one lower-case string for text search.
+
+    Many agents have the same values in these fields.
+    """
     texts = [text for name in _SEARCHED if (text := read_agent_field(row, name))]
     return "\0".join([*texts, *row.agent.groups]).lower()
 
 
-def own_search_text(agent: Agent, status: AgentStatus) -> str:
-    """The searchable text that belongs to one agent alone, in lower case."""
+def unique_search_text(agent: Agent, status: AgentStatus) -> str:
+    """Join an agent's id, name, addresses and uname into one lower-case string for text search."""
     uname = status.os_uname or status.uname or ""
     return f"{agent.id}\0{agent.name}\0{agent.ip}\0{status.address or ''}\0{uname}".lower()
 
 
-def _contains_text(row: AgentRow, wanted: str) -> bool:
-    """True when some field contains the text."""
-    if wanted in own_search_text(row.agent, row.status) or wanted in shared_search_text(row):
+def _any_agent_field_contains(row: AgentRow, search_text: str) -> bool:
+    """Return True if any searchable field of the agent contains the lower-case `search_text`."""
+    if search_text in unique_search_text(row.agent, row.status) or search_text in shared_search_text(row):
         return True
-    return is_of_date(wanted) and any(
-        map(date_test(wanted), (int(get(row) or 0) for get in _SECONDS.values()))
+    return looks_like_date_part(search_text) and any(
+        map(
+            make_date_search_predicate(search_text),
+            (int(get(row) or 0) for get in _TIMESTAMP_GETTERS.values()),
+        )
     )
 
 
-_GETTERS: dict[str, Callable[[AgentRow], Any]] = {**_SECONDS, "group": lambda row: row.agent.groups or None}
+_GETTERS: dict[str, Callable[[AgentRow], Any]] = {
+    **_TIMESTAMP_GETTERS,
+    "group": lambda row: row.agent.groups or None,
+}
 
 
 def field_getter(name: str) -> Callable[[AgentRow], Any]:
-    """A function that reads a field for comparisons: dates as seconds since 1970, groups as a tuple."""
-    return _GETTERS.get(name) or _READ[name][1]
+    """Return a function that reads an agent field in comparable form: dates as Unix seconds, groups as a tuple."""
+    return _GETTERS.get(name) or _FIELD_READERS[name][1]
 
 
 SHAPE: ListShape[AgentRow] = ListShape(
     fields=FIELDS,
     read=read_agent_field,
-    build=agent_object,
+    build=build_agent_json,
     ident="id",
     order="+id",
     is_database=True,
-    holds=_contains_text,
+    holds=_any_agent_field_contains,
     getter=field_getter,
 )
 
 
-def counts(states: Mapping[str, int]) -> dict[str, int]:
-    """Number of agents by state, with all states named and the sum under `total`."""
+def summarize_state_counts(count_by_state: Mapping[str, int]) -> dict[str, int]:
+    """Return the number of agents in each connection state, including zeros, and their sum under `total`."""
     names = ("active", "disconnected", "never_connected", "pending")
-    return {**{name: states.get(name, 0) for name in names}, "total": sum(states.values())}
+    return {**{name: count_by_state.get(name, 0) for name in names}, "total": sum(count_by_state.values())}
 
 
 def count_by_fields(
-    tally: Mapping[tuple[Any, ...], int], fields: Iterable[str], *, missing: str | None = "N/A"
+    counts_by_values: Mapping[tuple[Any, ...], int], fields: Iterable[str], *, missing: str | None = "N/A"
 ) -> list[dict[str, Any]]:
-    """Number of agents by combination of fields, the most frequent first. `missing` None leaves incomplete ones out."""
+    """Return one JSON object with an agent count for each combination of field values, most frequent first.
+
+    `missing` is the text shown for an absent value. If it is None, combinations with absent values are omitted.
+    """
     names, texts = tuple(fields), Counter[tuple[str, ...]]()
-    for values, count in tally.items():
+    for values, count in counts_by_values.items():
         if missing is not None or None not in values:
             texts[
-                tuple(_format_field(value, name, missing) for name, value in zip(names, values, strict=True))
+                tuple(
+                    _format_agent_field_value(value, name, missing)
+                    for name, value in zip(names, values, strict=True)
+                )
             ] += count
     combinations = []
     for key, count in sorted(texts.items(), key=lambda pair: (-pair[1], pair[0])):
@@ -268,24 +291,26 @@ def count_by_fields(
     return combinations
 
 
-def _format_field(value: Any, name: str, missing: str | None) -> str:
+def _format_agent_field_value(value: Any, field_name: str, missing_placeholder: str | None) -> str:
     if value is None:
-        return missing or ""
-    if name in _SECONDS:
+        return missing_placeholder or ""
+    if field_name in _TIMESTAMP_GETTERS:
         return format_timestamp(value) or ""
     return ",".join(value) if isinstance(value, tuple) else str(value)
 
 
-def count_group_members(tally: Mapping[tuple[Any, ...], int]) -> dict[str, int]:
-    """Number of agents by group, computed from the counts of their lists of groups."""
+def count_group_members(counts_by_groups: Mapping[tuple[Any, ...], int]) -> dict[str, int]:
+    """Return the number of agents in each group, given the number of agents for each combination of groups."""
     member_counts = Counter[str]()
-    for (groups,), count in tally.items():
+    for (groups,), count in counts_by_groups.items():
         member_counts.update(dict.fromkeys(groups or (), count))
     return dict(sorted(member_counts.items()))
 
 
 def parse_force_option(body: Mapping[str, Any]) -> ReplaceAfter | None:
-    """The option `force` in the format of the registry's command; None when it is off."""
+    """Parse the request's `force` option into the conditions for replacing an existing agent; None if the option is
+    disabled.
+    """
     force = body.get("force", {})
     disconnected = force.get("disconnected_time", {})
     times = (disconnected.get("value", "1h"), force.get("after_registration_time", "1h"))

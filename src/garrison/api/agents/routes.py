@@ -9,8 +9,8 @@ from garrison.api.agents import command_views as orders
 from garrison.api.agents import filters, group_views, items, views
 from garrison.api.agents.group_items import HASHES
 from garrison.api.http import formats
-from garrison.api.http.parameters import BodyMember, Parameter, Q, flag_parameter, list_parameters
-from garrison.api.http.routes import RESULT, TEXT, XML, Body, Route, route
+from garrison.api.http.parameters import BodyMember, Parameter, Q, build_list_parameters, flag_parameter
+from garrison.api.http.routes import RESULT_ENVELOPE, TEXT, XML, Body, Route, route
 from garrison.api.nodes.statistics import AGENT_DAEMONS
 
 AGENT = Parameter(name="agent_id", form=formats.AGENT_ID, required=True)
@@ -21,9 +21,9 @@ AGENTS = Parameter(
 )
 AGENTS_OR_ALL = Parameter(name="agents_list", form=formats.AGENT_ID_OR_ALL, is_list=True, required=True)
 STATES_OR_ALL = Parameter(name="status", choices=("all", *items.STATES), is_list=True, required=True)
-ALONE = flag_parameter("force_single_group", about="remove it from all other groups")
+ALONE = flag_parameter("force_single_group", description="remove it from all other groups")
 HASH = Parameter(name="hash", choices=tuple(HASHES), default="md5")
-RAW = flag_parameter("raw", about="the file's bytes")
+RAW = flag_parameter("raw", description="the file's bytes")
 COMPONENT = Parameter(name="component", choices=tuple(orders.COMPONENTS), required=True)
 CONFIGURATION = Parameter(name="configuration", choices=orders.CONFIGURATIONS, required=True)
 BOTH = "agent:modify_group group:modify_assignments"
@@ -51,13 +51,18 @@ FORCE = BodyMember(
 
 
 def agent_routes() -> list[Route]:
-    """All operations under /agents and /overview."""
-    return [*_read_routes(), *_change_routes(), *_membership_routes(), *_command_routes()]
+    """Return the API routes under /agents and /overview."""
+    return [
+        *_build_read_only_agent_routes(),
+        *_build_add_and_delete_agent_routes(),
+        *_build_group_membership_routes(),
+        *_build_agent_command_routes(),
+    ]
 
 
-def _read_routes() -> list[Route]:
+def _build_read_only_agent_routes() -> list[Route]:
     read, one = "agent:read", [AGENT]
-    lists = list_parameters()
+    lists = build_list_parameters()
     filtered = [AGENTS, filters.STATUS, filters.OLDER_THAN, *filters.FILTERS, filters.CONFIG_STATUS]
     fields = Parameter(name="fields", form=formats.FIELD, is_list=True, default=())
     return [
@@ -67,43 +72,43 @@ def _read_routes() -> list[Route]:
             read,
             "agents without a group",
             views.list_agents_without_group,
-            query=list_parameters("distinct"),
+            query=build_list_parameters("distinct"),
         ),
         route(
             "GET /agents/outdated",
             read,
             "agents of another version",
             views.list_outdated_agents,
-            query=list_parameters("distinct"),
+            query=build_list_parameters("distinct"),
         ),
         route(
             "GET /agents/stats/distinct",
             read,
             "count agents by fields",
-            views.distinct,
-            query=[fields, *list_parameters("select distinct")],
+            views.get_distinct_field_values,
+            query=[fields, *build_list_parameters("select distinct")],
         ),
         route("GET /agents/summary", read, "counts", views.get_summary, query=[AGENTS]),
-        route("GET /agents/summary/status", read, "counts by state", views.summary_status),
+        route("GET /agents/summary/status", read, "counts by state", views.get_status_summary),
         route(
             "GET /agents/summary/os",
             read,
             "platforms",
-            views.summary_os,
-            query=list_parameters("select distinct"),
+            views.list_agent_platforms,
+            query=build_list_parameters("select distinct"),
         ),
         route(
             "GET /agents/{agent_id}/key",
             "agent:read agent:read_key",
             "the key line",
-            views.key,
+            views.get_agent_key,
             path=one,
         ),
         route(
             "GET /agents/{agent_id}/group/is_sync",
             read,
             "whether the agent has its groups' configuration",
-            views.is_synced,
+            views.get_group_sync_status,
             path=one,
             is_deprecated=True,
         ),
@@ -111,7 +116,7 @@ def _read_routes() -> list[Route]:
     ]
 
 
-def _change_routes() -> list[Route]:
+def _build_add_and_delete_agent_routes() -> list[Route]:
     create, older = "agent:create", replace(filters.OLDER_THAN, default="7d")
     particulars = (
         NAME,
@@ -125,7 +130,7 @@ def _change_routes() -> list[Route]:
         AGENTS_OR_ALL,
         STATES_OR_ALL,
         older,
-        flag_parameter("purge", about="delete the key line at once"),
+        flag_parameter("purge", description="delete the key line at once"),
         Q,
         *filters.FILTERS,
     ]
@@ -152,7 +157,7 @@ def _change_routes() -> list[Route]:
     ]
 
 
-def _membership_routes() -> list[Route]:
+def _build_group_membership_routes() -> list[Route]:
     some_groups = Parameter(name="groups_list", form=formats.GROUP, is_list=True, default=())
     one = "/agents/{agent_id}/group"
     return [
@@ -160,7 +165,7 @@ def _membership_routes() -> list[Route]:
             f"PUT {one}/{{group_id}}",
             BOTH,
             "add an agent to a group",
-            changes.assign_one,
+            changes.add_agent_to_group,
             path=[AGENT, GROUP],
             query=[ALONE],
         ),
@@ -168,21 +173,21 @@ def _membership_routes() -> list[Route]:
             "PUT /agents/group",
             BOTH,
             "add agents to a group",
-            changes.assign_many,
+            changes.add_agents_to_group,
             query=[GROUP, AGENTS, ALONE],
         ),
         route(
             f"DELETE {one}/{{group_id}}",
             BOTH,
             "remove an agent from a group",
-            changes.unassign_one,
+            changes.remove_agent_from_group,
             path=[AGENT, GROUP],
         ),
         route(
             f"DELETE {one}",
             BOTH,
             "remove an agent from groups",
-            changes.unassign_all_of,
+            changes.remove_agent_from_groups,
             path=[AGENT],
             query=[some_groups],
         ),
@@ -190,39 +195,45 @@ def _membership_routes() -> list[Route]:
             "DELETE /agents/group",
             BOTH,
             "remove agents from a group",
-            changes.unassign_many,
+            changes.remove_agents_from_group,
             query=[AGENTS_OR_ALL, GROUP],
         ),
     ]
 
 
-def _command_routes() -> list[Route]:
+def _build_agent_command_routes() -> list[Route]:
     daemons = Parameter(name="daemons_list", choices=AGENT_DAEMONS, is_list=True, default=AGENT_DAEMONS)
     stats = Parameter(name="component", choices=("agent", "logcollector"), required=True)
     return [
-        route("PUT /agents/restart", "agent:restart", "restart agents", orders.restart_many, query=[AGENTS]),
+        route(
+            "PUT /agents/restart", "agent:restart", "restart agents", orders.restart_agents, query=[AGENTS]
+        ),
         route(
             "PUT /agents/reconnect",
             "agent:reconnect",
             "reconnect agents",
-            orders.reconnect_many,
+            orders.reconnect_agents,
             query=[AGENTS],
         ),
         route(
-            "PUT /agents/{agent_id}/restart", "agent:restart", "restart one", orders.restart_one, path=[AGENT]
+            "PUT /agents/{agent_id}/restart",
+            "agent:restart",
+            "restart one",
+            orders.restart_agent,
+            path=[AGENT],
         ),
         route(
             "PUT /agents/group/{group_id}/restart",
             "agent:restart",
             "restart a group",
-            orders.restart_group,
+            orders.restart_group_agents,
             path=[GROUP],
         ),
         route(
             "PUT /agents/node/{node_id}/restart",
             "cluster:read agent:restart",
             "restart a node's agents",
-            orders.restart_node,
+            orders.restart_node_agents,
             path=[NODE],
         ),
         route(
@@ -237,27 +248,27 @@ def _command_routes() -> list[Route]:
             "GET /agents/uninstall",
             "agent:uninstall",
             "permission to uninstall agents",
-            orders.check_uninstall_permission,
+            orders.get_uninstall_permission,
         ),
         route(
             "GET /agents/{agent_id}/config/{component}/{configuration}",
             "agent:read",
             "running configuration of an agent",
-            orders.live_config,
+            orders.get_running_config,
             path=[AGENT, COMPONENT, CONFIGURATION],
         ),
         route(
             "GET /agents/{agent_id}/stats/{component}",
             "agent:read",
             "statistics of an agent",
-            orders.component_stats,
+            orders.get_component_stats,
             path=[AGENT, stats],
         ),
         route(
             "GET /agents/{agent_id}/daemons/stats",
             "agent:read",
             "messages of an agent's present connection",
-            orders.daemon_stats,
+            orders.get_agent_daemon_stats,
             path=[AGENT],
             query=[daemons],
         ),
@@ -265,7 +276,7 @@ def _command_routes() -> list[Route]:
 
 
 def group_routes() -> list[Route]:
-    """All operations under /groups."""
+    """Return the API routes under /groups."""
     read, one = "group:read", [GROUP]
     some = Parameter(name="groups_list", form=formats.GROUP, is_list=True, default=())
     gone = Parameter(name="groups_list", form=formats.GROUP_OR_ALL, is_list=True, required=True)
@@ -274,7 +285,7 @@ def group_routes() -> list[Route]:
     kinds = Parameter(
         name="type", choices=("conf", "rootkit_files", "rootkit_trojans", "rcl"), is_list=True, default=()
     )
-    place = [parameter for parameter in list_parameters() if parameter.name in ("offset", "limit")]
+    place = [parameter for parameter in build_list_parameters() if parameter.name in ("offset", "limit")]
     conf = "/groups/{group_id}/configuration"
     return [
         route(
@@ -282,7 +293,7 @@ def group_routes() -> list[Route]:
             read,
             "list groups",
             group_views.list_groups,
-            query=[some, HASH, *list_parameters()],
+            query=[some, HASH, *build_list_parameters()],
         ),
         route("POST /groups", "group:create", "add a group", group_views.add_group, body=new),
         route("DELETE /groups", "group:delete", "delete groups", group_views.delete_groups, query=[gone]),
@@ -292,14 +303,16 @@ def group_routes() -> list[Route]:
             "its agents",
             group_views.list_group_agents,
             path=one,
-            query=[filters.STATUS, *list_parameters()],
+            query=[filters.STATUS, *build_list_parameters()],
         ),
-        route(f"GET {conf}", read, "its agent.conf", group_views.configuration, path=one, query=place),
+        route(
+            f"GET {conf}", read, "its agent.conf", group_views.get_group_configuration, path=one, query=place
+        ),
         route(
             f"PUT {conf}",
             "group:update_config",
             "another agent.conf",
-            group_views.set_configuration,
+            group_views.set_group_configuration,
             path=one,
             body=Body(content_type=XML),
             is_conditional=True,
@@ -308,17 +321,17 @@ def group_routes() -> list[Route]:
             "GET /groups/{group_id}/files",
             read,
             "its files",
-            group_views.list_files,
+            group_views.list_group_files,
             path=one,
-            query=[HASH, *list_parameters()],
+            query=[HASH, *build_list_parameters()],
         ),
         route(
             "GET /groups/{group_id}/files/{file_name}",
             read,
             "one of its files",
-            group_views.get_file,
+            group_views.get_group_file,
             path=[GROUP, name],
             query=[kinds, RAW],
-            content_types=(RESULT, TEXT),
+            content_types=(RESULT_ENVELOPE, TEXT),
         ),
     ]

@@ -9,12 +9,12 @@ from typing import Any
 
 from garrison.access.rights import Facts
 from garrison.api.agents import filters, items
-from garrison.api.agents.group_items import group_item
-from garrison.api.agents.index import IndexRows
+from garrison.api.agents.group_items import build_group_json
+from garrison.api.agents.index import AgentRowTable
 from garrison.api.agents.items import MANAGER_ID, NEVER, SHAPE, AgentRow
 from garrison.api.http import envelope
-from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.errors import failure
+from garrison.api.http.envelope import Failures, build_list_response_messages
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.listing import build_list_page, build_list_shape, filter_by_query_and_search
 from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call
@@ -22,254 +22,299 @@ from garrison.api.ports import Api
 from garrison.core import version
 
 Answer = dict[str, Any]
-FOUND = result_texts("agents", "were returned")
+FOUND = build_list_response_messages("agents", "were returned")
 
 
-def all_rows(api: Api) -> IndexRows:
-    """All agents by id, the manager first."""
-    index = api.agents.index()
-    return IndexRows(index, range(len(index.agents)), api.agents.status, api.cluster.host_of)
+def all_agent_rows(api: Api) -> AgentRowTable:
+    """Return the rows of all agents sorted by id, the manager first."""
+    index = api.agents.get_listing_index()
+    return AgentRowTable(index, range(len(index.agents)), api.agents.get_status, api.cluster.get_host_name)
 
 
-def find_row(api: Api, identity: str) -> AgentRow | None:
-    """The agent with that id; None when there is none."""
-    if identity == MANAGER_ID:
-        return all_rows(api)[0]
-    agent = api.agents.agent(identity)
+def find_agent_row(api: Api, agent_id: str) -> AgentRow | None:
+    """Return the agent with this id and its status, or None if it does not exist."""
+    if agent_id == MANAGER_ID:
+        return all_agent_rows(api)[0]
+    agent = api.agents.get_agent(agent_id)
     if agent is None:
         return None
-    status = api.agents.status(identity) or NEVER
-    return AgentRow(agent, status, api.cluster.host_of(status.node) if status.node else "")
+    status = api.agents.get_status(agent_id) or NEVER
+    return AgentRow(agent, status, api.cluster.get_host_name(status.node) if status.node else "")
 
 
-def visible_rows(call: Call, rows: IndexRows, action: str = "agent:read") -> IndexRows:
-    """The rows on which the action is allowed."""
-    if call.rights.allows_all(action, "agent:id"):
+def filter_agents_by_permission(call: Call, rows: AgentRowTable, action: str = "agent:read") -> AgentRowTable:
+    """Return the agent rows on which the caller may perform the RBAC `action`."""
+    if call.rights.allows_on_all_resources(action, "agent:id"):
         return rows
-    return rows.pick(call.rights.allows(action, row.facts()) for row in rows)
+    return rows.filter_by_mask(call.rights.allows(action, row.rbac_attributes()) for row in rows)
 
 
-def facts_of(api: Api, identity: str) -> Facts:
-    """The properties of the agent that rights refer to, even when no such agent exists."""
-    row = find_row(api, identity)
-    return row.facts() if row is not None else {"agent:id": (identity,), "agent:group": ()}
+def get_agent_rbac_attributes(api: Api, agent_id: str) -> Facts:
+    """Return an agent's id and groups for RBAC checks. An unknown agent gets its id and no groups."""
+    row = find_agent_row(api, agent_id)
+    return row.rbac_attributes() if row is not None else {"agent:id": (agent_id,), "agent:group": ()}
 
 
-def select_rows(
-    call: Call, api: Api, action: str, ids: Sequence[str], failures: Failures
+def select_agent_rows(
+    call: Call, api: Api, rbac_action: str, agent_ids: Sequence[str], failures: Failures
 ) -> Sequence[AgentRow]:
-    """The rows of the given ids, or all visible rows. Missing and forbidden agents go into `failures`."""
-    if not ids:
-        return visible_rows(call, all_rows(api), action)
+    """Return the rows of the requested agents on which the caller may perform `rbac_action`.
+
+    An empty `agent_ids` requests all agents.
+
+    Unknown and forbidden ids are added to `failures`.
+    """
+    if not agent_ids:
+        return filter_agents_by_permission(call, all_agent_rows(api), rbac_action)
     selected_rows = []
-    for identity in call.rights.chosen(action, ids, lambda each: facts_of(api, each), failures):
-        row = find_row(api, identity)
+    for agent_id in call.rights.filter_allowed_ids(
+        rbac_action, agent_ids, lambda requested_id: get_agent_rbac_attributes(api, requested_id), failures
+    ):
+        row = find_agent_row(api, agent_id)
         if row is None:
-            failures.add(identity, 1701)
+            failures.add(agent_id, 1701)
         else:
             selected_rows.append(row)
     return sorted(selected_rows, key=lambda row: int(row.agent.id))
 
 
-def required_row(call: Call, api: Api, action: str, identity: str) -> AgentRow:
-    """The row of one id, after a check that `action` is allowed; error 1701."""
-    call.rights.require(action, facts_of(api, identity))
-    row = find_row(api, identity)
+def require_agent_row(call: Call, api: Api, action: str, agent_id: str) -> AgentRow:
+    """Return an agent's row. Raises API error 4000 if the caller may not perform the RBAC `action` on the agent.
+
+    Raises API error 1701 if the agent does not exist.
+    """
+    call.rights.require_permission(action, get_agent_rbac_attributes(api, agent_id))
+    row = find_agent_row(api, agent_id)
     if row is None:
-        raise failure(1701, f"there is no agent {identity}")
+        raise build_api_error(1701, f"there is no agent {agent_id}")
     return row
 
 
 async def list_agents(call: Call, api: Api) -> Answer:
-    """List agents with filters."""
+    """Return one page of the agents that the caller may read and that match the request's filter parameters."""
     return await api.thread_pool(lambda: _list_filtered_agents(call, api))
 
 
 def _list_filtered_agents(call: Call, api: Api) -> Answer:
-    failures, given = Failures(), call["agents_list"]
-    rows = filters.filtered_rows(select_rows(call, api, "agent:read", given, failures), call.values, call.at)
+    failures, requested_ids = Failures(), call["agents_list"]
+    rows = filters.filter_agent_rows(
+        select_agent_rows(call, api, "agent:read", requested_ids, failures), call.values, call.at
+    )
     page = build_list_page(rows, parse_list_options(call.values), SHAPE, call.at)
-    return envelope.list_result(page.items, failures, FOUND, page.total)
+    return envelope.build_list_response(page.items, failures, FOUND, page.total)
 
 
-def _page_response(call: Call, rows: Sequence[AgentRow]) -> Answer:
+def _build_agent_page_response(call: Call, rows: Sequence[AgentRow]) -> Answer:
     page = build_list_page(rows, parse_list_options(call.values), SHAPE, call.at)
-    return envelope.list_result(page.items, None, FOUND, page.total)
+    return envelope.build_list_response(page.items, None, FOUND, page.total)
 
 
 async def list_agents_without_group(call: Call, api: Api) -> Answer:
-    """Agents without a group."""
+    """List the agents that belong to no group."""
     return await api.thread_pool(
-        lambda: _page_response(call, visible_agents(call, api).where("group", lambda groups: not groups))
-    )
-
-
-async def list_outdated_agents(call: Call, api: Api) -> Answer:
-    """Agents whose version differs from the manager's. Agents that never connected have no version and are left out."""
-    own = f"Wazuh v{version.PROTOCOL}"
-    return await api.thread_pool(
-        lambda: _page_response(
-            call, visible_rows(call, all_rows(api)).where("version", lambda found: found not in (None, own))
+        lambda: _build_agent_page_response(
+            call, list_readable_agent_rows(call, api).filter_by_predicate("group", lambda groups: not groups)
         )
     )
 
 
-async def distinct(call: Call, api: Api) -> Answer:
-    """Number of agents by combination of fields."""
-    return await api.thread_pool(lambda: _count_distinct_values(call, api))
+async def list_outdated_agents(call: Call, api: Api) -> Answer:
+    """List the agents whose version differs from the manager's.
+
+    Agents that never connected have no version and are omitted.
+    """
+    manager_version = f"Wazuh v{version.PROTOCOL}"
+    return await api.thread_pool(
+        lambda: _build_agent_page_response(
+            call,
+            filter_agents_by_permission(call, all_agent_rows(api)).filter_by_predicate(
+                "version", lambda agent_version: agent_version not in (None, manager_version)
+            ),
+        )
+    )
 
 
-def _count_distinct_values(call: Call, api: Api) -> Answer:
+async def get_distinct_field_values(call: Call, api: Api) -> Answer:
+    """Return the number of agents for each distinct combination of values of the requested fields."""
+    return await api.thread_pool(lambda: _count_agents_by_requested_fields(call, api))
+
+
+def _count_agents_by_requested_fields(call: Call, api: Api) -> Answer:
     fields = call["fields"] or tuple(items.FIELDS)
     for name in fields:
         if name not in items.FIELDS:
-            raise failure(1724, f"agents have no field '{name[:60]}'; they have {', '.join(items.FIELDS)}")
+            raise build_api_error(
+                1724, f"agents have no field '{name[:60]}'; they have {', '.join(items.FIELDS)}"
+            )
     rows = filter_by_query_and_search(
-        visible_rows(call, all_rows(api)), parse_list_options(call.values), SHAPE, call.at
+        filter_agents_by_permission(call, all_agent_rows(api)),
+        parse_list_options(call.values),
+        SHAPE,
+        call.at,
     )
-    assert isinstance(rows, IndexRows)
-    shape = replace(build_list_shape(fields, numbers=("count",)), is_database=True)
+    assert isinstance(rows, AgentRowTable)
+    shape = replace(build_list_shape(fields, numeric_fields=("count",)), is_database=True)
     page = build_list_page(
-        _count_combinations(rows, *fields),
+        _count_agents_per_value_combination(rows, *fields),
         parse_list_options({**call.values, "q": "", "search": ""}),
         shape,
         call.at,
     )
-    return envelope.list_result(page.items, None, FOUND, len(rows))  # the total counts agents, as in 4.x
+    return envelope.build_list_response(
+        page.items, None, FOUND, len(rows)
+    )  # the total counts agents, as in 4.x
 
 
-def visible_agents(call: Call, api: Api) -> IndexRows:
-    """The visible agents by id, without the manager."""
-    return visible_rows(call, all_rows(api)[1:])
+def list_readable_agent_rows(call: Call, api: Api) -> AgentRowTable:
+    """Return the agents that the caller may read, sorted by id, without the manager."""
+    return filter_agents_by_permission(call, all_agent_rows(api)[1:])
 
 
-def _count_combinations(rows: IndexRows, *fields: str) -> list[Answer]:
-    return items.count_by_fields(rows.tally(fields), fields)
+def _count_agents_per_value_combination(rows: AgentRowTable, *fields: str) -> list[Answer]:
+    return items.count_by_fields(rows.count_by_values(fields), fields)
 
 
-def _count_by_field(rows: IndexRows, name: str) -> dict[Any, int]:
-    """Number of agents by the value of one field."""
-    return {value: count for (value,), count in rows.tally((name,)).items()}
+def _count_agents_by_field(rows: AgentRowTable, field_name: str) -> dict[Any, int]:
+    """Return the number of agents for each value of one field."""
+    return {value: count for (value,), count in rows.count_by_values((field_name,)).items()}
 
 
-def _status_summary(rows: IndexRows) -> Answer:
-    """Connection states and configuration states of agents, without the manager."""
-    synced = _count_by_field(rows, "group_config_status").get(items.SYNCED, 0)
+def _build_agent_status_summary(rows: AgentRowTable) -> Answer:
+    """Return the number of agents in each connection state, and how many have their group configuration in sync."""
+    synced = _count_agents_by_field(rows, "group_config_status").get(items.SYNCED, 0)
     configuration = {"synced": synced, "not_synced": len(rows) - synced, "total": len(rows)}
-    return {"connection": items.counts(_count_by_field(rows, "status")), "configuration": configuration}
+    return {
+        "connection": items.summarize_state_counts(_count_agents_by_field(rows, "status")),
+        "configuration": configuration,
+    }
 
 
-def _count_platforms(rows: IndexRows) -> dict[str, int]:
-    counts = _count_by_field(rows, "os.platform")
+def _count_agents_by_platform(rows: AgentRowTable) -> dict[str, int]:
+    counts = _count_agents_by_field(rows, "os.platform")
     return {name: counts[name] for name in sorted(filter(None, counts))}
 
 
 async def get_summary(call: Call, api: Api) -> Answer:
-    """Number of agents by state, platform and group."""
-    return await api.thread_pool(lambda: _build_summary(call, api))
+    """Return the number of agents by connection state, platform and group."""
+    return await api.thread_pool(lambda: _build_agent_count_summary(call, api))
 
 
-def _build_summary(call: Call, api: Api) -> Answer:
-    wanted = set(call["agents_list"])
-    rows = visible_agents(call, api)
-    if wanted:
-        rows = rows.where("id", wanted.__contains__)
-    states = items.counts(_count_by_field(rows, "status"))
+def _build_agent_count_summary(call: Call, api: Api) -> Answer:
+    requested_ids = set(call["agents_list"])
+    rows = list_readable_agent_rows(call, api)
+    if requested_ids:
+        rows = rows.filter_by_predicate("id", requested_ids.__contains__)
+    states = items.summarize_state_counts(_count_agents_by_field(rows, "status"))
     del states["total"]
     data = {
         "status": states,
-        "os": _count_platforms(rows),
-        "groups": items.count_group_members(rows.tally(("group",))),
+        "os": _count_agents_by_platform(rows),
+        "groups": items.count_group_members(rows.count_by_values(("group",))),
     }
-    return envelope.data_result(data, "The summary was returned")
+    return envelope.build_data_response(data, "The summary was returned")
 
 
-async def summary_status(call: Call, api: Api) -> Answer:
-    """Number of agents by state, and by whether they have their groups' configuration."""
-    status_counts = await api.thread_pool(lambda: _status_summary(visible_agents(call, api)))
-    return envelope.data_result(status_counts, "The summary was returned")
+async def get_status_summary(call: Call, api: Api) -> Answer:
+    """Return the number of agents by connection state, and by whether their group configuration is in sync."""
+    status_counts = await api.thread_pool(
+        lambda: _build_agent_status_summary(list_readable_agent_rows(call, api))
+    )
+    return envelope.build_data_response(status_counts, "The summary was returned")
 
 
-async def summary_os(call: Call, api: Api) -> Answer:
-    """The platforms of all agents."""
-    platforms = await api.thread_pool(lambda: _count_platforms(visible_agents(call, api)))
+async def list_agent_platforms(call: Call, api: Api) -> Answer:
+    """List the distinct OS platforms of the agents that the caller may read."""
+    platforms = await api.thread_pool(lambda: _count_agents_by_platform(list_readable_agent_rows(call, api)))
     page = build_list_page(
         [{"os": platform} for platform in sorted(platforms)],
         parse_list_options(call.values),
         _PLATFORMS,
         call.at,
     )
-    return envelope.list_result(
+    return envelope.build_list_response(
         [platform["os"] for platform in page.items],
         None,
-        result_texts("platforms", "were returned"),
+        build_list_response_messages("platforms", "were returned"),
         page.total,
     )
 
 
-_PLATFORMS = build_list_shape(["os"], order="os")
+_PLATFORMS = build_list_shape(["os"], default_sort="os")
 
 
-def require_key_access(call: Call, api: Api, identity: str) -> None:
-    """Error 4000 unless the caller may see the agent and its key."""
+def require_key_access(call: Call, api: Api, agent_id: str) -> None:
+    """Raise API error 4000 unless the caller may read both the agent and its key."""
     for action in ("agent:read", "agent:read_key"):
-        call.rights.require(action, facts_of(api, identity))
+        call.rights.require_permission(action, get_agent_rbac_attributes(api, agent_id))
 
 
-async def key(call: Call, api: Api) -> Answer:
-    """The agent's key line in Base64, for manual enrollment."""
+async def get_agent_key(call: Call, api: Api) -> Answer:
+    """Return the agent's Base64-encoded key line, for manual enrollment."""
     identity, failures = call["agent_id"], Failures()
     require_key_access(call, api, identity)
-    agent = api.agents.agent(identity)
-    texts = result_texts("keys", "were returned")
+    agent = api.agents.get_agent(identity)
+    texts = build_list_response_messages("keys", "were returned")
     if agent is None:
         failures.add(identity, 1703 if identity == MANAGER_ID else 1701)
-        return envelope.list_result([], failures, texts)
-    return envelope.list_result(
+        return envelope.build_list_response([], failures, texts)
+    return envelope.build_list_response(
         [{"id": agent.id, "key": encode_agent_key(agent.id, agent.name, agent.ip, agent.key)}], None, texts
     )
 
 
-def encode_agent_key(identity: str, name: str, ip: str, secret: str) -> str:
-    """Base64 of `id name ip secret`."""
-    return base64.b64encode(f"{identity} {name} {ip} {secret}".encode()).decode()
+def encode_agent_key(agent_id: str, name: str, ip: str, secret: str) -> str:
+    """Return the agent's key line, `id name ip secret`, encoded in Base64."""
+    return base64.b64encode(f"{agent_id} {name} {ip} {secret}".encode()).decode()
 
 
-async def is_synced(call: Call, api: Api) -> Answer:
-    """Whether the agent has its groups' configuration. Failures 1701, 1703."""
+async def get_group_sync_status(call: Call, api: Api) -> Answer:
+    """Report whether the agent has the current configuration of its groups.
+
+    An unknown agent (1701) or the manager (1703) is a failed item.
+    """
     identity, failures = call["agent_id"], Failures()
-    rows = select_rows(call, api, "agent:read", [identity], failures)
+    rows = select_agent_rows(call, api, "agent:read", [identity], failures)
     if rows and rows[0].is_manager:
         failures.add(identity, 1703)
     sync_states = [
         {"id": row.agent.id, "synced": row.status.group_synced} for row in rows if not row.is_manager
     ]
-    return envelope.list_result(sync_states, failures, FOUND)
+    return envelope.build_list_response(sync_states, failures, FOUND)
 
 
 async def get_overview(call: Call, api: Api) -> Answer:
-    """The data of a dashboard's first page."""
+    """Return the agent overview for a dashboard: counts by node, group, OS, status and version, and the last registered
+    agent.
+    """
     data, members = await api.thread_pool(lambda: _build_overview(call, api))
-    groups = [group_item(api, name, members.get(name, 0), "md5") for name in _visible_groups(call, api)]
-    return envelope.data_result({**data, "groups": groups}, "The overview was returned")
+    groups = [
+        build_group_json(api, name, members.get(name, 0), "md5")
+        for name in _list_readable_group_names(call, api)
+    ]
+    return envelope.build_data_response({**data, "groups": groups}, "The overview was returned")
 
 
 def _build_overview(call: Call, api: Api) -> tuple[Answer, dict[str, int]]:
-    """The overview without its groups, and the number of agents in each group."""
-    rows = visible_agents(call, api)
-    newest = rows.by("dateAdd", is_down=False)[-1] if len(rows) else None
+    """Return the dashboard overview of agents, and the number of agents in each group.
+
+    The caller fills the overview's empty `groups` list from these numbers.
+    """
+    rows = list_readable_agent_rows(call, api)
+    newest = rows.sort_by_field("dateAdd", is_descending=False)[-1] if len(rows) else None
     data = {
-        "nodes": _count_combinations(rows, "node_name"),
+        "nodes": _count_agents_per_value_combination(rows, "node_name"),
         "groups": [],
-        "agent_os": _count_combinations(rows, "os.name", "os.platform", "os.version"),
-        "agent_status": _status_summary(rows),
-        "agent_version": _count_combinations(rows, "version"),
-        "last_registered_agent": [items.agent_object(newest)] if newest is not None else [],
+        "agent_os": _count_agents_per_value_combination(rows, "os.name", "os.platform", "os.version"),
+        "agent_status": _build_agent_status_summary(rows),
+        "agent_version": _count_agents_per_value_combination(rows, "version"),
+        "last_registered_agent": [items.build_agent_json(newest)] if newest is not None else [],
     }
-    return data, items.count_group_members(rows.tally(("group",)))
+    return data, items.count_group_members(rows.count_by_values(("group",)))
 
 
-def _visible_groups(call: Call, api: Api) -> Iterable[str]:
-    if not call.rights.allows_any("group:read"):
+def _list_readable_group_names(call: Call, api: Api) -> Iterable[str]:
+    if not call.rights.allows_on_any_resource("group:read"):
         return ()
-    return call.rights.visible("group:read", api.groups.groups(), lambda name: {"group:id": (name,)})
+    return call.rights.filter_allowed_resources(
+        "group:read", api.groups.list_groups(), lambda name: {"group:id": (name,)}
+    )

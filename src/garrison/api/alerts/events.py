@@ -1,4 +1,4 @@
-"""Sends alerts as they are written, as server-sent events.
+"""Streams new alerts to API clients as server-sent events.
 
     event: alert    data: the alert with `node`       id: NODE:NUMBER
     event: gap      data: {"missed": n}               the reader or the network was too slow
@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Any
 
-from garrison.api.agents.views import facts_of
+from garrison.api.agents.views import get_agent_rbac_attributes
 from garrison.api.alerts.filter import build_filter
-from garrison.api.alerts.views import add_node_name, build_search
+from garrison.api.alerts.views import add_node_name, build_cluster_alert_search
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
@@ -23,118 +23,126 @@ from garrison.api.ports import AlertListener, Api
 from garrison.api.security.accounts import Caller
 from garrison.core.errors import Refused
 from garrison.history.search.live import LiveAlert
-from garrison.history.search.match import Test, agent_of, build_alert_matcher
+from garrison.history.search.match import AlertPredicate, build_alert_matcher, get_alert_agent_id
 
 EVENTS = "text/event-stream; charset=utf-8"
-STAT_EVERY_S = 5.0
-"""Time between two events with counters."""
+STAT_INTERVAL_S = 5.0
+"""Seconds between two `stat` events, which report how many alerts the stream has seen and sent."""
 
-COMMENT_EVERY_S = 15.0
-"""Time between two comments, which keep proxies from closing a quiet stream."""
+KEEPALIVE_INTERVAL_S = 15.0
+"""Seconds between two server-sent event comments, which keep proxies from closing an idle stream."""
 
-CHECK_EVERY_S = 3.0
-"""Time between two checks of the token. A revoked reader sees alerts for at most this long."""
+TOKEN_CHECK_INTERVAL_S = 3.0
+"""Seconds between two checks of a streaming client's token.
+
+After a revocation, the client receives alerts for at most this long.
+"""
 
 WAIT_S = 1.0
 
-MAX_AT_ONCE = 100
-"""Alerts handled in one step."""
+MAX_ALERTS_PER_BATCH = 100
+"""Maximum number of alerts encoded in one iteration of the stream loop."""
 
 
 async def stream_alerts(call: Call, api: Api) -> ApiReply:
-    """The alerts of all nodes from now on."""
-    build_search(call, api)
+    """Stream new alerts from all nodes to the client as server-sent events."""
+    build_cluster_alert_search(call, api)
     test = build_alert_matcher(build_filter(call.values, None, call.at))
-    listener = api.stream.listen(call["level"])
-    events = _Events(call, api, test)
+    listener = api.stream.add_listener(call["level"])
+    events = _AlertEventStream(call, api, test)
     headers = (("X-Accel-Buffering", "no"),)
-    return ApiReply(200, b"", EVENTS, headers, stream=events.of(listener))
+    return ApiReply(200, b"", EVENTS, headers, stream=events.iter_events(listener))
 
 
-class _Timer:
+class _IntervalTimer:
     """Reports when an interval has passed."""
 
-    def __init__(self, every_s: float, now: float) -> None:
-        self._every_s = every_s
-        self._due = now + every_s
+    def __init__(self, interval_s: float, now: float) -> None:
+        self._interval_s = interval_s
+        self._due = now + interval_s
 
     def is_due(self, now: float) -> bool:
-        """True when the interval has passed since the last True."""
+        """Return True if the interval has elapsed, and then start the next interval."""
         if now < self._due:
             return False
-        self._due = now + self._every_s
+        self._due = now + self._interval_s
         return True
 
 
-class _Events:
-    """The event stream of one reader."""
+class _AlertEventStream:
+    """The server-sent event stream of alerts for one API client."""
 
-    def __init__(self, call: Call, api: Api, test: Test) -> None:
+    def __init__(self, call: Call, api: Api, matches_alert: AlertPredicate) -> None:
         self._call = call
         self._api = api
-        self._test = test
+        self._matches_alert = matches_alert
         self._caller: Caller = call.caller
         self._readable: dict[str, bool] = {}
         self._seen = self._sent = 0
 
-    async def of(self, listener: AlertListener) -> AsyncIterator[bytes]:
-        """The events as text, until the token or the node ends."""
+    async def iter_events(self, listener: AlertListener) -> AsyncIterator[bytes]:
+        """Yield encoded server-sent events until the client's token becomes invalid or the node stops."""
         clock = self._api.clock
         now = clock.monotonic()
-        stat, comment, check = (_Timer(s, now) for s in (STAT_EVERY_S, COMMENT_EVERY_S, CHECK_EVERY_S))
+        stat, comment, check = (
+            _IntervalTimer(s, now) for s in (STAT_INTERVAL_S, KEEPALIVE_INTERVAL_S, TOKEN_CHECK_INTERVAL_S)
+        )
         try:
             yield b": alerts from now on\n\n"
             while not listener.is_over:
-                await listener.wait(WAIT_S)
+                await listener.wait_for_alerts(WAIT_S)
                 now = clock.monotonic()
-                if check.is_due(now) and not await self._refresh_caller():
+                if check.is_due(now) and not await self._try_reauthenticate_client():
                     return
                 text = self._encode_pending_alerts(listener)
-                if missed := listener.buffer.missed():
+                if missed := listener.buffer.pop_missed_count():
                     self._seen += missed
-                    text += _encode_event("gap", {"missed": missed})
+                    text += _encode_server_sent_event("gap", {"missed": missed})
                 if stat.is_due(now):
-                    text += _encode_event("stat", {"seen": self._seen, "sent": self._sent})
+                    text += _encode_server_sent_event("stat", {"seen": self._seen, "sent": self._sent})
                 if comment.is_due(now):
                     text += b": still here\n\n"
                 if text:
                     yield text
         finally:
-            listener.leave()
+            listener.unsubscribe()
 
-    async def _refresh_caller(self) -> bool:
-        """False when the token has ended. The reader's rights are read again."""
+    async def _try_reauthenticate_client(self) -> bool:
+        """Reload the client's permissions from its token.
+
+        Return False if the token is no longer valid or may not read any agent.
+        """
         self._readable.clear()
         try:
-            self._caller = await self._api.accounts.caller(self._call.token)
+            self._caller = await self._api.accounts.authenticate_token(self._call.token)
         except (ApiError, Refused):
             return False
-        return self._caller.rights.allows_any("agent:read")
+        return self._caller.rights.allows_on_any_resource("agent:read")
 
     def _encode_pending_alerts(self, listener: AlertListener) -> bytes:
         events = []
-        for _ in range(MAX_AT_ONCE):
-            live = listener.buffer.next()
+        for _ in range(MAX_ALERTS_PER_BATCH):
+            live = listener.buffer.pop_alert()
             if live is None:
                 break
-            if self._call["node"] not in ("", live.node) or not self._may_read(live):
+            if self._call["node"] not in ("", live.node) or not self._may_client_read_alert(live):
                 continue
             self._seen += 1
-            if self._test(live.alert, live.lowered):
+            if self._matches_alert(live.alert, live.lowercase_line):
                 self._sent += 1
                 item = add_node_name(live.node, live.alert)
-                events.append(_encode_event("alert", item, f"{live.node}:{live.number}"))
+                events.append(_encode_server_sent_event("alert", item, f"{live.node}:{live.number}"))
         return b"".join(events)
 
-    def _may_read(self, live: LiveAlert) -> bool:
-        identity = agent_of(live.alert)
+    def _may_client_read_alert(self, live_alert: LiveAlert) -> bool:
+        identity = get_alert_agent_id(live_alert.alert)
         if identity not in self._readable:
-            facts = facts_of(self._api, identity)
-            self._readable[identity] = self._caller.rights.allows("agent:read", facts)
+            attributes = get_agent_rbac_attributes(self._api, identity)
+            self._readable[identity] = self._caller.rights.allows("agent:read", attributes)
         return self._readable[identity]
 
 
-def _encode_event(kind: str, data: dict[str, Any], identity: str = "") -> bytes:
-    """Format one event. JSON contains no line ends, so no log text can end an event."""
-    head = f"event: {kind}\n" + (f"id: {identity}\n" if identity else "")
+def _encode_server_sent_event(event_type: str, data: dict[str, Any], event_id: str = "") -> bytes:
+    """Encode one server-sent event. Its JSON data has no line breaks, so log text cannot end the event early."""
+    head = f"event: {event_type}\n" + (f"id: {event_id}\n" if event_id else "")
     return head.encode() + b"data: " + envelope.encode(data) + b"\n\n"

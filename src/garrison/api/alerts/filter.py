@@ -7,20 +7,20 @@ from dataclasses import replace
 from datetime import datetime
 
 from garrison.api.http import formats
-from garrison.api.http.errors import failure
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import Parameter, Values
 from garrison.core.times import parse_time
-from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, exceeds_depth
+from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_condition_nested_too_deep
 from garrison.history.segments import Kind
 from garrison.query import list_filter
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import FIELD, SEARCH, Condition
 
-TEXT = formats.form("text", r"[^\x00]+", 1024)
-FIELDS = formats.form("fields", rf"{FIELD}(?:,{FIELD}){{0,{MAX_FIELDS - 1}}}", 256)
+TEXT = formats.make_value_format("text", r"[^\x00]+", 1024)
+FIELDS = formats.make_value_format("fields", rf"{FIELD}(?:,{FIELD}){{0,{MAX_FIELDS - 1}}}", 256)
 LAST_DAY = "24h"
 MAX_LEVEL = 16
-"""The rule language fixes the highest level."""
+"""The highest rule level that Wazuh's rule language allows."""
 
 QUERY = Parameter(name="q", form=formats.QUERY, default="", about="a query: name=lib* AND NOT size>=1000")
 TIMES = (
@@ -46,55 +46,72 @@ FILTERS = (
 
 
 def build_filter(
-    values: Values, readable: tuple[str, ...] | None, at: datetime, kind: Kind = "alerts"
+    query_parameters: Values,
+    readable_agent_ids: tuple[str, ...] | None,
+    request_time: datetime,
+    record_type: Kind = "alerts",
 ) -> AlertFilter:
-    """The filter of a call. Error 400 for invalid times, 1407 for an invalid query."""
-    since = parameter_time(values.get("since", ""), "since", at)
-    until = parameter_time(values.get("until", ""), "until", at)
+    """Build an alert search filter from the request's query parameters.
+
+    Raises an API error (HTTP 400) for invalid times, or 1407 for an invalid query.
+    """
+    since = parse_time_value(query_parameters.get("since", ""), "since", request_time)
+    until = parse_time_value(query_parameters.get("until", ""), "until", request_time)
     if until < since:
-        raise failure(1307, f"since: it is later than 'until'; its default is {LAST_DAY} before now")
+        raise build_api_error(1307, f"since: it is later than 'until'; its default is {LAST_DAY} before now")
     return AlertFilter(
         since=since,
         until=until,
-        kind=kind,
-        address=parse_address(values["address"]),
-        user=values["user"],
-        min_level=values["level"],
-        rule=values["rule"],
-        rule_group=values["rule_group"],
-        agent=values["agent"],
-        text=values["text"],
-        where=parse_query(values["q"]),
-        readable=readable,
+        kind=record_type,
+        address=parse_address(query_parameters["address"]),
+        user=query_parameters["user"],
+        min_level=query_parameters["level"],
+        rule=query_parameters["rule"],
+        rule_group=query_parameters["rule_group"],
+        agent=query_parameters["agent"],
+        text=query_parameters["text"],
+        where=parse_query(query_parameters["q"]),
+        readable=readable_agent_ids,
     )
 
 
 def parse_address(text: str) -> str:
-    """An address without blanks around it; error 1307 for any other text but an empty one."""
+    """Validate the `address` search parameter, and return the IP address without surrounding whitespace or IPv6 zone.
+
+    Blank text gives an empty string.
+
+    Raises API error 1307 if the text is not a single IP address.
+    """
     address = text.strip().partition("%")[0]
     try:
         if text.strip():
             ipaddress.ip_address(address)
     except ValueError as error:
-        raise failure(
+        raise build_api_error(
             1307,
             "address: write one IP address, such as 192.0.2.7; for a network use the query related.ip=192.0.2.0/24",
         ) from error
     return address
 
 
-def parameter_time(text: str, name: str, at: datetime) -> float:
-    """Return the time in the parameter `name` as seconds since 1970; `at` for an empty text. Error 1412."""
+def parse_time_value(text: str, parameter_name: str, request_time: datetime) -> float:
+    """Parse the text of a time parameter into Unix seconds; an empty text means `request_time`.
+
+    Raises API error 1412 if it is invalid.
+    """
     try:
-        return parse_time(text or "now", at.timestamp())
+        return parse_time(text or "now", request_time.timestamp())
     except ValueError as error:
-        raise failure(1412, f"{name}: {error}") from error
+        raise build_api_error(1412, f"{parameter_name}: {error}") from error
 
 
 def parse_query(text: str) -> Condition | None:
-    """The conditions of a query with parentheses; it may name any member of an alert."""
+    """Parse the `q` parameter, which may name any alert field, into a condition tree; None if it is empty.
+
+    Raises API error 1407 if it is nested too deeply.
+    """
     with list_filter.translate_query_errors(SEARCH):
         condition = parse_record_query(text) if text else None
-    if exceeds_depth(condition, MAX_DEPTH):
-        raise failure(1407, f"the query has more than {MAX_DEPTH} levels of conditions")
+    if is_condition_nested_too_deep(condition, MAX_DEPTH):
+        raise build_api_error(1407, f"the query has more than {MAX_DEPTH} levels of conditions")
     return condition

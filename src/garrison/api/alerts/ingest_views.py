@@ -1,4 +1,5 @@
-"""`POST /events` and OTLP: logs of other systems enter the called node's analysis.
+"""API endpoints that accept logs from other systems, through `POST /events` or OTLP, and pass them to this node's
+analysis.
 
 Source: docs/protocol/http-api.md 2.12.
 """
@@ -9,8 +10,8 @@ import re
 import sys
 from typing import Any
 
-from garrison.api.http.envelope import ApiReply, Failures, list_result, result_texts
-from garrison.api.http.errors import failure
+from garrison.api.http.envelope import ApiReply, Failures, build_list_response, build_list_response_messages
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import BodyMember, flag_parameter
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
@@ -23,31 +24,46 @@ _SURROGATE = re.compile(r"[\ud800-\udfff]")  # JSON can escape half of a pair, w
 
 
 def ingest_route() -> Route:
-    """The operation. Its body allows texts of any length, because a long event fails alone."""
+    """Return the route `POST /events`.
+
+    Its schema does not limit the event length, so that one oversized event does not fail the whole request.
+    """
     events = BodyMember(
         name="events", kind="strings", required=True, min_items=1, max_items=MAX_EVENTS, maximum=sys.maxsize
     )
     return route(
-        "POST /events", "event:ingest", "send logs to the analysis", ingest, body=Body(members=(events,))
+        "POST /events",
+        "event:ingest",
+        "send logs to the analysis",
+        ingest_events,
+        body=Body(members=(events,)),
     )
 
 
-async def ingest(call: Call, api: Api) -> dict[str, Any]:
-    """The events that the analysis took. A failed item names the event's position, counted from 0."""
-    call.rights.require("event:ingest")
-    taken, failures = [], Failures()
+async def ingest_events(call: Call, api: Api) -> dict[str, Any]:
+    """Pass the posted events to the analysis, and return the accepted ones.
+
+    Each failed item names an event by its zero-based position.
+    """
+    call.rights.require_permission("event:ingest")
+    accepted, failures = [], Failures()
     for position, event in enumerate(call.body["events"]):
         if not _SURROGATE.search(event) and 0 < len(event.encode()) <= MAX_EVENT_BYTES:
-            taken.append(event)
+            accepted.append(event)
         else:
             failures.add(str(position), 1012, f"an event has 1 to {MAX_EVENT_BYTES} bytes of UTF-8")
-    if taken:
-        await api.cluster.ask(api.cluster.name, IngestEvents(taken))
-    return list_result(taken, failures, result_texts("events", "were passed to the analysis"))
+    if accepted:
+        await api.cluster.call_node(api.cluster.name, IngestEvents(accepted))
+    return build_list_response(
+        accepted, failures, build_list_response_messages("events", "were passed to the analysis")
+    )
 
 
 def otlp_route() -> Route:
-    """The operation. It takes HTTP Basic, because exporters cannot renew a token."""
+    """Return the route that receives OTLP logs.
+
+    It accepts HTTP Basic authentication, because exporters cannot renew a token.
+    """
     return route(
         "POST /x/v1/otlp/logs",
         "event:ingest",
@@ -55,7 +71,7 @@ def otlp_route() -> Route:
         ingest_otlp,
         query=[
             flag_parameter(
-                "as_json", about="analyze each record with its attributes, instead of its text alone"
+                "as_json", description="analyze each record with its attributes, instead of its text alone"
             )
         ],
         body=Body(content_type=PROTOBUF, required=False, max_bytes=MAX_OTLP_BYTES),
@@ -65,18 +81,21 @@ def otlp_route() -> Route:
 
 
 async def ingest_otlp(call: Call, api: Api) -> ApiReply:
-    """The answer of OTLP, once the logs are written. Exporters repeat a request after the status 503."""
-    call.rights.require("event:ingest")
+    """Pass the logs of an OTLP request to the analysis, and respond once they are written.
 
-    def decode() -> tuple[IngestLogs, bytes]:
+    If the node cannot accept the logs, the response has status 503, which makes exporters retry.
+    """
+    call.rights.require_permission("event:ingest")
+
+    def decode_logs_and_build_response() -> tuple[IngestLogs, bytes]:
         from garrison.api.alerts import otlp  # most nodes never need protobuf
 
         logs, rejected = otlp.decode_logs(call.body, as_json=call["as_json"])
         return IngestLogs(logs), otlp.encode_response(rejected)
 
-    question, answer = await api.thread_pool(decode)
+    request, response = await api.thread_pool(decode_logs_and_build_response)
     try:
-        await api.cluster.ask(api.cluster.name, question)
+        await api.cluster.call_node(api.cluster.name, request)
     except Refused as error:
-        raise failure(6005, error.message, status=503, Retry_After="5") from error
-    return ApiReply(200, answer, PROTOBUF)
+        raise build_api_error(6005, error.message, status=503, Retry_After="5") from error
+    return ApiReply(200, response, PROTOBUF)

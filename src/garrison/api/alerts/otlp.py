@@ -1,8 +1,9 @@
-"""The logs of an OTLP/HTTP request as events, and the answer. Pure.
+"""Decodes the logs of an OTLP/HTTP request into events, and encodes the response. Pure.
 
     {"otlp":{"body":"...","severity_text":"WARN","attributes":{...},"resource":{"service.name":"shop"},...}}
 
-That is the JSON form of a record. A body that is a text is by default the event itself, so that all decoders work.
+The example shows the JSON form of a log record. By default, a record with a string body yields just that string as the
+event, so that ordinary decoders match it.
 Source: https://opentelemetry.io/docs/specs/otlp/
 """
 
@@ -21,27 +22,37 @@ from opentelemetry.proto.collector.logs.v1 import logs_service_pb2 as service
 from opentelemetry.proto.common.v1.common_pb2 import AnyValue, KeyValue
 from opentelemetry.proto.logs.v1.logs_pb2 import LogRecord
 
-from garrison.api.http.errors import failure
+from garrison.api.http.errors import build_api_error
 from garrison.api.rpc import MAX_EVENT_BYTES, MAX_OTLP_BYTES, MAX_OTLP_RECORDS
 
 MAX_TEXT_BYTES = 8 * MAX_OTLP_BYTES
-"""The events of one request, in which the resource repeats."""
+"""Maximum total size of the events decoded from one OTLP request.
+
+It exceeds the body limit, because each event may repeat the resource attributes.
+"""
 
 _NO_NAME = re.compile(r"[^\w.-]", re.ASCII)
 
 
 def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], int]:
-    """Return location and text of each record, and the number of records that are too long. Errors 400 and 413."""
+    """Decode an OTLP export request.
+
+    Return a (location, log text) pair for each accepted log record, and the number of records rejected as too long.
+
+    Raises an API error with status 400 or 413.
+    """
     logs: list[tuple[str, str]] = []
     rejected = text_bytes = 0
-    groups = _decode_request(body).resource_logs
+    groups = _decode_protobuf_request(body).resource_logs
     if (
         len(groups) > MAX_OTLP_RECORDS
         or sum(len(resource_logs.scope_logs) for resource_logs in groups) > MAX_OTLP_RECORDS
     ):
-        raise failure(1012, f"a request has at most {MAX_OTLP_RECORDS} resources and scopes", status=413)
+        raise build_api_error(
+            1012, f"a request has at most {MAX_OTLP_RECORDS} resources and scopes", status=413
+        )
     for group in groups:
-        resource = _convert_pairs(group.resource.attributes)
+        resource = _attributes_to_dict(group.resource.attributes)
         names = (str(resource.get(name, "-"))[:100] for name in ("host.name", "service.name"))
         location = "/".join(["otlp", *(_NO_NAME.sub("_", name) for name in names)])
         for scope in group.scope_logs:
@@ -51,7 +62,9 @@ def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], i
                 text_bytes += len(text)
                 if text_bytes > MAX_TEXT_BYTES or len(logs) + rejected >= MAX_OTLP_RECORDS:
                     limit = f"{MAX_OTLP_RECORDS} records and {MAX_TEXT_BYTES} bytes of events"
-                    raise failure(1012, f"a request has at most {limit}; send smaller batches", status=413)
+                    raise build_api_error(
+                        1012, f"a request has at most {limit}; send smaller batches", status=413
+                    )
                 if len(text) > MAX_EVENT_BYTES:
                     rejected += 1
                 else:
@@ -59,33 +72,33 @@ def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], i
     return logs, rejected
 
 
-def encode_response(rejected: int) -> bytes:
-    """Return the answer to a request whose other records are written."""
-    answer = service.ExportLogsServiceResponse()
-    if rejected:
-        answer.partial_success.rejected_log_records = rejected
-        answer.partial_success.error_message = f"an event has at most {MAX_EVENT_BYTES} bytes"
-    return bytes(answer.SerializeToString())
+def encode_response(rejected_count: int) -> bytes:
+    """Encode the OTLP export response. It reports a partial success if any log records were rejected."""
+    response = service.ExportLogsServiceResponse()
+    if rejected_count:
+        response.partial_success.rejected_log_records = rejected_count
+        response.partial_success.error_message = f"an event has at most {MAX_EVENT_BYTES} bytes"
+    return bytes(response.SerializeToString())
 
 
-def _decode_request(body: bytes) -> service.ExportLogsServiceRequest:
+def _decode_protobuf_request(body: bytes) -> service.ExportLogsServiceRequest:
     request = service.ExportLogsServiceRequest()
     try:
         if body.startswith(b"\x1f\x8b"):  # gzip; no protobuf message begins with this byte
             body = gzip.GzipFile(fileobj=io.BytesIO(body)).read(MAX_OTLP_BYTES + 1)
         if len(body) > MAX_OTLP_BYTES:
-            raise failure(
+            raise build_api_error(
                 1012, f"the unpacked body has over {MAX_OTLP_BYTES} bytes; send smaller batches", status=413
             )
         request.ParseFromString(body)
     except (DecodeError, OSError, EOFError, zlib.error) as error:
-        raise failure(
+        raise build_api_error(
             1012, "the body is no ExportLogsServiceRequest in protobuf, plain or with gzip"
         ) from error
     return request
 
 
-def _encode_record_json(record: LogRecord, scope: str, resource: dict[str, Any]) -> bytes:
+def _encode_record_json(record: LogRecord, scope_name: str, resource_attributes: dict[str, Any]) -> bytes:
     members = {
         "severity_text": record.severity_text,
         "severity_number": record.severity_number,
@@ -93,20 +106,20 @@ def _encode_record_json(record: LogRecord, scope: str, resource: dict[str, Any])
         "time_unix_nano": str(record.time_unix_nano or ""),
         "trace_id": record.trace_id.hex(),
         "span_id": record.span_id.hex(),
-        "scope": scope,
-        "attributes": _convert_pairs(record.attributes),
-        "resource": resource,
+        "scope": scope_name,
+        "attributes": _attributes_to_dict(record.attributes),
+        "resource": resource_attributes,
     }
-    given = {name: value for name, value in members.items() if value}
-    return orjson.dumps({"otlp": {"body": _convert_value(record.body), **given}})
+    non_empty = {name: value for name, value in members.items() if value}
+    return orjson.dumps({"otlp": {"body": _any_value_to_json(record.body), **non_empty}})
 
 
-def _convert_pairs(pairs: Iterable[KeyValue]) -> dict[str, Any]:
-    return {pair.key: _convert_value(pair.value) for pair in pairs}
+def _attributes_to_dict(pairs: Iterable[KeyValue]) -> dict[str, Any]:
+    return {pair.key: _any_value_to_json(pair.value) for pair in pairs}
 
 
-def _convert_value(value: AnyValue) -> Any:
-    """The value for JSON. The protobuf library bounds the depth."""
+def _any_value_to_json(value: AnyValue) -> Any:
+    """Convert an OTLP `AnyValue` to a JSON-compatible value. The protobuf library limits the nesting depth."""
     match value.WhichOneof("value"):
         case "string_value":
             return value.string_value
@@ -117,9 +130,9 @@ def _convert_value(value: AnyValue) -> Any:
         case "double_value":
             return value.double_value
         case "kvlist_value":
-            return _convert_pairs(value.kvlist_value.values)
+            return _attributes_to_dict(value.kvlist_value.values)
         case "array_value":
-            return [_convert_value(element) for element in value.array_value.values]
+            return [_any_value_to_json(element) for element in value.array_value.values]
         case "bytes_value":
             return value.bytes_value.decode("utf-8", "backslashreplace")
     return None

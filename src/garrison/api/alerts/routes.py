@@ -1,4 +1,4 @@
-"""The operations on alerts, all of them our own."""
+"""API routes for alerts. They are Garrison extensions that the Wazuh API does not have."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from garrison.api.alerts import events as alert_events
 from garrison.api.alerts import views
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES
 from garrison.api.http.parameters import WAIT, Parameter
-from garrison.api.http.routes import RESULT, Route, route
+from garrison.api.http.routes import RESULT_ENVELOPE, Route, route
 from garrison.history.search.export_client import FORMATS
 from garrison.history.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
 from garrison.history.segments import KINDS
@@ -33,13 +33,16 @@ EXPORT = (
 
 
 def alert_routes() -> list[Route]:
-    """All operations under /x/v1/alerts and /x/v1/events. Each node limits the time of its own search."""
+    """Return the API routes under /x/v1/alerts and /x/v1/events.
+
+    They have no overall timeout, because each node limits its own search.
+    """
     read = "agent:read"
     searches = (
-        ("", "the newest {}", views.find_records, PAGE),
-        ("/histogram", "{} by time, rule and agent", views.histogram, (BUCKETS,)),
-        ("/count", "{} by the values of any fields", views.count_top_values, COUNT),
-        ("/export", "all matching {} as one file", views.export_records, EXPORT),
+        ("", "the newest {}", views.search_alerts_or_events, PAGE),
+        ("/histogram", "{} by time, rule and agent", views.get_histogram, (BUCKETS,)),
+        ("/count", "{} by the values of any fields", views.count_top_field_values, COUNT),
+        ("/export", "all matching {} as one file", views.export_alerts_or_events, EXPORT),
     )
     return [
         *(
@@ -49,7 +52,9 @@ def alert_routes() -> list[Route]:
                 about.format(kind),
                 partial(view, kind),
                 query=[*TIMES, *FILTERS, *more, WAIT],
-                content_types=tuple(FORMATS.values()) if view is views.export_records else (RESULT,),
+                content_types=tuple(FORMATS.values())
+                if view is views.export_alerts_or_events
+                else (RESULT_ENVELOPE,),
                 has_time_limit=False,
             )
             for kind in KINDS

@@ -1,4 +1,7 @@
-"""The operations on alerts and events. Every node searches its own history, and this node merges the answers."""
+"""API endpoints that search alerts and events.
+
+Every node searches its own history, and this node merges the responses.
+"""
 
 from __future__ import annotations
 
@@ -8,16 +11,16 @@ from typing import Any
 
 from msgspec import structs
 
-from garrison.api.agents.views import all_rows, visible_rows
+from garrison.api.agents.views import all_agent_rows, filter_agents_by_permission
 from garrison.api.alerts.filter import build_filter
 from garrison.api.http import envelope
-from garrison.api.http.envelope import ApiReply, result_texts
-from garrison.api.http.errors import failure
+from garrison.api.http.envelope import ApiReply, build_list_response_messages
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.core.times import time_text
+from garrison.core.times import format_iso_time
 from garrison.history.search import export_client, merge
-from garrison.history.search.cluster_client import ClusterSearch, deletions_of, describe_down_node
+from garrison.history.search.cluster_client import ClusterSearch, describe_down_node, list_retention_deletions
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
@@ -30,132 +33,168 @@ from garrison.history.search.messages import (
 )
 from garrison.history.segments import Kind
 
-MAX_NAMED = 10
-"""Rules and agents in a summary."""
+MAX_TOP_ENTRIES = 10
+"""Maximum number of top rules and top agents in a histogram response."""
 
 
-async def readable_agents(call: Call, api: Api) -> tuple[str, ...] | None:
-    """The ids of the agents whose alerts the caller may read; None for all."""
-    if call.rights.allows_all("agent:read", "agent:id"):
+async def get_readable_agent_ids(call: Call, api: Api) -> tuple[str, ...] | None:
+    """Return the ids of the agents whose alerts the caller may read; None if the caller may read all."""
+    if call.rights.allows_on_all_resources("agent:read", "agent:id"):
         return None
-    return await api.thread_pool(lambda: tuple(row.agent.id for row in visible_rows(call, all_rows(api))))
+    return await api.thread_pool(
+        lambda: tuple(row.agent.id for row in filter_agents_by_permission(call, all_agent_rows(api)))
+    )
 
 
-def build_search(call: Call, api: Api) -> ClusterSearch:
-    """The search over the nodes of a call. Error 1730 for an unknown node."""
+def build_cluster_alert_search(call: Call, api: Api) -> ClusterSearch:
+    """Create a search across the cluster's nodes, or on the node that the request names.
+
+    Raises API error 1730 for an unknown node.
+    """
     missing = {
         node.name: describe_down_node(node.name, node.history_since, node.left_at)
-        for node in api.cluster.absent()
+        for node in api.cluster.list_offline_nodes()
     }
-    live = api.cluster.nodes()
-    return ClusterSearch(api.alerts, [node.name for node in live], missing, call["node"], deletions_of(live))
+    live = api.cluster.list_live_nodes()
+    return ClusterSearch(
+        api.alerts, [node.name for node in live], missing, call["node"], list_retention_deletions(live)
+    )
 
 
-async def _readable_filter(kind: Kind, call: Call, api: Api) -> AlertFilter:
-    return build_filter(call.values, await readable_agents(call, api), call.at, kind)
+async def _build_filter_for_readable_agents(record_type: Kind, call: Call, api: Api) -> AlertFilter:
+    return build_filter(call.values, await get_readable_agent_ids(call, api), call.at, record_type)
 
 
-async def find_records(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
-    """The newest records of all nodes."""
+async def search_alerts_or_events(record_type: Kind, call: Call, api: Api) -> dict[str, Any]:
+    """Return one page of the newest matching alerts or events from all nodes."""
     offset, limit = call["offset"], call["limit"]
     if offset + limit > MAX_HITS:
-        raise failure(2003, f"offset: pages end at {MAX_HITS} {kind}; ask for an earlier time with 'until'")
-    search, wanted = build_search(call, api), await _readable_filter(kind, call, api)
-    page, total = await search.page(wanted, offset, limit)
-    items = [_alert_object(row) for row in page]
-    result = envelope.list_result(items, None, result_texts(kind, "were returned"), total)
-    result["data"] |= _node_results(search) | {"hints": await search.hints(wanted, records=items)}
+        raise build_api_error(
+            2003, f"offset: pages end at {MAX_HITS} {record_type}; ask for an earlier time with 'until'"
+        )
+    search, alert_filter = (
+        build_cluster_alert_search(call, api),
+        await _build_filter_for_readable_agents(record_type, call, api),
+    )
+    page, total = await search.fetch_page(alert_filter, offset, limit)
+    items = [_build_alert_json(row) for row in page]
+    result = envelope.build_list_response(
+        items, None, build_list_response_messages(record_type, "were returned"), total
+    )
+    result["data"] |= _summarize_search_outcome_by_node(search) | {
+        "hints": await search.build_search_result_hints(alert_filter, records=items)
+    }
     if not result["data"]["is_complete"]:
-        result["message"] = f"Some {kind} are missing: the member 'nodes' says why"
+        result["message"] = f"Some {record_type} are missing: the member 'nodes' says why"
     return result
 
 
-async def count_top_values(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
-    """The most frequent values of some fields."""
-    search, fields = build_search(call, api), tuple(call["by"].split(","))
-    wanted = await _readable_filter(kind, call, api)
-    node_counts = await search.gather(CountValues(filter=wanted, by=fields), CountedValues)
-    top = merge.top_values(list(node_counts.values()), call["limit"])
+async def count_top_field_values(record_type: Kind, call: Call, api: Api) -> dict[str, Any]:
+    """Return the most frequent values of the requested fields among the matching alerts or events."""
+    search, fields = build_cluster_alert_search(call, api), tuple(call["by"].split(","))
+    alert_filter = await _build_filter_for_readable_agents(record_type, call, api)
+    node_counts = await search.search_all_nodes(CountValues(filter=alert_filter, by=fields), CountedValues)
+    top = merge.merge_top_value_counts(list(node_counts.values()), call["limit"])
     groups = [
         {
             "values": group.values,
             "count": group.count,
-            "first": time_text(group.first_ms),
-            "last": time_text(group.last_ms),
+            "first": format_iso_time(group.first_ms),
+            "last": format_iso_time(group.last_ms),
         }
         for group in top.groups
     ]
     data = {"by": fields, "groups": groups, "has_more": top.has_more, "is_exact": top.is_exact}
-    hints = await search.hints(wanted, merge.empty_fields(fields, top))
-    return envelope.data_result(data | _node_results(search) | {"hints": hints})
+    hints = await search.build_search_result_hints(alert_filter, merge.find_empty_fields(fields, top))
+    return envelope.build_data_response(data | _summarize_search_outcome_by_node(search) | {"hints": hints})
 
 
-async def export_records(kind: Kind, call: Call, api: Api) -> ApiReply:
-    """All matches as one file. An error after its first bytes breaks the connection, so that no cut file looks whole."""
-    form, wanted = call["format"], await _readable_filter(kind, call, api)
-    pieces = export_client.export_matches(build_search(call, api), wanted, form, is_partial=call["partial"])
-    first = await anext(pieces, b"")
+async def export_alerts_or_events(record_type: Kind, call: Call, api: Api) -> ApiReply:
+    """Stream all matching alerts or events as one file.
 
-    async def content() -> AsyncIterator[bytes]:
-        async with aclosing(pieces):
+    An error during the download aborts the connection, so that a truncated file never looks complete.
+    """
+    file_format, alert_filter = (
+        call["format"],
+        await _build_filter_for_readable_agents(record_type, call, api),
+    )
+    chunks = export_client.export_matches(
+        build_cluster_alert_search(call, api), alert_filter, file_format, allow_partial=call["partial"]
+    )
+    first = await anext(chunks, b"")
+
+    async def iter_chunks() -> AsyncIterator[bytes]:
+        async with aclosing(chunks):
             yield first
-            async for piece in pieces:
-                yield piece
+            async for chunk in chunks:
+                yield chunk
 
-    headers = (("Content-Disposition", f'attachment; filename="{kind}.{form}"'),)
-    return ApiReply(200, b"", export_client.FORMATS[form], headers, stream=content())
+    headers = (("Content-Disposition", f'attachment; filename="{record_type}.{file_format}"'),)
+    return ApiReply(200, b"", export_client.FORMATS[file_format], headers, stream=iter_chunks())
 
 
 def add_node_name(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
-    """The alert as JSON object. The cluster reports its node, because an alert could name another one."""
+    """Return a copy of the alert with a `node` member that names the cluster node which produced it.
+
+    An existing `node` member is replaced.
+    """
     return {"node": node, **{name: value for name, value in alert.items() if name != "node"}}
 
 
-def _alert_object(row: MergedAlert) -> dict[str, Any]:
-    assert row.hit.line is not None
-    return add_node_name(row.node, parse_alert_line(row.hit.line) or {"id": row.hit.id})
+def _build_alert_json(search_hit: MergedAlert) -> dict[str, Any]:
+    assert search_hit.hit.line is not None
+    return add_node_name(search_hit.node, parse_alert_line(search_hit.hit.line) or {"id": search_hit.hit.id})
 
 
-def _node_results(search: ClusterSearch) -> dict[str, Any]:
-    """The result of each node, and whether all nodes answered in full."""
+def _summarize_search_outcome_by_node(search: ClusterSearch) -> dict[str, Any]:
+    """Return each node's search outcome, and whether all nodes responded completely."""
     nodes = {node: structs.asdict(outcome) for node, outcome in search.outcomes.items()}
-    return {"nodes": nodes, "is_complete": not search.faults()}
+    return {"nodes": nodes, "is_complete": not search.list_errors()}
 
 
-async def histogram(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
-    """Number of records by time and level, and the rules and agents with the most records."""
-    search, wanted = build_search(call, api), await _readable_filter(kind, call, api)
-    buckets, span_s = call["buckets"], wanted.until - wanted.since
+async def get_histogram(record_type: Kind, call: Call, api: Api) -> dict[str, Any]:
+    """Return the number of matching alerts or events by time bucket and level, and the most frequent rules and agents."""
+    search, alert_filter = (
+        build_cluster_alert_search(call, api),
+        await _build_filter_for_readable_agents(record_type, call, api),
+    )
+    buckets, span_s = call["buckets"], alert_filter.until - alert_filter.since
     step_s = max(1.0, span_s / buckets)
-    asked = CountAlerts(filter=wanted, step_s=step_s, buckets=buckets)
-    counted = list((await search.gather(asked, CountedAlerts)).values())
+    request = CountAlerts(filter=alert_filter, step_s=step_s, buckets=buckets)
+    counted = list((await search.search_all_nodes(request, CountedAlerts)).values())
     bands = merge.sum_level_counts(counted, buckets)
     data = {
-        "from": wanted.since,
+        "from": alert_filter.since,
         "step_s": step_s,
-        "searched_from": max((wanted.since, *(node_result.reached for node_result in counted))),
+        "searched_from": max((alert_filter.since, *(node_result.reached for node_result in counted))),
         "low": bands.low,
         "medium": bands.medium,
         "high": bands.high,
-        "rules": await _with_own_texts(_as_objects(merge.top_rules(counted, MAX_NAMED)), api),
-        "agents": _as_objects(merge.top_agents(counted, MAX_NAMED)),
-        "is_exact": merge.has_exact_tops(counted, MAX_NAMED),
+        "rules": await _replace_with_ruleset_descriptions(
+            _structs_to_dicts(merge.merge_top_rules(counted, MAX_TOP_ENTRIES)), api
+        ),
+        "agents": _structs_to_dicts(merge.merge_top_agents(counted, MAX_TOP_ENTRIES)),
+        "is_exact": merge.are_top_counts_exact(counted, MAX_TOP_ENTRIES),
     }
-    return envelope.data_result(data | _node_results(search))
+    return envelope.build_data_response(data | _summarize_search_outcome_by_node(search))
 
 
-async def _with_own_texts(rules: list[dict[str, Any]], api: Api) -> list[dict[str, Any]]:
-    """Replace each description with the one in the rule's file, because an alert's has the values of its event filled
-    in.
+async def _replace_with_ruleset_descriptions(rules: list[dict[str, Any]], api: Api) -> list[dict[str, Any]]:
+    """Replace each rule's description with the generic text from the ruleset.
+
+    The description taken from an alert would contain the field values of one particular event.
 
     Rules that this node no longer has keep the alert's description.
     """
     if rules:
-        texts = {str(item["id"]): item["description"] for item in await api.ruleset.items("rules")}
+        texts = {
+            str(item["id"]): item["description"]
+            for item in await api.ruleset.list_parsed_definitions("rules")
+        }
         for rule in rules:
             rule["description"] = texts.get(rule["id"]) or rule["description"]
     return rules
 
 
-def _as_objects(rows: Iterable[Any]) -> list[dict[str, Any]]:
+def _structs_to_dicts(rows: Iterable[Any]) -> list[dict[str, Any]]:
     return [structs.asdict(row) for row in rows]

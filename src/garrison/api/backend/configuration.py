@@ -1,11 +1,11 @@
-"""Answers about `etc/ossec.conf`: the file, the running configuration, a check, and an upload."""
+"""Handles API requests about `etc/ossec.conf`: reading the file or the running configuration, validation, and upload."""
 
 from __future__ import annotations
 
 import asyncio
 
 from garrison.analysis.compile import compile_program
-from garrison.api.backend.dependencies import AnswerDependencies, items_answer
+from garrison.api.backend.dependencies import HandlerDependencies, build_item_list
 from garrison.api.rpc import (
     ConfigurationItems,
     ItemList,
@@ -15,33 +15,33 @@ from garrison.api.rpc import (
     ValidateConfiguration,
 )
 from garrison.config import xml_json
-from garrison.config.masked import masked_configuration
-from garrison.config.reader import load_manager, load_text
+from garrison.config.masked import mask_configuration
+from garrison.config.reader import load_manager_config, read_config_file_text
 from garrison.config.sections.reading import find_new_tolerated_errors
-from garrison.config.shown import render_running_section
-from garrison.config.uploaded import check_upload, summarize_diagnostics
+from garrison.config.shown import render_running_config_section
+from garrison.config.uploaded import summarize_diagnostics, validate_uploaded_config
 from garrison.config.xml import decode_xml
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import ConfigError, Refused, RuleError
 from garrison.core.files import write_atomic
 from garrison.core.rpc import Acknowledged, Document
-from garrison.pipeline.ruleset_store import is_last_good
+from garrison.pipeline.ruleset_store import matches_last_good_copy
 
 
-class ConfigurationAnswers:
-    """Questions about the node's configuration."""
+class ConfigurationHandlers:
+    """Handlers for API requests that read, validate or replace this node's configuration."""
 
-    def __init__(self, deps: AnswerDependencies) -> None:
+    def __init__(self, deps: HandlerDependencies) -> None:
         self._deps = deps
 
     @handler
-    async def _get_configuration(self, request: ReadConfiguration) -> ConfigurationItems:
-        text = await asyncio.to_thread(load_text, self._deps.home.conf)
+    async def _read_ossec_conf(self, request: ReadConfiguration) -> ConfigurationItems:
+        text = await asyncio.to_thread(read_config_file_text, self._deps.home.conf)
         root = decode_xml(text, str(self._deps.home.conf))
         shows = request.shows_secrets
         if request.raw:
-            return ConfigurationItems(raw=text if shows else masked_configuration(text))
-        sections = xml_json.sections_to_json(root.named("ossec_config"), shows_secrets=shows)
+            return ConfigurationItems(raw=text if shows else mask_configuration(text))
+        sections = xml_json.sections_to_json(root.find_children("ossec_config"), shows_secrets=shows)
         name, field = request.section, request.field
         if field is not None and name is None:
             raise Refused("a field needs its section", 1307)
@@ -57,40 +57,45 @@ class ConfigurationAnswers:
         return ConfigurationItems([{name: {field: section_config[field]}}], 1)
 
     @handler
-    async def _get_live_config(self, request: ShowLiveConfiguration) -> Document:
-        return render_running_section(self._deps.config, request.component, request.configuration)
+    async def _get_running_config_section(self, request: ShowLiveConfiguration) -> Document:
+        return render_running_config_section(self._deps.config, request.component, request.configuration)
 
     @handler
     async def _validate_configuration(self, request: ValidateConfiguration) -> ItemList:
-        faults = await asyncio.to_thread(self._describe_errors)
-        if faults:
-            raise Refused(faults, 1908)
-        return items_answer([{"name": self._deps.node_name, "status": "OK"}])
+        error_summary = await asyncio.to_thread(self._summarize_config_and_ruleset_errors)
+        if error_summary:
+            raise Refused(error_summary, 1908)
+        return build_item_list([{"name": self._deps.node_name, "status": "OK"}])
 
-    def _describe_errors(self) -> str:
+    def _summarize_config_and_ruleset_errors(self) -> str:
         try:
-            if errors := find_new_tolerated_errors(load_manager(self._deps.home).warnings):
+            if errors := find_new_tolerated_errors(load_manager_config(self._deps.home).warnings):
                 return summarize_diagnostics(errors)
             source = self._deps.read_ruleset()
-            if not is_last_good(self._deps.home, source):
+            if not matches_last_good_copy(self._deps.home, source):
                 compile_program(source, filters=False)
         except (ConfigError, RuleError) as error:
             return summarize_diagnostics(error.faults)
         return ""
 
     @handler
-    async def _set_configuration(self, request: ReplaceConfiguration) -> Acknowledged:
+    async def _validate_and_replace_ossec_conf(self, request: ReplaceConfiguration) -> Acknowledged:
         text = request.text
         home, settings = self._deps.home, self._deps.settings
         rules = settings.get("upload_configuration")
         commands, may_change_eps = rules["remote_commands"], rules["limits"]["eps"]["allow"]
         await asyncio.to_thread(
-            check_upload, text, home, self._deps.node_name, commands, may_change_eps=may_change_eps
+            validate_uploaded_config,
+            text,
+            home,
+            self._deps.node_name,
+            commands,
+            may_change_eps=may_change_eps,
         )
-        await asyncio.to_thread(self._write, text)
+        await asyncio.to_thread(self._write_ossec_conf_with_backup, text)
         return Acknowledged()
 
-    def _write(self, text: str) -> None:
+    def _write_ossec_conf_with_backup(self, text: str) -> None:
         conf = self._deps.home.conf
         mode = conf.stat().st_mode & 0o777
         write_atomic(conf.with_name("ossec.conf.bak"), conf.read_bytes(), mode)

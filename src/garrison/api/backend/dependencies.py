@@ -1,4 +1,4 @@
-"""The parts of a node from which the answers to the API's questions are built."""
+"""The node components that the handlers of API requests depend on."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from garrison.analysis.source import Source
 from garrison.api.http.settings import ApiSettings
-from garrison.api.nodes.statistics import NodeHours
+from garrison.api.nodes.statistics import HourlyStatistics
 from garrison.api.rpc import ItemList, MetricFigures
 from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
 from garrison.config.home import Home
@@ -19,8 +19,8 @@ from garrison.pipeline.logtest_server import LogTestServer
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AnswerDependencies:
-    """The node's parts and functions that answers read or call."""
+class HandlerDependencies:
+    """The node components and callbacks that the handlers of API requests use."""
 
     home: Home
     config: ManagerConfig
@@ -29,7 +29,7 @@ class AnswerDependencies:
     clock: Clock
     shared: SharedFiles
     logtest: LogTestServer | None
-    hours: NodeHours
+    hours: HourlyStatistics
     status: Callable[[], OwnStatus]
     figures: Callable[[], Awaitable[MetricFigures]]
     reload: Callable[[], Awaitable[ReloadOutcome]]
@@ -37,6 +37,6 @@ class AnswerDependencies:
     restart: Callable[[], None]
 
 
-def items_answer(found: list[Any]) -> ItemList:
-    """The answer that holds a whole list."""
-    return ItemList(found, len(found))
+def build_item_list(items: list[Any]) -> ItemList:
+    """Wrap a complete list of items in an `ItemList` response, with its length as the total."""
+    return ItemList(items, len(items))

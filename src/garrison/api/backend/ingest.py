@@ -15,43 +15,49 @@ from garrison.core.rpc import Acknowledged
 from garrison.pipeline.event_batch import MAX_EVENTS, Event
 
 MAX_UPLOADS_PER_MINUTE = 30
-"""For all callers together, as in 4.x."""
+"""Rate limit of `POST /events` on one node, for all callers together, as in Wazuh 4.x."""
 
-WRITTEN_WITHIN_S = 8.0
-"""Time for posted events to be written. It is shorter than the timeout of OTLP exporters."""
+WRITE_TIMEOUT_S = 8.0
+"""Timeout for posted events to be written. It is shorter than the timeout of OTLP exporters."""
 
 
 class IngestPort(Protocol):
-    """The analysis, in this process or in another."""
+    """The analysis pipeline that receives posted events; it may run in this process or another."""
 
     def has_room(self) -> bool:
-        """True while it takes more events."""
+        """Return True if the analysis can accept more events."""
         ...
 
     async def wait_for_room(self) -> None:
-        """Return when it takes more events."""
+        """Wait until the analysis can accept more events."""
 
-    def offer_agentless(self, events: Sequence[Event]) -> bool:
-        """Take all events."""
+    def submit_agentless_events(self, events: Sequence[Event]) -> bool:
+        """Queue events for analysis that do not come from an agent, such as events posted to the API."""
         ...
 
-    def after_written(self, callback: Callable[[], None]) -> None:
-        """Call back when all events so far are written."""
+    def call_when_written(self, callback: Callable[[], None]) -> None:
+        """Call `callback` once all events queued so far have been written."""
 
 
-class IngestAnswers:
-    """Takes uploads while the analysis has room, so that they never pile up in memory."""
+class IngestHandlers:
+    """Handles events that are posted to the API.
+
+    They are accepted only while the analysis has capacity, so that they never pile up in memory.
+    """
 
     def __init__(self, analysis: IngestPort, clock: Clock) -> None:
         self._analysis = analysis
         self._clock = clock
         self._limit = WindowLimit(MAX_UPLOADS_PER_MINUTE)
         self._is_stalled = False
-        """True until a late upload is written, so that its retries do not pile up."""
+        """True from an upload's timeout until its events are written.
+
+        New uploads are refused meanwhile, so that retries do not pile up.
+        """
 
     @handler
-    async def _ingest(self, request: IngestEvents) -> Acknowledged:
-        if wait_s := self._limit.take("", self._clock.monotonic()):
+    async def _ingest_events(self, request: IngestEvents) -> Acknowledged:
+        if wait_s := self._limit.count_request("", self._clock.monotonic()):
             raise Refused(
                 f"a node takes {MAX_UPLOADS_PER_MINUTE} uploads a minute; wait {int(wait_s) + 1} s", 6005
             )
@@ -62,27 +68,27 @@ class IngestAnswers:
         if self._is_stalled or not self._analysis.has_room():
             raise Refused("the analysis takes no events now; send them again later", 6005)
         try:
-            async with asyncio.timeout(WRITTEN_WITHIN_S):
-                await self._write(request.logs)
+            async with asyncio.timeout(WRITE_TIMEOUT_S):
+                await self._submit_logs_and_wait_until_written(request.logs)
         except TimeoutError:
             self._is_stalled = True
-            self._analysis.after_written(self._resume)
+            self._analysis.call_when_written(self._resume_accepting_uploads)
             raise Refused(
                 "the events are not written yet; send them again later, which may repeat them", 6005
             ) from None
         return Acknowledged()
 
-    async def _write(self, logs: Sequence[tuple[str, str]]) -> None:
-        at, written = self._clock.now().timestamp(), asyncio.Event()
+    async def _submit_logs_and_wait_until_written(self, logs: Sequence[tuple[str, str]]) -> None:
+        received_at, written = self._clock.now().timestamp(), asyncio.Event()
         for first in range(0, len(logs), MAX_EVENTS):
             await self._analysis.wait_for_room()
             batch = logs[first : first + MAX_EVENTS]
-            self._analysis.offer_agentless(
-                [("1", where.encode(), text.encode(), at, b"") for where, text in batch]
+            self._analysis.submit_agentless_events(
+                [("1", location.encode(), text.encode(), received_at, b"") for location, text in batch]
             )
-            await asyncio.sleep(0)  # agents get their turn
-        self._analysis.after_written(written.set)
+            await asyncio.sleep(0)  # let agent traffic run
+        self._analysis.call_when_written(written.set)
         await written.wait()
 
-    def _resume(self) -> None:
+    def _resume_accepting_uploads(self) -> None:
         self._is_stalled = False

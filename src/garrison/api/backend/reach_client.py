@@ -6,32 +6,37 @@ import asyncio
 from collections.abc import Sequence
 
 from garrison.api.rpc import Reachability
-from garrison.core.connect import open_stream, resolve
+from garrison.core.connect import open_stream, resolve_host
 
-WITHIN_S = 2.0
-"""Time after which an address counts as silent."""
+PROBE_TIMEOUT_S = 2.0
+"""Timeout for resolving a name or connecting to a port. A port that exceeds it is reported as `silent`."""
 
 MAX_ADDRESSES = 8
-"""Addresses shown for one name."""
+"""Maximum number of resolved IP addresses reported for one host name."""
 
 
-async def check_reachability(address: str, ports: Sequence[int], within_s: float = WITHIN_S) -> Reachability:
-    """The resolved `addresses`, and the state of each of `ports`: `open`, `refused`, `silent` or `unreachable`."""
+async def probe_tcp_ports(
+    address: str, ports: Sequence[int], timeout_s: float = PROBE_TIMEOUT_S
+) -> Reachability:
+    """Resolve `address` and try to connect to each port.
+
+    Return the IP addresses and each port's state: `open`, `refused`, `silent` or `unreachable`.
+    """
     try:
-        async with asyncio.timeout(within_s):
-            resolved = await resolve(address, 0)
+        async with asyncio.timeout(timeout_s):
+            resolved = await resolve_host(address, 0)
     except (OSError, TimeoutError, UnicodeError):
         return Reachability(addresses=[], ports={})
-    states = await asyncio.gather(*(_probe_port(address, port, within_s) for port in ports))
-    known = [str(place[0]) for _, place in resolved]
+    states = await asyncio.gather(*(_probe_port(address, port, timeout_s) for port in ports))
+    ip_addresses = [str(socket_address[0]) for _, socket_address in resolved]
     return Reachability(
-        addresses=known[:MAX_ADDRESSES], ports=dict(zip(map(str, ports), states, strict=True))
+        addresses=ip_addresses[:MAX_ADDRESSES], ports=dict(zip(map(str, ports), states, strict=True))
     )
 
 
-async def _probe_port(address: str, port: int, within_s: float) -> str:
+async def _probe_port(address: str, port: int, timeout_s: float) -> str:
     try:
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(timeout_s):
             _, writer = await open_stream(address, port)
     except ConnectionRefusedError:
         return "refused"

@@ -1,7 +1,7 @@
-"""Answers the questions of another node's API.
+"""Serves the requests that another node's API forwards to this node.
 
-Only declared questions are answered. Arguments are checked even though a cluster node sends them, because a stolen node
-must not get more than the API gives.
+Only declared request types are served. Arguments are validated even though a cluster node sends them, so that a
+compromised node cannot do more than the API allows.
 """
 
 from __future__ import annotations
@@ -11,20 +11,23 @@ from garrison.coordination.dispatcher import ApiEnvelope, Dispatcher
 from garrison.core.errors import Refused
 from garrison.core.rpc import Via, decode_request, encode
 
-MAX_ANSWER_BYTES = 900_000
-"""Limit on an answer to another node."""
+MAX_RESPONSE_BYTES = 900_000
+"""Maximum size of a response to another node."""
 
 
-async def answer_node(dispatcher: Dispatcher, data: bytes) -> bytes:
-    """Return the answer to another node's `ApiEnvelope`; `Refused` unless its question has the way `Via.API`."""
-    envelope = decode_request(data, ApiEnvelope)
-    kind = dispatcher.served(Via.API).get(envelope.question)
-    if kind is None:
-        raise Refused("the question is not known", 1000)
+async def execute_forwarded_api_request(dispatcher: Dispatcher, encoded_envelope: bytes) -> bytes:
+    """Execute an API request that another cluster node forwarded to this node, and return the encoded response.
+
+    Raises `Refused` if the request type is not declared as forwardable (`Via.API`).
+    """
+    envelope = decode_request(encoded_envelope, ApiEnvelope)
+    request_type = dispatcher.list_served_requests(Via.API).get(envelope.question)
+    if request_type is None:
+        raise Refused("the request is not known", 1000)
     try:
-        answer = encode(await dispatcher.run(decode_request(envelope.given, kind)))
+        response = encode(await dispatcher.execute_command(decode_request(envelope.given, request_type)))
     except ApiError as error:  # the link between nodes carries `Refused` only
         raise Refused(error.detail, error.code) from error
-    if len(answer) > MAX_ANSWER_BYTES:
+    if len(response) > MAX_RESPONSE_BYTES:
         raise Refused("the answer is too long: ask for less at a time", 1000)
-    return answer
+    return response

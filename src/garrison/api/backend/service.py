@@ -17,30 +17,35 @@ from typing import Protocol
 from msgspec import structs
 
 from garrison.access.store import SecurityStore
-from garrison.agent.config_reader import detect_uname
-from garrison.analysis.source import Source, with_files
-from garrison.api.agents.index import MAX_UPDATED, AgentIndex, agent_index_of, updated_index
-from garrison.api.agents.items import AgentRow, manager_row
+from garrison.agent.config_reader import detect_os_description
+from garrison.analysis.source import Source, apply_ruleset_file_changes
+from garrison.api.agents.index import (
+    MAX_INCREMENTAL_UPDATES,
+    AgentIndex,
+    build_agent_index,
+    build_updated_agent_index,
+)
+from garrison.api.agents.items import AgentRow, build_manager_row
 from garrison.api.backend.cluster_client import ApiCluster
-from garrison.api.backend.configuration import ConfigurationAnswers
-from garrison.api.backend.dependencies import AnswerDependencies
-from garrison.api.backend.enrollment import EnrollmentAnswers
+from garrison.api.backend.configuration import ConfigurationHandlers
+from garrison.api.backend.dependencies import HandlerDependencies
+from garrison.api.backend.enrollment import EnrollmentHandlers
 from garrison.api.backend.host_states import ClearTables, ThreadedHostStates
-from garrison.api.backend.ingest import IngestAnswers, IngestPort
-from garrison.api.backend.metrics import NodeFigures
-from garrison.api.backend.node import NodeAnswers
-from garrison.api.backend.rpc_server import answer_node
-from garrison.api.backend.statistics import StatisticsAnswers
+from garrison.api.backend.ingest import IngestHandlers, IngestPort
+from garrison.api.backend.metrics import NodeMetricsCollector
+from garrison.api.backend.node import NodeHandlers
+from garrison.api.backend.rpc_server import execute_forwarded_api_request
+from garrison.api.backend.statistics import StatisticsHandlers
 from garrison.api.backend.thread_pool import ThreadPool
-from garrison.api.backend.tools import ToolAnswers
+from garrison.api.backend.tools import LocalApiCallHandler
 from garrison.api.http.application import Application
 from garrison.api.http.http_server import HttpServer
 from garrison.api.http.routes import Router
 from garrison.api.http.settings import ApiSettings
 from garrison.api.http.settings_reader import create_tls_context, load_settings
-from garrison.api.nodes.statistics import NodeHours
+from garrison.api.nodes.statistics import HourlyStatistics
 from garrison.api.ports import Api
-from garrison.api.route_table import all_routes
+from garrison.api.route_table import build_all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security.accounts import Accounts
 from garrison.cluster.audit.commands import AuditCommands
@@ -53,7 +58,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.log import OssecFormatter, add_file_handler
 from garrison.core.tally import AlertCounts
-from garrison.core.tasks import Stop, TaskSet, every, keep_running
+from garrison.core.tasks import Stop, TaskSet, run_periodically, run_with_restart_on_error
 from garrison.filesync.group_store import GroupStore
 from garrison.filesync.sync import SharedFiles
 from garrison.history.search.alert_stream import AlertStream
@@ -64,16 +69,16 @@ from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 
-SAMPLE_EVERY_S = 60.0
-"""Time between two samples of the node's rates and counts."""
+SAMPLE_INTERVAL_S = 60.0
+"""Seconds between two updates of the node's hourly event and alert counts."""
 
-RESTART_AFTER_S = 0.5
-"""Delay before a restart, so that the answer is sent first."""
+RESTART_DELAY_S = 0.5
+"""Delay before a requested restart, so that the HTTP response is sent first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiDependencies:
-    """The parts of the node that the API needs beyond those that commands have."""
+    """The node components that the API needs in addition to `CommandDependencies`."""
 
     analysis: IngestPort
     logtest: LogTestServer | None
@@ -94,58 +99,65 @@ class ApiDependencies:
 class ConsolePort(Protocol):
     """The web console, which runs beside the API and calls it."""
 
-    async def run(self, context: ssl.SSLContext | None, stop: Stop) -> None:
-        """Serve until `stop`."""
+    async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
+        """Serve the web console until `stop` is set."""
         ...
 
 
 class LocalAgents:
-    """Implements `garrison.api.ports.AgentsPort`.
+    """Gives the API this node's agent registry, agent statuses and listing index.
 
-    The event loop records the ids of changed agents, and the next reader updates the index. The registry and the
-    status table store a change before they report it. The index is therefore never older than the recorded ids.
+    Implements `garrison.api.ports.AgentsPort`.
+
+    The event loop records the ids of changed agents, and the next reader updates the index. The registry and the status
+    table store a change before they announce it, so an index update never reads outdated data for a recorded id.
     """
 
     def __init__(
         self, registry: Registry, status_table: AgentStatusTable, manager: AgentRow, groups: GroupStore
     ) -> None:
-        self.agent = registry.agent
-        self.record = registry.record
+        self.get_agent = registry.agent
+        self.get_agent_including_removed = registry.get_including_removed
         self.snapshot = registry.snapshot
         self._status_table = status_table
         self._groups = groups
         self._indexed_sums = groups.sums
         self._registry = registry
         self._manager = manager
-        self._agent_index = agent_index_of(manager, (), self._recorded_status)
+        self._agent_index = build_agent_index(manager, (), self._get_status_for_index)
         self._changed_ids: deque[str] = deque()
         self._is_stale = True
         self._updating = threading.Lock()
-        registry.on_change(lambda agent: self._record_change(agent.id))
-        status_table.on_change(lambda before, after: self._record_change(after.id))
+        registry.add_change_listener(lambda agent: self._mark_agent_for_index_update(agent.id))
+        status_table.add_change_listener(lambda before, after: self._mark_agent_for_index_update(after.id))
 
-    def status(self, identity: str) -> AgentStatus | None:
-        """The agent's connection status; None when it never connected."""
-        return self._with_present_files(self._status_table.get(identity))
+    def get_status(self, agent_id: str) -> AgentStatus | None:
+        """Return the agent's connection status, or None if it never connected."""
+        return self._clear_group_synced_if_outdated(self._status_table.get(agent_id))
 
-    def _recorded_status(self, identity: str) -> AgentStatus | None:
-        """Faster than `status`, and enough for the index, which holds no times."""
-        return self._with_present_files(self._status_table.by_id.get(identity))
+    def _get_status_for_index(self, agent_id: str) -> AgentStatus | None:
+        """Return the agent's last recorded status.
 
-    def _with_present_files(self, status: AgentStatus | None) -> AgentStatus | None:
-        """A silent agent keeps the status of its last keepalive, although its groups may have changed since."""
-        if status is None or not status.group_synced or (agent := self.agent(status.id)) is None:
+        This is faster than `get_status` and enough for the agent index, which holds no keepalive times.
+        """
+        return self._clear_group_synced_if_outdated(self._status_table.by_id.get(agent_id))
+
+    def _clear_group_synced_if_outdated(self, status: AgentStatus | None) -> AgentStatus | None:
+        """Return `status` with `group_synced` cleared if the files of the agent's groups have changed since its last
+        keepalive.
+        """
+        if status is None or not status.group_synced or (agent := self.get_agent(status.id)) is None:
             return status
-        is_outdated = self._groups.sums.is_outdated(agent.groups, status.merged_sum)
+        is_outdated = self._groups.sums.is_agent_outdated(agent.groups, status.merged_sum)
         return structs.replace(status, group_synced=False) if is_outdated else status
 
-    def _record_change(self, identity: str) -> None:
+    def _mark_agent_for_index_update(self, agent_id: str) -> None:
         if not self._is_stale:
-            self._changed_ids.append(identity)
-            self._is_stale = len(self._changed_ids) > MAX_UPDATED
+            self._changed_ids.append(agent_id)
+            self._is_stale = len(self._changed_ids) > MAX_INCREMENTAL_UPDATES
 
-    def index(self) -> AgentIndex:
-        """The up-to-date index of all agents."""
+    def get_listing_index(self) -> AgentIndex:
+        """Return the index of all agents, after updating or rebuilding it for any changes."""
         with self._updating:
             if (
                 self._is_stale
@@ -154,27 +166,29 @@ class LocalAgents:
             ):
                 self._is_stale, self._indexed_sums = False, self._groups.sums
                 self._changed_ids.clear()
-                self._agent_index = agent_index_of(
-                    self._manager, self._registry.snapshot(), self._recorded_status
+                self._agent_index = build_agent_index(
+                    self._manager, self._registry.snapshot(), self._get_status_for_index
                 )
             elif self._changed_ids:
                 ids = {self._changed_ids.popleft() for _ in range(len(self._changed_ids))}
-                self._agent_index = updated_index(self._agent_index, ids, self.agent, self._recorded_status)
+                self._agent_index = build_updated_agent_index(
+                    self._agent_index, ids, self.get_agent, self._get_status_for_index
+                )
             return self._agent_index
 
 
 class LocalGroups:
-    """Implements `garrison.api.ports.Groups`."""
+    """Gives the API this node's agent groups and their files. Implements `garrison.api.ports.Groups`."""
 
     def __init__(self, shared: SharedFiles) -> None:
-        self.groups = shared.groups
+        self.list_groups = shared.list_groups
         self.group_exists = shared.group_exists
-        self.contents_of = shared.group_store.contents_of
+        self.read_group_files = shared.group_store.get_file_contents
         self._shared = shared
 
 
-class ApiPart:
-    """The API of one node, ready to run. `ConfigError` when `api.yaml` has faults."""
+class ApiService:
+    """Assembles and runs the HTTP API of one node. Construction raises `ConfigError` if `api.yaml` is invalid."""
 
     def __init__(
         self, parts: CommandDependencies, deps: ApiDependencies, clock: Clock, entropy: Entropy
@@ -192,9 +206,9 @@ class ApiPart:
             clock,
             entropy,
             parts.lease.is_held,
-            _show_first_passwords,
+            _print_initial_passwords,
         )
-        shared = AnswerDependencies(
+        shared = HandlerDependencies(
             home=parts.home,
             config=parts.config,
             settings=self.settings,
@@ -202,21 +216,23 @@ class ApiPart:
             clock=clock,
             shared=parts.shared,
             logtest=deps.logtest,
-            hours=NodeHours(),
+            hours=HourlyStatistics(),
             status=deps.status,
-            figures=NodeFigures(parts, deps.status, deps.alert_counts, deps.waiting_bytes, clock).now,
+            figures=NodeMetricsCollector(
+                parts, deps.status, deps.alert_counts, deps.waiting_bytes, clock
+            ).collect,
             reload=deps.reload,
             read_ruleset=deps.read_ruleset,
-            restart=self._restart_soon,
+            restart=self._schedule_node_restart,
         )
-        self._statistics = StatisticsAnswers(shared)
-        self.cluster = ApiCluster(parts, deps.journal, self._read_ruleset_with, deps.logtest)
-        topics = NodeAnswers(shared), ConfigurationAnswers(shared), EnrollmentAnswers(shared)
-        parts.dispatcher.add(*topics, IngestAnswers(deps.analysis, clock), self._statistics, self.cluster)
-        parts.link.serve(API_CALL, partial(answer_node, parts.dispatcher))
-        uname = detect_uname(f"v{version.PROTOCOL}")
+        self._statistics = StatisticsHandlers(shared)
+        self.cluster = ApiCluster(parts, deps.journal, self._read_ruleset_with_replaced_file, deps.logtest)
+        topics = NodeHandlers(shared), ConfigurationHandlers(shared), EnrollmentHandlers(shared)
+        parts.dispatcher.add(*topics, IngestHandlers(deps.analysis, clock), self._statistics, self.cluster)
+        parts.link.register_handler(API_CALL, partial(execute_forwarded_api_request, parts.dispatcher))
+        uname = detect_os_description(f"v{version.PROTOCOL}")
         installed_at = min((path.stat().st_mtime for path in (root / "etc").iterdir()), default=0.0)
-        manager = manager_row(parts.host_name, parts.link.node_name, uname, installed_at)
+        manager = build_manager_row(parts.host_name, parts.link.node_name, uname, installed_at)
         api = Api(
             home=parts.home,
             settings=self.settings,
@@ -231,10 +247,10 @@ class ApiPart:
             hosts=ThreadedHostStates(store_path(root), deps.clear_hosts),
             stream=deps.stream,
         )
-        self.application = Application(Router(all_routes()), api)
-        parts.dispatcher.add(ToolAnswers(self.application))
+        self.application = Application(Router(build_all_routes()), api)
+        parts.dispatcher.add(LocalApiCallHandler(self.application))
         self.server = HttpServer(self.application, self.settings, root, clock)
-        self.application.connections = self.server.port.connection_limit.open
+        self.application.connections = self.server.port.connection_limit.open_count
         self._console = (
             deps.make_console(self.application, self.settings)
             if self.settings.get("console.enabled")
@@ -245,12 +261,15 @@ class ApiPart:
         )
 
     async def run(self, stop: Stop) -> None:
-        """Serve until `stop`."""
+        """Serve the HTTP API, and the web console if enabled, until `stop` is set."""
         self._task_set.start(
-            keep_running(self._clock, self.store.run, stop, name="security"), name="security"
+            run_with_restart_on_error(self._clock, self.store.run, stop, name="security"), name="security"
         )
         self._task_set.start(
-            every(self._clock, SAMPLE_EVERY_S, self._statistics.sample, stop, name="hours"), name="hours"
+            run_periodically(
+                self._clock, SAMPLE_INTERVAL_S, self._statistics.update_hourly_counts, stop, name="hours"
+            ),
+            name="hours",
         )
         if self._console is not None:
             # Start the console first, because the first caller creates the certificate that both share.
@@ -259,25 +278,28 @@ class ApiPart:
         try:
             await self.server.run(stop)
         finally:
-            await self._task_set.end()
+            await self._task_set.cancel_all()
 
     def _make_tls_context(self) -> ssl.SSLContext | None:
         return create_tls_context(self._parts.home.root, self.settings, self._clock.now())
 
-    def _restart_soon(self) -> None:
-        self._task_set.start(self._restart(), name="restart")
+    def _schedule_node_restart(self) -> None:
+        self._task_set.start(self._restart_node_after_delay(), name="restart")
 
-    async def _restart(self) -> None:
-        await self._clock.sleep(RESTART_AFTER_S)
+    async def _restart_node_after_delay(self) -> None:
+        await self._clock.sleep(RESTART_DELAY_S)
         self._deps.restart()
 
-    def _read_ruleset_with(self, path: str, content: bytes | None) -> Source:
-        """The ruleset's source with this content of one file."""
-        return with_files(self._deps.read_ruleset(), {path: content})
+    def _read_ruleset_with_replaced_file(self, path: str, content: bytes | None) -> Source:
+        """Return the ruleset's files, with the file at `path` replaced by `content`.
+
+        If `content` is None, that file is left out.
+        """
+        return apply_ruleset_file_changes(self._deps.read_ruleset(), {path: content})
 
 
-def _show_first_passwords(passwords: dict[str, str]) -> None:
-    """Show the first users' passwords once on a terminal; never write them to a log."""
+def _print_initial_passwords(passwords: dict[str, str]) -> None:
+    """Print the passwords of the initial API users if stderr is a terminal. They are never written to a log."""
     if "GARRISON_BACKGROUND" not in os.environ and sys.stderr.isatty():
         for name, password in passwords.items():
             print(f"API user {name}, password {password}", file=sys.stderr)

@@ -1,10 +1,10 @@
-"""Answers with the node's statistics: events and alerts by hour, figures of the daemons, and metrics."""
+"""Handles API requests for the node's statistics: events and alerts by hour, daemon counters, and metrics."""
 
 from __future__ import annotations
 
 from datetime import date
 
-from garrison.api.backend.dependencies import AnswerDependencies, items_answer
+from garrison.api.backend.dependencies import HandlerDependencies, build_item_list
 from garrison.api.nodes import statistics
 from garrison.api.rpc import (
     ItemList,
@@ -23,61 +23,64 @@ from garrison.core.errors import Refused
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%S+00:00"
 
 
-class StatisticsAnswers:
-    """Questions about the node's figures. `sample` counts events between two questions."""
+class StatisticsHandlers:
+    """Handlers for API requests about this node's statistics.
 
-    def __init__(self, deps: AnswerDependencies) -> None:
+    `update_hourly_counts` also runs periodically between requests.
+    """
+
+    def __init__(self, deps: HandlerDependencies) -> None:
         self._deps = deps
         self._started = deps.clock.now().strftime(TIME_FORMAT)
         self._events = self._alerts = 0
 
-    async def sample(self) -> None:
-        """Add the events and alerts since the last sample to the present hour."""
+    async def update_hourly_counts(self) -> None:
+        """Add the numbers of events and alerts since the last call to the current hour's statistics."""
         status = self._deps.status()
         events, alerts = status.events, status.alerts
-        self._deps.hours.note(events - self._events, alerts - self._alerts, self._deps.clock.now())
+        self._deps.hours.add_counts(events - self._events, alerts - self._alerts, self._deps.clock.now())
         self._events, self._alerts = events, alerts
 
     @handler
     async def _get_daemon_stats(self, request: ShowDaemonFigures) -> ItemList:
-        at = self._deps.clock.now().strftime(TIME_FORMAT)
-        wanted = request.daemons_list or statistics.DAEMONS
+        timestamp = self._deps.clock.now().strftime(TIME_FORMAT)
+        daemon_names = request.daemons_list or statistics.DAEMONS
         stats_by_daemon = {
             daemon["name"]: daemon
-            for daemon in statistics.daemon_stats(self._deps.status(), self._started, at)
+            for daemon in statistics.build_daemon_stats(self._deps.status(), self._started, timestamp)
         }
-        return items_answer([stats_by_daemon[name] for name in wanted if name in stats_by_daemon])
+        return build_item_list([stats_by_daemon[name] for name in daemon_names if name in stats_by_daemon])
 
     @handler
-    async def _get_day_stats(self, request: ShowDayFigures) -> ItemList:
-        await self.sample()
+    async def _get_hourly_counts_for_day(self, request: ShowDayFigures) -> ItemList:
+        await self.update_hourly_counts()
         text = request.date
         try:
             day = date.fromisoformat(text) if text else self._deps.clock.now().date()
         except ValueError as error:
             raise Refused(f"'{text}' is no date", 1412) from error
-        hours = self._deps.hours.of_day(day)
+        hours = self._deps.hours.list_hourly_counts_for_day(day)
         if not hours:
             raise Refused("there are no statistics for that day", 1308)
-        return items_answer(hours)
+        return build_item_list(hours)
 
     @handler
-    async def _get_hourly_means(self, request: ShowHourlyMeans) -> ItemList:
-        await self.sample()
-        return items_answer([self._deps.hours.hourly()])
+    async def _get_average_counts_by_hour(self, request: ShowHourlyMeans) -> ItemList:
+        await self.update_hourly_counts()
+        return build_item_list([self._deps.hours.compute_hourly_averages()])
 
     @handler
-    async def _get_weekly_means(self, request: ShowWeeklyMeans) -> ItemList:
-        await self.sample()
-        return items_answer(self._deps.hours.weekly())
+    async def _get_average_counts_by_weekday(self, request: ShowWeeklyMeans) -> ItemList:
+        await self.update_hourly_counts()
+        return build_item_list(self._deps.hours.compute_weekly_averages())
 
     @handler
     async def _get_analysisd_stats(self, request: ShowAnalysisFigures) -> ItemList:
-        return items_answer([statistics.analysisd_stats(self._deps.status())])
+        return build_item_list([statistics.build_analysisd_stats(self._deps.status())])
 
     @handler
     async def _get_remoted_stats(self, request: ShowChannelFigures) -> ItemList:
-        return items_answer([statistics.remoted_stats(self._deps.status())])
+        return build_item_list([statistics.build_remoted_stats(self._deps.status())])
 
     @handler
     async def _get_metrics(self, request: ShowMetrics) -> MetricFigures:

@@ -13,7 +13,10 @@ THREADS = 2
 
 
 class ThreadPool:
-    """Implements `garrison.api.ports.ThreadPoolPort`. Work beyond `THREADS` waits in a queue."""
+    """Runs blocking functions in `THREADS` threads; further calls wait in a queue.
+
+    Implements `garrison.api.ports.ThreadPoolPort`.
+    """
 
     def __init__(self) -> None:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="api")

@@ -1,7 +1,7 @@
-"""Answers calls of the API that tools on this host send through the control socket.
+"""Serves API calls that command-line tools on this host send through the control socket.
 
-An account that reaches the socket administers the node already, so it needs no token. It gets every right except those
-on users and roles.
+A system account that can open the socket is already a node administrator, so it needs no token. It has every permission
+except those for users and roles.
 """
 
 from __future__ import annotations
@@ -12,26 +12,28 @@ from garrison.access.model import User
 from garrison.access.rights import Rights
 from garrison.api.http.application import Application
 from garrison.api.http.request import RequestHead
-from garrison.api.http.routes import JSON, RESULT
+from garrison.api.http.routes import JSON, RESULT_ENVELOPE
 from garrison.api.security.accounts import Caller
 from garrison.cluster.control.client import CallApi
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import Refused
-from garrison.core.rpc import encode, parse
+from garrison.core.rpc import encode, parse_json
 
 
-class ToolAnswers:
-    """Passes the calls on to the node's API."""
+class LocalApiCallHandler:
+    """Passes API calls from the control socket to this node's HTTP API application."""
 
     def __init__(self, application: Application) -> None:
         self._application = application
 
     @handler
-    async def _call_api(self, request: CallApi) -> tuple[int, Any]:
+    async def _run_local_api_call_without_token(self, request: CallApi) -> tuple[int, Any]:
         path, _, query = request.target.partition("?")
-        route = self._application.router.find(path)[0].get(request.method)
+        route = self._application.router.match_path(path)[0].get(request.method)
         if route and (
-            route.path.startswith("/security") or RESULT not in route.content_types or not route.actions
+            route.path.startswith("/security")
+            or RESULT_ENVELOPE not in route.content_types
+            or not route.actions
         ):
             raise Refused(f"{route.method} {route.path} needs a token: call it over HTTPS", 4000)
 
@@ -49,5 +51,5 @@ class ToolAnswers:
         caller = Caller(
             User(id=0, name=request.asked_by, password=""), (), Rights([], "black"), is_local=True
         )
-        reply = await self._application.answer(head, read_body, caller)
-        return reply.status, parse(reply.body)
+        reply = await self._application.handle_request(head, read_body, caller)
+        return reply.status, parse_json(reply.body)

@@ -1,4 +1,6 @@
-"""The certificates that an agent must trust to enroll with this node, tested by a TLS handshake in memory."""
+"""Finds the CA certificates that an agent must trust to enroll with this node, and verifies them with an in-memory TLS
+handshake.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +19,15 @@ NOT_YET_VALID, EXPIRED = 9, 10
 """OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 
 
-def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> CertificateCheck:
-    """Check the certificate that enrollment shows.
+def inspect_enrollment_certificate(
+    certificate: Path, key: Path, addresses: Sequence[str]
+) -> CertificateCheck:
+    """Test whether agents can verify this node's enrollment certificate, and return the result with the CA certificates
+    that agents must trust.
 
-    `trusted` holds the certificates (PEM) in the file of `certificate` that sign the first one. `named` holds the
-    `addresses` that this one names. `fault` is the reason why agents refuse it all the same, a word of
-    `api.enrollment.trust`.
+    In the result, `trusted` holds the root certificates (PEM) from the file `certificate`. `named` lists the
+    `addresses` for which the node's certificate is valid. If agents would reject the certificate, the result also gives
+    the reason, as a key of `api.enrollment.trust.REASONS`.
     """
     try:
         chain = x509.load_pem_x509_certificates(certificate.read_bytes())
@@ -34,26 +39,35 @@ def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> 
         trusted = "".join(
             chain_certificate.public_bytes(Encoding.PEM).decode() for chain_certificate in roots
         )
-        fault = find_refusal_reason(certificate, key, trusted) if trusted else "authority"
+        refusal_reason = (
+            find_certificate_rejection_reason(certificate, key, trusted) if trusted else "authority"
+        )
     except (OSError, ValueError):
         return CertificateCheck(trusted="", named=[], fault="silent")
-    shown = chain[0].public_bytes(Encoding.DER)
+    leaf_der = chain[0].public_bytes(Encoding.DER)
     return CertificateCheck(
         trusted=trusted,
-        named=[address for address in addresses if certificate_matches_address(shown, address)],
-        fault=fault,
+        named=[address for address in addresses if certificate_matches_address(leaf_der, address)],
+        fault=refusal_reason,
     )
 
 
-def find_refusal_reason(certificate: Path, key: Path, trusted: str) -> str:
-    """The reason why an agent that trusts `trusted` refuses this server; empty when it accepts."""
-    here, there = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    here.load_cert_chain(certificate, key)
-    there.check_hostname = False
-    there.load_verify_locations(cadata=trusted)
+def find_certificate_rejection_reason(certificate: Path, key: Path, trusted_pem: str) -> str:
+    """Simulate a TLS handshake with an agent that trusts `trusted_pem`.
+
+    Return why the agent would reject the server certificate (`expired` or `authority`), or an empty string if it is
+    accepted.
+    """
+    server_context, client_context = (
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER),
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
+    )
+    server_context.load_cert_chain(certificate, key)
+    client_context.check_hostname = False
+    client_context.load_verify_locations(cadata=trusted_pem)
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
-    server = here.wrap_bio(to_server, to_client, server_side=True)
-    client = there.wrap_bio(to_client, to_server)
+    server = server_context.wrap_bio(to_server, to_client, server_side=True)
+    client = client_context.wrap_bio(to_client, to_server)
     for end in (client, server):
         with contextlib.suppress(ssl.SSLWantReadError):
             end.do_handshake()

@@ -1,4 +1,5 @@
-"""A compose file that runs a stock agent in a container, with its whole configuration. Pure.
+"""Builds a Docker Compose file that runs a stock Wazuh agent in a container, including the agent's whole configuration.
+Pure.
 
 The image copies the files below /wazuh-config-mount over its own, and writes WAZUH_REGISTRATION_PASSWORD to the file that
 the agent reads. A volume keeps the agent's keys, so that a new container is the same agent. The agent's group decides
@@ -57,7 +58,7 @@ _AUTHORITY = """\
 """
 
 
-def compose_file(
+def build_compose_file_command(
     addresses: Sequence[str],
     agent_port: int,
     enroll_port: int,
@@ -67,12 +68,16 @@ def compose_file(
     password: str | None,
     trusted: str = "",
 ) -> str:
-    """The shell command that writes the compose file into the current folder.
+    """Return a shell command that writes the Docker Compose file for a Wazuh agent into the current folder.
 
-    The agent tries `addresses` in their order. An empty `name` means the host's name. `trusted` holds certificates
-    (PEM) that sign those of the managers.
+    The agent tries `addresses` in their order. An empty `name` means the host's name. `trusted` holds the CA
+    certificates (PEM) with which the agent verifies the managers.
     """
-    wanted = (("agent_name", name), ("groups", group), ("server_ca_path", AUTHORITY if trusted else ""))
+    enrollment_options = (
+        ("agent_name", name),
+        ("groups", group),
+        ("server_ca_path", AUTHORITY if trusted else ""),
+    )
     text = _COMPOSE.format(
         version=PROTOCOL,
         host=f"hostname: {_quote_yaml(name)}" if name else "uts: host",
@@ -81,7 +86,9 @@ def compose_file(
             _SERVER.format(address=_escape_xml_for_compose(address), port=agent_port) for address in addresses
         ),
         enroll_port=enroll_port,
-        more="".join(f"<{tag}>{_escape_xml_for_compose(value)}</{tag}>" for tag, value in wanted if value),
+        more="".join(
+            f"<{tag}>{_escape_xml_for_compose(value)}</{tag}>" for tag, value in enrollment_options if value
+        ),
         trust=_TRUST.format(path=AUTHORITY) if trusted else "",
         authority=_AUTHORITY.format(text=indent(trusted.rstrip(), " " * 6)) if trusted else "",
     )
@@ -89,7 +96,7 @@ def compose_file(
 
 
 def _quote_yaml(value: str) -> str:
-    """A text in double quotes for YAML, which accepts JSON strings. A single `$` would start a variable in compose."""
+    """Quote a string for a Compose YAML file as a JSON string, doubling `$` so that it does not start a variable."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f").replace("$", "$$")
 
 

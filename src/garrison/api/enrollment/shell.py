@@ -19,14 +19,17 @@ def quote_powershell(value: str) -> str:
     return "'" + _QUOTES.sub(lambda quote: quote[0] * 2, value) + "'"
 
 
-def format_powershell_call(path: str, line: str) -> str:
-    """A PowerShell command that runs a program with exactly this command line and waits for it.
+def format_powershell_call(program_path: str, argument_line: str) -> str:
+    """Return a PowerShell command that runs a program with exactly this command line and waits for it.
 
-    PowerShell 5 loses double quotes when it gets the arguments one by one.
+    The arguments are passed as one string, because PowerShell 5 drops double quotes from separate arguments.
     """
-    return f"Start-Process -Wait -FilePath {quote_powershell(path)} -ArgumentList {quote_powershell(line)}"
+    return (
+        f"Start-Process -Wait -FilePath {quote_powershell(program_path)} -ArgumentList "
+        f"{quote_powershell(argument_line)}"
+    )
 
 
 def format_msi_properties(pairs: Sequence[tuple[str, str]]) -> str:
-    """Properties in the format of the command line of `msiexec`."""
+    """Format (name, value) pairs as quoted properties for the `msiexec` command line."""
     return " ".join(f'{name}="{value.replace(chr(34), chr(34) * 2)}"' for name, value in pairs)

@@ -4,8 +4,8 @@
     garrison   install, enroll and start our own agent
     key        give an agent that is already registered its key
 
-Source: docs/protocol/agent-channel.md 2, 8.1 (the agent tries its servers in order). The variables are those that the
-packages of 4.x read: a list of managers with commas, and one port for all of them.
+Source: docs/protocol/agent-channel.md 2, 8.1 (the agent tries its servers in order). The installer variables are those
+of the Wazuh 4.x packages, which take a comma-separated list of managers and one port for all of them.
 """
 
 from __future__ import annotations
@@ -24,28 +24,36 @@ from garrison.core.version import PROTOCOL
 SYSTEMS = ("deb", "rpm", "macos", "windows", "container")
 WAYS = ("package", "garrison", "key")
 AGENT_PORT, ENROLL_PORT = 1514, 1515
-OWN_HOME = "/var/lib/garrison-agent"
-_OWN_INSTALL = {
+GARRISON_AGENT_HOME = "/var/lib/garrison-agent"
+_GARRISON_INSTALL_COMMANDS = {
     "deb": ("sudo apt-get update", "sudo apt-get install -y ./garrison-common_*.deb ./garrison-agent_*.deb"),
     "rpm": (
         "sudo dnf install -y python3.12",
         "sudo python3.12 -P -m venv /usr/lib/garrison",
         "sudo /usr/lib/garrison/bin/pip install ./garrison-*.whl",
         "sudo ln -sf /usr/lib/garrison/bin/garrison /usr/bin/garrison",
-        f"sudo useradd --system --user-group --home-dir {OWN_HOME} --shell /usr/sbin/nologin garrison-agent",
-        f"sudo install -d -o garrison-agent -g garrison-agent -m 750 {OWN_HOME}",
+        f"sudo useradd --system --user-group --home-dir {GARRISON_AGENT_HOME} --shell /usr/sbin/nologin garrison-agent",
+        f"sudo install -d -o garrison-agent -g garrison-agent -m 750 {GARRISON_AGENT_HOME}",
         "sudo install -m 644 ./garrison-agent.service /etc/systemd/system/",
     ),
 }
-"""There is no RPM package, so these commands give the wheel the places, the user and the unit of the Debian package."""
+"""Commands that install the Garrison agent, by package system.
+
+There is no RPM, so the `rpm` commands install the wheel with the Debian package's paths, user and unit.
+"""
 AUTHORITY = "manager-ca.pem"
-"""The file name of the trusted certificates below an agent's home. It is written before the agent starts."""
+"""File name under which the trusted CA certificates are stored in the agent's installation folder.
+
+The file is written before the agent starts.
+"""
 WINDOWS_HOME = r"C:\Program Files (x86)\ossec-agent"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrollmentOptions:
-    """The options for one host. `password` is None when agents need none; `key` is the agent's line of client.keys.
+    """The settings from which the agent installation commands for one host are built.
+
+    `password` is None if enrollment needs no password. `key` is the agent's line of client.keys.
 
     `fallbacks` are further addresses on the same ports. The agent tries them when `address` does not answer.
     """
@@ -60,67 +68,84 @@ class EnrollmentOptions:
     agent_port: int = AGENT_PORT
     enroll_port: int = ENROLL_PORT
     trusted: str = ""
-    """Certificates (PEM); one of them must sign the manager's certificate. Empty: the agent accepts any manager."""
+    """The CA certificates (PEM) with which the agent verifies the manager's certificate.
+
+    If empty, the agent accepts any manager.
+    """
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """The addresses that the agent tries, in this order."""
+        """The manager addresses in the order in which the agent tries them."""
         return (self.address, *self.fallbacks)
 
 
 @dataclass(frozen=True, slots=True)
 class EnrollmentStep:
-    """One command. `what` is `install`, `trust`, `enroll`, `key`, `start` or `test`; `shell` is `sh` or `powershell`."""
+    """One shell command of the agent enrollment instructions.
+
+    `what` is `install`, `trust`, `enroll`, `key`, `start` or `test`; `shell` is `sh` or `powershell`.
+    """
 
     what: str
     shell: str
     text: str
 
 
-def build_steps(way: str, options: EnrollmentOptions) -> list[EnrollmentStep]:
-    """The commands in their order."""
-    if way == "garrison":
-        return _garrison_agent_steps(options)
+def build_agent_setup_commands(method: str, options: EnrollmentOptions) -> list[EnrollmentStep]:
+    """Return the shell commands that set up an agent, in order.
+
+    `method` is `package` (install the Wazuh agent), `garrison` (install the Garrison agent) or `key` (give a registered
+    agent its key).
+    """
+    if method == "garrison":
+        return _build_garrison_agent_setup_commands(options)
     shell = "powershell" if options.system == "windows" else "sh"
-    if way == "key":
+    if method == "key":
         return [
-            EnrollmentStep("key", shell, _write_key_command(options)),
-            EnrollmentStep("start", shell, _start_command(options.system)),
+            EnrollmentStep("key", shell, _build_save_agent_key_command(options)),
+            EnrollmentStep("start", shell, _build_agent_start_command(options.system)),
         ]
     trust = (
-        [EnrollmentStep("trust", shell, _write_certificates_command(options))]
+        [EnrollmentStep("trust", shell, _build_save_ca_certificates_command(options))]
         if options.trusted and options.system != "container"
         else []
     )
     return [
-        EnrollmentStep("install", shell, _install_command(options)),
+        EnrollmentStep("install", shell, _build_agent_install_command(options)),
         *trust,
-        EnrollmentStep("start", shell, _start_command(options.system)),
+        EnrollmentStep("start", shell, _build_agent_start_command(options.system)),
     ]
 
 
-def port_test(options: EnrollmentOptions) -> EnrollmentStep:
-    """A command that tests on the host whether it reaches both ports, with tools that every system has."""
+def build_port_test_command(options: EnrollmentOptions) -> EnrollmentStep:
+    """Return a shell command that tests, on the agent's host, whether the manager's enrollment and agent ports are
+    reachable.
+
+    The command uses only standard system tools.
+    """
     ports = (options.enroll_port, options.agent_port)
     if options.system == "windows":
-        asked = f"Test-NetConnection -ComputerName {quote_powershell(options.address)} -Port $_"
+        probe_command = f"Test-NetConnection -ComputerName {quote_powershell(options.address)} -Port $_"
         return EnrollmentStep(
             "test",
             "powershell",
-            f"{ports[0]}, {ports[1]} | ForEach-Object {{ {asked} }} | Format-Table RemotePort, TcpTestSucceeded",
+            f"{ports[0]}, {ports[1]} | ForEach-Object {{ {probe_command} }} | Format-Table RemotePort, TcpTestSucceeded",
         )
     if options.system == "macos":
-        asked = f"nc -z -w 3 {quote_posix(options.address)} $port"
+        probe_command = f"nc -z -w 3 {quote_posix(options.address)} $port"
     else:
-        asked = f"timeout 3 bash -c '</dev/tcp/$0/$1' {quote_posix(options.address)} $port 2> /dev/null"
+        probe_command = (
+            f"timeout 3 bash -c '</dev/tcp/$0/$1' {quote_posix(options.address)} $port 2> /dev/null"
+        )
     return EnrollmentStep(
         "test",
         "sh",
-        f"for port in {ports[0]} {ports[1]}; do {asked} && echo $port is reached || echo $port is not reached; done",
+        f"for port in {ports[0]} {ports[1]}; do {probe_command} && echo $port is reached || echo "
+        "$port is not reached; done",
     )
 
 
-def _installer_variables(options: EnrollmentOptions) -> list[tuple[str, str]]:
+def _build_wazuh_installer_variables(options: EnrollmentOptions) -> list[tuple[str, str]]:
     variables = [("WAZUH_MANAGER", ",".join(options.addresses))]
     if options.agent_port != AGENT_PORT:
         variables.append(("WAZUH_MANAGER_PORT", str(options.agent_port)))
@@ -139,10 +164,13 @@ def _installer_variables(options: EnrollmentOptions) -> list[tuple[str, str]]:
     return variables
 
 
-def _install_command(options: EnrollmentOptions) -> str:
-    """Install the package in the current folder, or write the compose file of a container."""
+def _build_agent_install_command(options: EnrollmentOptions) -> str:
+    """Return the shell command that installs the Wazuh agent package from the current folder.
+
+    For a container, the command writes the Docker Compose file instead.
+    """
     if options.system == "container":
-        return container.compose_file(
+        return container.build_compose_file_command(
             options.addresses,
             options.agent_port,
             options.enroll_port,
@@ -151,7 +179,7 @@ def _install_command(options: EnrollmentOptions) -> str:
             password=options.password,
             trusted=options.trusted,
         )
-    variables = _installer_variables(options)
+    variables = _build_wazuh_installer_variables(options)
     if options.system == "windows":
         return format_powershell_call(
             "msiexec.exe", f"/i wazuh-agent-{PROTOCOL}-1.msi /q {format_msi_properties(variables)}"
@@ -167,9 +195,9 @@ def _install_command(options: EnrollmentOptions) -> str:
     return f"sudo env {' '.join(words)} {install}"
 
 
-def _start_command(system: str) -> str:
-    """Start or restart the agent."""
-    match system:
+def _build_agent_start_command(target_platform: str) -> str:
+    """Return the command that starts or restarts the Wazuh agent on the given system."""
+    match target_platform:
         case "windows":
             return "Restart-Service -Name WazuhSvc"
         case "macos":
@@ -179,24 +207,28 @@ def _start_command(system: str) -> str:
     return "sudo systemctl daemon-reload && sudo systemctl enable wazuh-agent && sudo systemctl restart wazuh-agent"
 
 
-def _write_certificates_command(options: EnrollmentOptions) -> str:
-    """Write the certificates to a place that the agent can read, because it does not run as an administrator."""
+def _build_save_ca_certificates_command(options: EnrollmentOptions) -> str:
+    """Return the command that writes the trusted CA certificates where the agent can read them without administrator
+    rights.
+    """
     if options.system == "windows":
         path = quote_powershell(f"{WINDOWS_HOME}\\{AUTHORITY}")
         return f"Set-Content -Encoding ascii -Path {path} -Value {quote_powershell(options.trusted.rstrip())}"
-    return _write_file_command(options.trusted, f"{_agent_home(options.system)}/etc/{AUTHORITY}")
+    return _build_save_file_command(
+        options.trusted, f"{_agent_install_directory(options.system)}/etc/{AUTHORITY}"
+    )
 
 
-def _write_file_command(text: str, path: str) -> str:
+def _build_save_file_command(text: str, path: str) -> str:
     text = quote_posix(text.rstrip())
     return f"printf '%s\\n' {text} | sudo tee {path} > /dev/null && sudo chmod 644 {path}"
 
 
-def _agent_home(system: str) -> str:
+def _agent_install_directory(system: str) -> str:
     return "/Library/Ossec" if system == "macos" else "/var/ossec"
 
 
-def _write_key_command(options: EnrollmentOptions) -> str:
+def _build_save_agent_key_command(options: EnrollmentOptions) -> str:
     if options.system == "windows":
         keys = quote_powershell(WINDOWS_HOME + r"\client.keys")
         return f"Set-Content -Encoding ascii -Path {keys} -Value {quote_powershell(options.key)}"
@@ -205,13 +237,16 @@ def _write_key_command(options: EnrollmentOptions) -> str:
         return f"printf '%s\\n' {quote_posix(options.key)} | {keys}"
     return (
         f"printf '%s\\n' {quote_posix(options.key)} | sudo tee "
-        f"{_agent_home(options.system)}/etc/client.keys > /dev/null"
+        f"{_agent_install_directory(options.system)}/etc/client.keys > /dev/null"
     )
 
 
-def _garrison_agent_steps(options: EnrollmentOptions) -> list[EnrollmentStep]:
-    """The commands of docs/install.md. The service enrolls at its first start, and starts at each boot."""
-    words = ["sudo garrison init agent --home", OWN_HOME]
+def _build_garrison_agent_setup_commands(options: EnrollmentOptions) -> list[EnrollmentStep]:
+    """Return the commands from docs/install.md that install and start the Garrison agent.
+
+    Its service enrolls at the first start, and starts at each boot.
+    """
+    words = ["sudo garrison init agent --home", GARRISON_AGENT_HOME]
     words += [
         f"--manager {quote_posix(_format_host_port(address, options.agent_port))}"
         for address in options.addresses
@@ -222,9 +257,9 @@ def _garrison_agent_steps(options: EnrollmentOptions) -> list[EnrollmentStep]:
     words += [f"--manager-ca etc/{AUTHORITY}"] if options.trusted else []
     if options.password is not None:  # other users of the host can read the arguments of a program
         words = [f"printf '%s\\n' {quote_posix(options.password)} |", *words, "--password-file -"]
-    trust = _write_file_command(options.trusted, f"{OWN_HOME}/etc/{AUTHORITY}")
+    trust = _build_save_file_command(options.trusted, f"{GARRISON_AGENT_HOME}/etc/{AUTHORITY}")
     return [
-        EnrollmentStep("install", "sh", " &&\n".join(_OWN_INSTALL[options.system])),
+        EnrollmentStep("install", "sh", " &&\n".join(_GARRISON_INSTALL_COMMANDS[options.system])),
         EnrollmentStep("enroll", "sh", " ".join(words)),
         *([EnrollmentStep("trust", "sh", trust)] if options.trusted else []),
         EnrollmentStep("start", "sh", "sudo systemctl enable --now garrison-agent"),

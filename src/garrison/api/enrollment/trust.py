@@ -1,9 +1,10 @@
-"""The certificates that an agent needs to enroll with this cluster alone, or the reason why there are none. Pure.
+"""Determines the CA certificates with which an agent can verify this cluster during enrollment, or why there are none.
+Pure.
 
-An agent with such certificates accepts a manager when one of them signed the manager's certificate, and when this one
-names the address that the agent uses (docs/protocol/agent-channel.md 2.2). Each node reports whether that is true. An
-address that belongs to no node, such as a balancer's, may lead to any node. Then all nodes must pass, or some agents
-would be refused.
+An agent accepts a manager if a trusted CA signed the manager's certificate, and if that certificate names the address
+that the agent uses (docs/protocol/agent-channel.md 2.2). Each node reports whether its certificate meets both
+conditions. An address that belongs to no node, such as a balancer's, may lead to any node. Then all nodes must pass, or
+some agents would be refused.
 """
 
 from __future__ import annotations
@@ -16,8 +17,8 @@ from garrison.api.enrollment.fallbacks import normalize_address
 from garrison.api.rpc import CertificateCheck
 from garrison.coordination.identity.node_info import NodeInfo
 
-MAX_TEXT = 1 << 16
-"""Length of a node's certificates."""
+MAX_PEM_LENGTH = 1 << 16
+"""Maximum length of the PEM text accepted from one node."""
 
 _CERTIFICATE = r"-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]{1,16384}-----END CERTIFICATE-----\n"
 _ONE, _SEVERAL = re.compile(_CERTIFICATE), re.compile(f"(?:{_CERTIFICATE})+")
@@ -35,7 +36,8 @@ REASONS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnrollmentTrust:
-    """The trusted certificates (PEM), or the reason why there are none.
+    """The CA certificates (PEM) with which agents verify the cluster during enrollment, or the reason why agents cannot
+    verify it.
 
     `reason` is a key of `REASONS`; `node` and `address` say where it applies.
     """
@@ -46,18 +48,21 @@ class EnrollmentTrust:
     address: str = ""
 
     def reason_text(self) -> str:
-        """The reason as a text for operators."""
+        """Return a message for operators that explains why there are no trusted certificates."""
         return REASONS[self.reason].format(node=self.node, address=self.address)
 
 
 def collect_trusted_certificates(
-    nodes: Sequence[NodeInfo], addresses: Sequence[str], answers: Mapping[str, CertificateCheck]
+    nodes: Sequence[NodeInfo], addresses: Sequence[str], checks_by_node: Mapping[str, CertificateCheck]
 ) -> EnrollmentTrust:
-    """The certificates for agents that may enroll at any of `addresses`. `answers` are by node."""
+    """Return the CA certificates that an agent must trust to enroll at any of `addresses`.
+
+    If an agent would reject one of the nodes, return the reason instead.
+    """
     certificates: dict[str, None] = {}
     for address in addresses:
-        for node in _possible_nodes(nodes, address):
-            trusted, reason = _read_certificates(answers.get(node.name), address)
+        for node in _nodes_behind_address(nodes, address):
+            trusted, reason = _extract_ca_certificates_or_reason(checks_by_node.get(node.name), address)
             if reason:
                 return EnrollmentTrust(reason=reason, node=node.name, address=address)
             certificates |= dict.fromkeys(_ONE.findall(trusted))
@@ -68,19 +73,26 @@ def collect_trusted_certificates(
     )
 
 
-def _possible_nodes(nodes: Sequence[NodeInfo], address: str) -> list[NodeInfo]:
-    """The nodes that may answer an agent that enrolls at the address."""
+def _nodes_behind_address(nodes: Sequence[NodeInfo], address: str) -> list[NodeInfo]:
+    """Return the enrollment nodes that an agent may reach at `address`.
+
+    If no node has this address, it may belong to a load balancer, so all enrollment nodes are returned.
+    """
     owners = [node for node in nodes if normalize_address(node.address) == normalize_address(address)]
     return [node for node in owners or nodes if node.can_enroll]
 
 
-def _read_certificates(answer: CertificateCheck | None, address: str) -> tuple[str, str]:
-    """The certificates in a node's answer, and the reason why agents would refuse the node; empty when they accept
-    it."""
-    if answer is None:
+def _extract_ca_certificates_or_reason(
+    certificate_report: CertificateCheck | None, address: str
+) -> tuple[str, str]:
+    """Return (CA certificates, rejection reason) from a node's certificate check.
+
+    The reason is empty if agents would accept the node at `address`.
+    """
+    if certificate_report is None:
         return "", "silent"
-    if answer.fault:
-        return "", answer.fault if answer.fault in REASONS else "silent"
-    if len(answer.trusted) > MAX_TEXT or not _SEVERAL.fullmatch(answer.trusted):
+    if certificate_report.fault:
+        return "", certificate_report.fault if certificate_report.fault in REASONS else "silent"
+    if len(certificate_report.trusted) > MAX_PEM_LENGTH or not _SEVERAL.fullmatch(certificate_report.trusted):
         return "", "silent"
-    return answer.trusted, "" if address in answer.named else "unnamed"
+    return certificate_report.trusted, "" if address in certificate_report.named else "unnamed"

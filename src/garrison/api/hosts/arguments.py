@@ -1,28 +1,31 @@
-"""The parameters that all operations on host states share, and their meaning. Pure."""
+"""Defines and parses the query parameters that all host state endpoints share, such as `as_of`, `q` and `search`.
+
+Pure.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.api.agents.views import select_rows
+from garrison.api.agents.views import select_agent_rows
 from garrison.api.alerts import filter as alert_filter
 from garrison.api.http import formats
 from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import failure
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.hosts.queries.kinds import AGENT, HostKind
 from garrison.hosts.queries.selection import RowSelection
-from garrison.hosts.schema import SECOND, agent_number, format_agent_id
+from garrison.hosts.schema import SECOND, agent_id_to_number, format_agent_id
 from garrison.query import list_filter
 from garrison.query.syntax import SEARCH, Dialect
 
 
-def time_parameter(name: str, about: str) -> Parameter:
-    """Return a parameter for a time."""
+def time_parameter(name: str, description: str) -> Parameter:
+    """Define a query parameter that accepts an ISO time, a duration before now such as `7d`, or `now`."""
     return Parameter(
-        name=name, form=formats.TIME, about=f"{about}: an ISO time, a span before now (7d), or now"
+        name=name, form=formats.TIME, about=f"{description}: an ISO time, a span before now (7d), or now"
     )
 
 
@@ -30,50 +33,68 @@ AS_OF = time_parameter("as_of", "the state at this time")
 
 
 def parse_time_parameter(call: Call, name: str) -> int | None:
-    """Return the moment of a parameter; None for the present. Error 1412."""
+    """Parse the request's time parameter `name` into Unix microseconds; None if it is missing or `now`.
+
+    Raises API error 1412 if it is invalid.
+    """
     text = call.values.get(name)
-    return None if text in (None, "now") else round(alert_filter.parameter_time(text, name, call.at) * SECOND)
+    return (
+        None if text in (None, "now") else round(alert_filter.parse_time_value(text, name, call.at) * SECOND)
+    )
 
 
-def parse_start_parameter(call: Call, name: str, end: str) -> int | None:
-    """Return the moment at which a time span starts; None without the parameter. Error 1412."""
+def parse_time_range_start(call: Call, name: str, end_name: str) -> int | None:
+    """Parse the request parameter `name`, the start of a time range, into Unix microseconds.
+
+    Return None if the parameter is missing.
+
+    Raises API error 1412 if the time is invalid, or later than the parameter `end_name`.
+    """
     if call.values.get(name) is None:
         return None
-    start, until = parse_time_parameter(call, name), parse_time_parameter(call, end)
+    start, until = parse_time_parameter(call, name), parse_time_parameter(call, end_name)
     start = round(call.at.timestamp() * SECOND) if start is None else start
     if until is not None and start > until:
-        raise failure(1412, f"'{name}' is later than '{end}'")
+        raise build_api_error(1412, f"'{name}' is later than '{end_name}'")
     return start
 
 
-def readable_agents(call: Call, api: Api, action: str, failures: Failures) -> list[int] | None:
-    """Return the numbers of the call's agents on which the action is allowed; None for all. Call it in a thread."""
-    given = [call["agent_id"]] if "agent_id" in call.values else call["agents_list"]
-    if not given and call.rights.allows_all(action, "agent:id"):
+def select_permitted_agent_ids(call: Call, api: Api, action: str, failures: Failures) -> list[int] | None:
+    """Return the numeric ids of the requested agents on which the caller may perform `action`; None for all agents.
+
+    Call this in a worker thread.
+    """
+    requested_ids = [call["agent_id"]] if "agent_id" in call.values else call["agents_list"]
+    if not requested_ids and call.rights.allows_on_all_resources(action, "agent:id"):
         return None
-    return [agent_number(row.agent.id) for row in select_rows(call, api, action, given, failures)]
+    return [
+        agent_id_to_number(row.agent.id)
+        for row in select_agent_rows(call, api, action, requested_ids, failures)
+    ]
 
 
-def build_selection(
+def build_host_state_row_filter(
     call: Call,
-    kind: HostKind,
-    agents: Sequence[int] | None,
-    dialect: Dialect = SEARCH,
+    state_kind: HostKind,
+    agent_ids: Sequence[int] | None,
+    query_dialect: Dialect = SEARCH,
     *,
     as_of: int | None = None,
 ) -> RowSelection:
-    """Return the rows that pass `as_of`, `q` and `search`. The argument replaces the call's `as_of`.
+    """Build the host state row filter from the request's `as_of`, `q` and `search` parameters.
 
-    Errors 1407 to 1409, 1412."""
-    selection = RowSelection(kind, agents, as_of or parse_time_parameter(call, "as_of"))
+    The `as_of` argument overrides the request's `as_of` parameter. Raises API error 1407, 1408, 1409 or 1412 for an
+    invalid query or time.
+    """
+    selection = RowSelection(state_kind, agent_ids, as_of or parse_time_parameter(call, "as_of"))
     if text := call.values.get("q"):
-        selection.require(list_filter.parse(text, dialect), call.at, dialect)
+        selection.filter_by_query(list_filter.parse_q_parameter(text, query_dialect), call.at, query_dialect)
     if text := call.values.get("search"):
-        selection.require_text(text, (field for field in kind.fields.values() if field is not AGENT))
+        selection.filter_by_text(text, (field for field in state_kind.fields.values() if field is not AGENT))
     return selection
 
 
-def identity_of(api: Api, number: int) -> tuple[str, str]:
-    """Return the id and the name of an agent."""
-    agent = api.agents.record(identity := format_agent_id(number))
+def get_agent_id_and_name(api: Api, numeric_agent_id: int) -> tuple[str, str]:
+    """Return the formatted id and the name of the agent with this numeric id. The name is empty for an unknown agent."""
+    agent = api.agents.get_agent_including_removed(identity := format_agent_id(numeric_agent_id))
     return identity, agent.name if agent else ""

@@ -180,14 +180,14 @@ _TABLE = """
 
 @dataclass(frozen=True, slots=True)
 class ErrorCode:
-    """An error code. `status` is the HTTP status when the code ends a call; 400 for codes that only appear in lists."""
+    """An API error code with its text and HTTP status. The status is 400 for codes that only appear in `failed_items`."""
 
     number: int
     status: int
     text: str
 
 
-def _parse_code_table() -> dict[int, ErrorCode]:
+def _parse_api_error_code_table() -> dict[int, ErrorCode]:
     codes = {}
     for line in _TABLE.strip().splitlines():
         number, status, text = line.split(" ", 2)
@@ -195,7 +195,7 @@ def _parse_code_table() -> dict[int, ErrorCode]:
     return codes
 
 
-CODES = _parse_code_table()
+CODES = _parse_api_error_code_table()
 
 TITLES = {
     400: "Bad Request",
@@ -338,7 +338,7 @@ _REMEDIES = """
 REMEDIATIONS = {
     int(code): remedy for code, remedy in (line.split(" ", 1) for line in _REMEDIES.strip().splitlines())
 }
-"""Error code -> the remedy for the caller."""
+"""Maps each API error code to advice for the caller, which is sent in the response's `remediation` field."""
 
 REGISTRY_CODES = {
     9001: 1725,
@@ -350,4 +350,4 @@ REGISTRY_CODES = {
     9011: 1701,
     9012: 1708,
 }
-"""Error number of the enrollment service -> error code of the API."""
+"""Maps the error numbers of the agent enrollment service to API error codes."""

@@ -1,4 +1,4 @@
-"""The format of the API's answers. Pure.
+"""The JSON envelope of the API's responses. Pure.
 
     {"data": {"affected_items": [...], "total_affected_items": n, "total_failed_items": n, "failed_items": [...]},
      "message": "...", "error": 0 | 1 | 2}
@@ -26,7 +26,7 @@ PRETTY_INDENT = 3
 
 @dataclass(frozen=True, slots=True)
 class ApiReply:
-    """One answer, ready to be sent: either `body` or the parts of `stream`."""
+    """An HTTP response that is ready to be sent. Its content is either `body` or the chunks of `stream`."""
 
     status: int
     body: bytes
@@ -37,39 +37,43 @@ class ApiReply:
 
 @dataclass(frozen=True, slots=True)
 class ResultTexts:
-    """The `message` of a list result when everything, a part or nothing was done."""
+    """The `message` texts of a list response for full success, partial success and no affected items."""
 
     all: str
     some: str
     none: str
 
 
-def result_texts(what: str, done: str) -> ResultTexts:
-    """The three messages for `what` (plural) and `done` ("were returned")."""
+def build_list_response_messages(plural_noun: str, verb_phrase: str) -> ResultTexts:
+    """Build the `message` texts of a list response, such as "All selected agents were returned", for full success,
+    partial success and no results.
+    """
     return ResultTexts(
-        f"All selected {what} {done}", f"Some {what} were not: see failed_items", f"No {what} {done}"
+        f"All selected {plural_noun} {verb_phrase}",
+        f"Some {plural_noun} were not: see failed_items",
+        f"No {plural_noun} {verb_phrase}",
     )
 
 
 class Failures:
-    """Items that failed, grouped by equal errors.
+    """Collects the ids of the items that failed in a bulk API call, grouped by error.
 
-    With `are_numbers`, ids are sent as JSON numbers. Rules, users, roles and policies of the API have numbers.
+    If `are_numbers` is True, the ids are sent as JSON numbers, as the API does for rules, users, roles and policies.
     """
 
     def __init__(self, *, are_numbers: bool = False) -> None:
         self._are_numbers = are_numbers
         self._groups: dict[tuple[int, str], set[str]] = {}
 
-    def add(self, identity: str, code: int, detail: str = "") -> None:
-        """Record that `identity` failed with `code`. Recording the same failure again changes nothing."""
-        self._groups.setdefault((code, detail or CODES[code].text), set()).add(identity)
+    def add(self, item_id: str, code: int, detail: str = "") -> None:
+        """Record that an item failed with an API error code. Recording the same failure again changes nothing."""
+        self._groups.setdefault((code, detail or CODES[code].text), set()).add(item_id)
 
     def __len__(self) -> int:
         return sum(len(ids) for ids in self._groups.values())
 
-    def items(self) -> list[dict[str, Any]]:
-        """The list `failed_items`: groups by code, ids sorted."""
+    def build_failed_items(self) -> list[dict[str, Any]]:
+        """Return the `failed_items` list of the response: one entry per error, with its sorted ids."""
         failed_items = []
         for (code, text), ids in sorted(self._groups.items()):
             error: dict[str, Any] = {"code": code, "message": text}
@@ -83,21 +87,24 @@ class Failures:
             )
         return failed_items
 
-    def _encode_id(self, identity: str) -> str | int:
-        return int(identity) if self._are_numbers and _id_sort_key(identity)[0] == 0 else identity
+    def _encode_id(self, item_id: str) -> str | int:
+        return int(item_id) if self._are_numbers and _id_sort_key(item_id)[0] == 0 else item_id
 
 
-def _id_sort_key(identity: str) -> tuple[int, int, str]:
-    """Sort key: numbers by value, before names."""
-    if identity.isascii() and identity.isdigit():
-        return (0, int(identity), identity)
-    return (1, 0, identity)
+def _id_sort_key(item_id: str) -> tuple[int, int, str]:
+    """Return a key that sorts numeric ids by value, and before non-numeric ids."""
+    if item_id.isascii() and item_id.isdigit():
+        return (0, int(item_id), item_id)
+    return (1, 0, item_id)
 
 
-def list_result(
+def build_list_response(
     affected: Sequence[Any], failures: Failures | None, texts: ResultTexts, total: int | None = None
 ) -> dict[str, Any]:
-    """A list result. `total` is the number of matches before paging; by default the length of `affected`."""
+    """Build a response body with `affected_items` and `failed_items`.
+
+    `total` is the number of matches before paging; it defaults to the length of `affected`.
+    """
     failures = failures if failures is not None else Failures()
     failed, count = len(failures), len(affected) if total is None else total
     error = 0 if not failed else (2 if count else 1)
@@ -107,28 +114,28 @@ def list_result(
             "affected_items": list(affected),
             "total_affected_items": count,
             "total_failed_items": failed,
-            "failed_items": failures.items(),
+            "failed_items": failures.build_failed_items(),
         },
         "message": message,
         "error": error,
     }
 
 
-def data_result(data: Any, message: str = "") -> dict[str, Any]:
-    """A result with `data` alone, and `message` if given."""
+def build_data_response(data: Any, message: str = "") -> dict[str, Any]:
+    """Build a success response body with `data` and an optional `message`."""
     response: dict[str, Any] = {"data": data}
     if message:
         response["message"] = message
     return {**response, "error": 0}
 
 
-def message_result(message: str) -> dict[str, Any]:
-    """A result with a message and no data."""
+def build_message_response(message: str) -> dict[str, Any]:
+    """Build a success response body with a message and no data."""
     return {"message": message, "error": 0}
 
 
 def remove_nulls(item: dict[str, Any]) -> dict[str, Any]:
-    """Copy `item` without members that are None, also in nested objects. Objects that become empty are left out."""
+    """Return a copy of `item` with all None members removed, at any depth. Objects that become empty are removed too."""
     members: dict[str, Any] = {}
     for name, value in item.items():
         if isinstance(value, dict):
@@ -141,7 +148,10 @@ def remove_nulls(item: dict[str, Any]) -> dict[str, Any]:
 
 
 def encode(values: Any, *, is_pretty: bool = False) -> bytes:
-    """Encode as JSON. Surrogates become escapes, because UTF-8 cannot hold them."""
+    """Encode a value as JSON bytes.
+
+    Unicode surrogates are written as escape sequences, because UTF-8 cannot represent them.
+    """
     if is_pretty:
         return json.dumps(values, indent=PRETTY_INDENT, ensure_ascii=False).encode(
             "utf-8", "backslashreplace"
@@ -153,16 +163,16 @@ def encode(values: Any, *, is_pretty: bool = False) -> bytes:
 
 
 def encode_response(values: Any, *, status: int = 200, is_pretty: bool = False) -> ApiReply:
-    """Encode a result."""
+    """Encode a result as JSON and return it as an HTTP response."""
     return ApiReply(status, encode(values, is_pretty=is_pretty))
 
 
 def encode_error_response(error: ApiError, *, is_pretty: bool = False) -> ApiReply:
-    """Encode an error."""
+    """Encode an API error as an `application/problem+json` HTTP response."""
     headers = tuple(error.headers.items())
-    return ApiReply(error.status, encode(error.body(), is_pretty=is_pretty), PROBLEM, headers)
+    return ApiReply(error.status, encode(error.build_response_body(), is_pretty=is_pretty), PROBLEM, headers)
 
 
-def file_reply(content: bytes, content_type: str) -> ApiReply:
-    """Return a file's bytes unchanged. The `ETag` lets a later upload name the content that it replaces."""
+def build_file_response(content: bytes, content_type: str) -> ApiReply:
+    """Return an HTTP response with a file's bytes and an `ETag`, which a later upload can send in `If-Match`."""
     return ApiReply(200, content, content_type, (("ETag", f'"{hashlib.sha256(content).hexdigest()}"'),))

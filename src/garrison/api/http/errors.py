@@ -1,7 +1,7 @@
 """The API's error type, and the conversion of other errors to it. Pure.
 
-A business error has a number (`error` in the body); an error of form (schema) has none. Clients tell the two apart by
-this. Source: docs/protocol/http-api.md 1.8, 1.10.
+An application error has a Wazuh error code (`error` in the body), and a schema validation error has none. Clients use
+this to tell them apart. Source: docs/protocol/http-api.md 1.8, 1.10.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ from garrison.core.errors import (
 )
 from garrison.hosts.reader import StoreUnderRepair
 
-MAX_DETAIL = 1000
-"""Characters of an error's detail."""
+MAX_DETAIL_CHARS = 1000
+"""Maximum length of an error's `detail` text."""
 
-BUSY = 6001
+TOO_MANY_REQUESTS_CODE = 6001
 LOG_FILE = "logs/ossec.log"
 """The file in which a node logs details of its internal errors."""
 
 
 @dataclass(eq=False)
 class ApiError(GarrisonError):
-    """An error that ends a call. `code` 0 stands for an error of form; `headers` go into the answer.
+    """An error that ends an API call. `code` is 0 for a malformed request; `headers` are added to the HTTP response.
 
-    `node` is the node that refused the call. The answer names it in `dapi_errors`, as cluster clients expect.
+    `node` is the node that refused the call. The response names it in `dapi_errors`, as cluster clients expect.
     """
 
     status: int
@@ -47,12 +47,12 @@ class ApiError(GarrisonError):
     def __post_init__(self) -> None:
         Exception.__init__(self, self.detail)
 
-    def body(self) -> dict[str, Any]:
-        """The members of the answer, as application/problem+json."""
+    def build_response_body(self) -> dict[str, Any]:
+        """Return the fields of the error's `application/problem+json` response body."""
         title = self.title or TITLES.get(self.status, "Error")
         if 3000 <= self.code < 4000 and self.status >= 500:
             title = "Wazuh Cluster Error"
-        members: dict[str, Any] = {"title": title, "detail": self.detail[:MAX_DETAIL]}
+        members: dict[str, Any] = {"title": title, "detail": self.detail[:MAX_DETAIL_CHARS]}
         if self.code in REMEDIATIONS:
             members["remediation"] = REMEDIATIONS[self.code]
         if self.node:
@@ -65,41 +65,46 @@ class ApiError(GarrisonError):
         return members
 
 
-def failure(code: int, detail: str = "", *, status: int = 0, **headers: str) -> ApiError:
-    """The business error with that code. `detail` replaces the table's text. `headers`: `Retry_After="7"`."""
-    known = CODES[code]
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    return ApiError(status or known.status, detail or known.text, code, headers=named)
+def build_api_error(code: int, detail: str = "", *, status: int = 0, **headers: str) -> ApiError:
+    """Build the `ApiError` for a Wazuh API error code.
+
+    `detail` replaces the code's default text. Keyword arguments become response headers, such as `Retry_After="7"`.
+    """
+    definition = CODES[code]
+    http_headers = {name.replace("_", "-"): value for name, value in headers.items()}
+    return ApiError(status or definition.status, detail or definition.text, code, headers=http_headers)
 
 
 def malformed_request_error(detail: str) -> ApiError:
-    """An error of form: status 400 without a number."""
+    """Build the `ApiError` for a malformed request: HTTP status 400 without a Wazuh error code."""
     return ApiError(400, detail)
 
 
 def to_api_error(error: GarrisonError) -> ApiError:
-    """The API error that a caller receives for an error of the product."""
+    """Convert any Garrison error to the `ApiError` that the API client receives."""
     if isinstance(error, ApiError):
         return error
     if isinstance(error, TooManyItems):
-        return failure(error.code, error.message, status=400)
+        return build_api_error(error.code, error.message, status=400)
     if isinstance(error, Refused):
         code = REGISTRY_CODES.get(error.code, error.code)
-        if code == BUSY:
-            return failure(code, error.message, Retry_After="5")
-        return failure(code, error.message) if code in CODES else failure(1000, error.message)
+        if code == TOO_MANY_REQUESTS_CODE:
+            return build_api_error(code, error.message, Retry_After="5")
+        return build_api_error(code, error.message) if code in CODES else build_api_error(1000, error.message)
     if isinstance(error, ClusterUnavailable):
         is_lost = isinstance(error, ClusterDataLost)
         detail = (
             str(error) if is_lost else f"the cluster engine is away, so nothing can be changed now: {error}"
         )
-        return failure(3023, detail, status=503, Retry_After="5")
+        return build_api_error(3023, detail, status=503, Retry_After="5")
     if isinstance(error, CoordinationError):
-        return failure(3018, str(error))
+        return build_api_error(3018, str(error))
     if isinstance(error, StoreUnderRepair):
-        return failure(
+        return build_api_error(
             1006, f"the host states cannot be read now: {error.reason}", status=503, Retry_After="5"
         )
     if isinstance(error, StoreError):
-        return failure(1006, f"the node cannot write or read one of its files: {error.reason}", status=500)
-    return failure(1000, str(error))
+        return build_api_error(
+            1006, f"the node cannot write or read one of its files: {error.reason}", status=500
+        )
+    return build_api_error(1000, str(error))

@@ -1,4 +1,4 @@
-"""The formats of parameter values, by name. Pure.
+"""Defines the valid formats of API parameter values. Pure.
 
 Every format is a regular expression over the whole value. The names come from docs/protocol/http-api.md 1.8, because
 error messages contain them. No expression has two ways to match the same text, so none backtracks for long.
@@ -27,24 +27,24 @@ _DIR = r"(?:/[\w\-. ]*)*"
 
 @dataclass(frozen=True, slots=True)
 class ValueFormat:
-    """One format: its name in messages, its pattern and its longest length."""
+    """The format of an API parameter value: its name in error messages, its regular expression and its maximum length."""
 
     name: str
     pattern: re.Pattern[str]
     maximum: int = 1024
 
-    def fits(self, value: str) -> bool:
-        """True when `value` has this format."""
+    def matches(self, value: str) -> bool:
+        """Return True if `value` matches the pattern and does not exceed the maximum length."""
         return len(value) <= self.maximum and self.pattern.fullmatch(value) is not None
 
-    def schema(self, *, is_item: bool = False) -> dict[str, Any]:
-        """The format as an OpenAPI schema, with ECMA-262 expressions (flag `u`).
+    def to_openapi_schema(self, *, is_list_item: bool = False) -> dict[str, Any]:
+        """Return the format as an OpenAPI schema, with an ECMA-262 regular expression (flag `u`).
 
         An item of a list holds no comma, because commas separate the items.
         """
         letters = _ASCII_LETTERS if self.pattern.flags & re.ASCII else _LETTERS
         text = self.pattern.pattern.replace(r"\w", letters).replace(r"\s", _BLANKS)
-        alone = "(?![^,]*,)" if is_item else ""
+        alone = "(?![^,]*,)" if is_list_item else ""
         return {
             "type": "string",
             "format": self.name,
@@ -53,54 +53,63 @@ class ValueFormat:
         }
 
 
-def form(name: str, pattern: str, maximum: int = 1024, flags: int = 0) -> ValueFormat:
-    """Create a format; `maximum` is the largest number of characters."""
-    return ValueFormat(name, re.compile(pattern, flags), maximum)
+def make_value_format(name: str, pattern: str, max_length: int = 1024, flags: int = 0) -> ValueFormat:
+    """Create a format for API parameter values from a regular expression and a maximum length in characters."""
+    return ValueFormat(name, re.compile(pattern, flags), max_length)
 
 
-NUMBERS = form("numbers", r"[0-9]+", 32)
-AGENT_ID = form("numbers", r"[0-9]{3,}", 32)
-NEW_ID = form("numbers", r"[0-9]{3,8}", 8)
-AGENT_ID_OR_ALL = form("numbers_or_all", r"[0-9]{3,}|all", 32)
-NUMBERS_OR_ALL = form("numbers_or_all", r"[0-9]+|all", 32)
-ALPHANUMERIC = form("alphanumeric", rf"[{_WORDY}]+")
-SYMBOLS = form("alphanumeric_symbols", rf"[{_SYMBOLS}]+", 4096)
-NAMES = form("names", r"[\w\-.%]+", 512, re.ASCII)
-NEW_AGENT = form("names", r"[\w\-][\w\-.]+", 512, re.ASCII)
-"""The description of names of new agents, because the registry takes no others. Too long names have their own error."""
+NUMBERS = make_value_format("numbers", r"[0-9]+", 32)
+AGENT_ID = make_value_format("numbers", r"[0-9]{3,}", 32)
+NEW_ID = make_value_format("numbers", r"[0-9]{3,8}", 8)
+AGENT_ID_OR_ALL = make_value_format("numbers_or_all", r"[0-9]{3,}|all", 32)
+NUMBERS_OR_ALL = make_value_format("numbers_or_all", r"[0-9]+|all", 32)
+ALPHANUMERIC = make_value_format("alphanumeric", rf"[{_WORDY}]+")
+SYMBOLS = make_value_format("alphanumeric_symbols", rf"[{_SYMBOLS}]+", 4096)
+NAMES = make_value_format("names", r"[\w\-.%]+", 512, re.ASCII)
+NEW_AGENT = make_value_format("names", r"[\w\-][\w\-.]+", 512, re.ASCII)
+"""The format of a new agent's name, as published in the OpenAPI document. The agent registry rejects all other names.
 
-GROUP = form("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 255, re.ASCII)
-GROUP_OR_ALL = form("group_names_or_all", r"(?!\.{1,2}$)[\w.\-]+", 255, re.ASCII)
-NEW_GROUP = form("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 128, re.ASCII)
-SEARCH = form("search", r"[^;|&^*>\x00]+", 1024)
-SORT = form("sort", r"[\w\-,+.\s]+", 512, re.ASCII)
-FIELD = form("names", r"[\w.\-]+", 128, re.ASCII)
-QUERY = form("query", r"[^\x00]+", 4096)
-QUERY_TOLD = form("query", rf"{_CLAUSE}(?:[;,]{_CLAUSE})*", 4096)
-"""The description of queries. The form of fields is checked here; all other faults have errors with numbers."""
+A name that is too long has its own error code.
+"""
 
-TIMEFRAME = form("timeframe", r"[0-9]+[dhms]?", 12, re.ASCII)
-TIME = form("moment", TIME_PATTERN, 40)
-KEY = form("wazuh_key", r"[A-Za-z0-9]{64}", 64)
-GIVEN_KEY = form("wazuh_key", r"[A-Za-z0-9]{0,64}", 64)
-"""A key that is too short has its own error."""
+GROUP = make_value_format("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 255, re.ASCII)
+GROUP_OR_ALL = make_value_format("group_names_or_all", r"(?!\.{1,2}$)[\w.\-]+", 255, re.ASCII)
+NEW_GROUP = make_value_format("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 128, re.ASCII)
+SEARCH = make_value_format("search", r"[^;|&^*>\x00]+", 1024)
+SORT = make_value_format("sort", r"[\w\-,+.\s]+", 512, re.ASCII)
+FIELD = make_value_format("names", r"[\w.\-]+", 128, re.ASCII)
+QUERY = make_value_format("query", r"[^\x00]+", 4096)
+DOCUMENTED_QUERY = make_value_format("query", rf"{_CLAUSE}(?:[;,]{_CLAUSE})*", 4096)
+"""The format of the `q` query parameter, as published in the OpenAPI document.
 
-RANGE = form("range", r"[0-9]{1,2}(?:-[0-9]{1,2})?", 5)
-DATE = form("date", r"[0-9]{4}-[0-9]{2}-[0-9]{2}", 10)
-XML_NAME = form("xml_filename_path", r"[\w\-]+\.xml", 200, re.ASCII)
-LIST_NAME = form("cdb_filename_path", r"[\w\-]+", 200, re.ASCII)
-RULESET_DIR = form(
+It checks the syntax of field names; all other mistakes have their own error codes.
+"""
+
+TIMEFRAME = make_value_format("timeframe", r"[0-9]+[dhms]?", 12, re.ASCII)
+TIME = make_value_format("moment", TIME_PATTERN, 40)
+KEY = make_value_format("wazuh_key", r"[A-Za-z0-9]{64}", 64)
+GIVEN_KEY = make_value_format("wazuh_key", r"[A-Za-z0-9]{0,64}", 64)
+"""The format of an agent key that the client supplies.
+
+Keys that are too short pass this check, so that they can be rejected later with their own error code.
+"""
+
+RANGE = make_value_format("range", r"[0-9]{1,2}(?:-[0-9]{1,2})?", 5)
+DATE = make_value_format("date", r"[0-9]{4}-[0-9]{2}-[0-9]{2}", 10)
+XML_NAME = make_value_format("xml_filename_path", r"[\w\-]+\.xml", 200, re.ASCII)
+LIST_NAME = make_value_format("cdb_filename_path", r"[\w\-]+", 200, re.ASCII)
+RULESET_DIR = make_value_format(
     "get_dirnames_path", rf"(?!.*\.\.)(?:(?:etc|ruleset)/(?:rules|decoders)|etc/lists){_DIR}", 300, re.ASCII
 )
-PATH = form("path", r"(?!.*\.\.)[\w\-.\\/: ]+", 1024, re.ASCII)
-RESPONSE = form("active_response_command", r"(?!.*\.\.)!?[\w\-.\\/ ]*", 255, re.ASCII)
-TOKEN = form("hexadecimal", r"[0-9a-fA-F]{8}", 8)
-ANY = form("text", r"[^\x00]*", 65536)
-FILE_NAME = form("file_name", r"(?!.*\.\.)(?!\.$)[\w\-.@+=,:;!()\[\]{}~#$&'^ ]+", 200, re.ASCII)
-USER_NAME = form("names", r"[\w\-.%]{4,64}", 64, re.ASCII)
-ROLE_NAME = form("names", r"[\w\-.%]{1,64}", 64, re.ASCII)
+PATH = make_value_format("path", r"(?!.*\.\.)[\w\-.\\/: ]+", 1024, re.ASCII)
+RESPONSE = make_value_format("active_response_command", r"(?!.*\.\.)!?[\w\-.\\/ ]*", 255, re.ASCII)
+TOKEN = make_value_format("hexadecimal", r"[0-9a-fA-F]{8}", 8)
+ANY = make_value_format("text", r"[^\x00]*", 65536)
+FILE_NAME = make_value_format("file_name", r"(?!.*\.\.)(?!\.$)[\w\-.@+=,:;!()\[\]{}~#$&'^ ]+", 200, re.ASCII)
+USER_NAME = make_value_format("names", r"[\w\-.%]{4,64}", 64, re.ASCII)
+ROLE_NAME = make_value_format("names", r"[\w\-.%]{1,64}", 64, re.ASCII)
 
 
-def format_timestamp(at: float) -> str | None:
-    """Format seconds since 1970 as `2026-03-01T08:15:30+00:00`; None for 0."""
-    return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%S+00:00") if at else None
+def format_timestamp(epoch_s: float) -> str | None:
+    """Format a Unix time like `2026-03-01T08:15:30+00:00`. Return None if the time is 0."""
+    return datetime.fromtimestamp(epoch_s, UTC).strftime("%Y-%m-%dT%H:%M:%S+00:00") if epoch_s else None

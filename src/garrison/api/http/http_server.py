@@ -1,4 +1,4 @@
-"""The API's port: reads requests for the application and sends its answers.
+"""The API's HTTP server: passes requests to the application and sends its responses.
 
 Source: docs/protocol/http-api.md 1.1, 1.11.
 """
@@ -24,7 +24,7 @@ from garrison.web import request as web_request
 from garrison.web.port import HttpPort
 from garrison.web.response import make_response, send_with_timeout
 
-POLICY = ("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+CSP_HEADER = ("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 
 
 class HttpServer:
@@ -39,12 +39,12 @@ class HttpServer:
         self.port = HttpPort("The API", self.serve, settings.get("host"), settings.get("port"), clock)
 
     async def run(self, stop: Stop) -> None:
-        """Serve until `stop`. `ConfigError` when the certificate or the TLS settings do not work."""
+        """Serve the API until `stop` is set. Raise `ConfigError` if the certificate or the TLS settings do not work."""
         context = await asyncio.to_thread(create_tls_context, self._root, self._settings, self._clock.now())
         await self.port.run(context, stop)
 
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one ASGI request."""
+        """Handle one ASGI HTTP request: pass it to the API application and send the response."""
         if scope["type"] != "http":
             return
         request, headers = Request(scope, receive), web_request.parse_headers(scope)
@@ -55,17 +55,22 @@ class HttpServer:
             headers=headers,
             address=web_request.client_address(scope, headers, self._proxies),
         )
-        reply = self._answer_preflight(head)
+        reply = self._build_cors_preflight_response(head)
         if reply is None:
             try:
-                reply = await self._application.answer(
+                reply = await self._application.handle_request(
                     head, lambda maximum: _read_request_body(request, headers, maximum)
                 )
             except web_request.PeerLeft:
                 return
-        more = (POLICY, ("Content-Type", reply.content_type), *self._build_cors_headers(head), *reply.headers)
+        response_headers = (
+            CSP_HEADER,
+            ("Content-Type", reply.content_type),
+            *self._build_cors_headers(head),
+            *reply.headers,
+        )
         content = reply.body if reply.stream is None else reply.stream
-        response = make_response(reply.status, content, self._clock.now(), more)
+        response = make_response(reply.status, content, self._clock.now(), response_headers)
         await send_with_timeout(response, scope, receive, send)
 
     def _build_cors_headers(self, head: RequestHead) -> Sequence[tuple[str, str]]:
@@ -80,10 +85,13 @@ class HttpServer:
             cors_headers.append(("Access-Control-Allow-Credentials", "true"))
         return cors_headers
 
-    def _answer_preflight(self, head: RequestHead) -> envelope.ApiReply | None:
-        """The answer to a browser's CORS preflight request, which carries no token."""
-        is_asked = head.method == "OPTIONS" and "access-control-request-method" in head.headers
-        if not is_asked or not self._settings.get("cors.enabled"):
+    def _build_cors_preflight_response(self, head: RequestHead) -> envelope.ApiReply | None:
+        """Return the response to a browser's CORS preflight request, which carries no token.
+
+        Return None for other requests, or if CORS is disabled.
+        """
+        is_preflight = head.method == "OPTIONS" and "access-control-request-method" in head.headers
+        if not is_preflight or not self._settings.get("cors.enabled"):
             return None
         allowed = (
             ("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE"),
@@ -93,11 +101,11 @@ class HttpServer:
         return envelope.ApiReply(200, b"", headers=allowed)
 
 
-async def _read_request_body(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
-    """The whole body; errors 413 and 408."""
+async def _read_request_body(request: Request, headers: Mapping[str, str], max_bytes: int) -> bytes:
+    """Read the whole HTTP request body. Raise `ApiError` 413 if it is too long, or 408 if it arrives too slowly."""
     try:
-        return await web_request.read_body(request, headers, maximum)
+        return await web_request.read_body(request, headers, max_bytes)
     except web_request.TooLong:
-        raise ApiError(413, f"the body is longer than {maximum} bytes", 413) from None
+        raise ApiError(413, f"the body is longer than {max_bytes} bytes", 413) from None
     except web_request.TooSlow:
         raise ApiError(408, "the body did not come in time", title="Request Timeout") from None

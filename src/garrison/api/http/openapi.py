@@ -1,6 +1,6 @@
-"""The OpenAPI 3.1 description of the API, built from the table of routes. Pure.
+"""Builds the API's OpenAPI 3.1 document from the route declarations. Pure.
 
-Nothing here is written for a single operation, so the description always matches the routes.
+No endpoint is described by hand, so the document always matches the routes.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from typing import Any
 
 from garrison.api.http.codes import TITLES
 from garrison.api.http.parameters import BodyMember, Parameter
-from garrison.api.http.routes import JSON, RESULT, Body, Route
+from garrison.api.http.routes import JSON, RESULT_ENVELOPE, Body, Route
 from garrison.core import version
 
 Tree = dict[str, Any]
 
 
 def build_openapi_document(routes: Iterable[Route], api_version: str) -> Tree:
-    """The whole document."""
+    """Build the OpenAPI 3.1 document that describes all `routes`."""
     paths: Tree = {}
     for route in routes:
-        paths.setdefault(route.path, {})[route.method.lower()] = describe_operation(route)
+        paths.setdefault(route.path, {})[route.method.lower()] = build_openapi_operation(route)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -40,45 +40,45 @@ def build_openapi_document(routes: Iterable[Route], api_version: str) -> Tree:
     }
 
 
-def describe_operation(route: Route) -> Tree:
-    """The description of one operation."""
+def build_openapi_operation(route: Route) -> Tree:
+    """Build the OpenAPI operation object for one route."""
     definition: Tree = {
-        "operationId": operation_id(route),
+        "operationId": build_operation_id(route),
         "summary": route.about,
         "tags": [route.path.split("/")[1] or "root"],
-        "security": _describe_security(route),
+        "security": _build_openapi_security_requirements(route),
         "parameters": [
-            *(_describe_parameter(parameter, "path") for parameter in route.path_values),
-            *(_describe_parameter(parameter, "query") for parameter in route.declared()),
+            *(_build_openapi_parameter(parameter, "path") for parameter in route.path_values),
+            *(_build_openapi_parameter(parameter, "query") for parameter in route.list_query_parameters()),
             *(_CONDITIONS if route.is_conditional else ()),
         ],
-        "responses": _describe_responses(route),
+        "responses": _build_openapi_responses(route),
     }
     if route.actions:
         definition["x-rights"] = list(route.actions)
     if route.is_deprecated:
         definition["deprecated"] = True
     if route.body is not None:
-        definition["requestBody"] = _describe_body(route.body)
+        definition["requestBody"] = _build_openapi_request_body(route.body)
     return definition
 
 
-def _describe_security(route: Route) -> list[Tree]:
-    """The accepted authentication methods; an empty entry means that none is needed."""
-    if is_log_in(route):
+def _build_openapi_security_requirements(route: Route) -> list[Tree]:
+    """Return the OpenAPI security requirements of a route. An empty entry means that authentication is optional."""
+    if is_login_route(route):
         return [{"basic": []}]
     if route.takes_basic:
         return [{"bearer": []}, {"basic": []}]
     return [{"bearer": []}, {"basic": []}, {}] if route.is_open_locally else [{"bearer": []}]
 
 
-def is_log_in(route: Route) -> bool:
-    """True for the operations that return a token."""
+def is_login_route(route: Route) -> bool:
+    """Return True if the route is a login endpoint, which issues a token."""
     return route.path.startswith("/security/user/authenticate") and route.method != "DELETE"
 
 
-def operation_id(route: Route) -> str:
-    """A unique name for each operation: `get_agents_agent_id_key`."""
+def build_operation_id(route: Route) -> str:
+    """Return the unique OpenAPI `operationId` of a route, such as `get_agents_agent_id_key`."""
     words = (
         route.path.strip("/")
         .replace("{", "")
@@ -90,65 +90,65 @@ def operation_id(route: Route) -> str:
     return f"{route.method.lower()}_{words or 'root'}"
 
 
-def _describe_parameter(parameter: Parameter, place: str) -> Tree:
+def _build_openapi_parameter(parameter: Parameter, location: str) -> Tree:
     definition: Tree = {
         "name": parameter.name,
-        "in": place,
-        "required": place == "path" or parameter.required,
-        "schema": parameter.schema(),
+        "in": location,
+        "required": location == "path" or parameter.required,
+        "schema": parameter.to_openapi_schema(),
     }
     if parameter.about:
         definition["description"] = parameter.about
-    if parameter.is_list and place == "query":
+    if parameter.is_list and location == "query":
         definition |= {"style": "form", "explode": False}
     return definition
 
 
-def _describe_body(body: Body) -> Tree:
+def _build_openapi_request_body(body: Body) -> Tree:
     schema: Tree = {"type": "string", "format": "binary"}
     if body.content_type == JSON:
         schema = (
             {"type": "object"}
             if body.is_any_object
-            else _build_object_schema(body.members, is_open=body.is_open)
+            else _build_object_schema(body.members, allows_extra_properties=body.is_open)
         )
     return {"required": body.required, "content": {body.content_type: {"schema": schema}}}
 
 
-def _build_object_schema(members: Sequence[BodyMember], *, is_open: bool = False) -> Tree:
+def _build_object_schema(members: Sequence[BodyMember], *, allows_extra_properties: bool = False) -> Tree:
     return {
         "type": "object",
-        "properties": {member.name: _build_member_schema(member) for member in members},
+        "properties": {member.name: _build_body_field_schema(member) for member in members},
         "required": [member.name for member in members if member.required],
-        "additionalProperties": is_open,
+        "additionalProperties": allows_extra_properties,
     }
 
 
-def _build_member_schema(member: BodyMember) -> Tree:
-    match member.kind:
+def _build_body_field_schema(body_field: BodyMember) -> Tree:
+    match body_field.kind:
         case "strings":
             return {
                 "type": "array",
-                "items": _build_member_schema(replace(member, kind="string")),
-                "minItems": member.min_items,
-                "maxItems": member.max_items,
+                "items": _build_body_field_schema(replace(body_field, kind="string")),
+                "minItems": body_field.min_items,
+                "maxItems": body_field.max_items,
             }
-        case "object" if member.members:
-            return _build_object_schema(member.members)
+        case "object" if body_field.members:
+            return _build_object_schema(body_field.members)
         case "integer":
-            return {"type": "integer", "minimum": member.minimum, "maximum": member.maximum}
+            return {"type": "integer", "minimum": body_field.minimum, "maximum": body_field.maximum}
         case "string":
-            schema: Tree = {"type": "string", "maxLength": member.maximum}
-            if (form := member.documented or member.form) is not None:
-                schema |= form.schema() | {"maxLength": min(member.maximum, form.maximum)}
-            if member.choices:
-                schema["enum"] = list(member.choices)
+            schema: Tree = {"type": "string", "maxLength": body_field.maximum}
+            if (form := body_field.documented or body_field.form) is not None:
+                schema |= form.to_openapi_schema() | {"maxLength": min(body_field.maximum, form.maximum)}
+            if body_field.choices:
+                schema["enum"] = list(body_field.choices)
             return schema
-    return {"type": member.kind}
+    return {"type": body_field.kind}
 
 
-def list_statuses(route: Route) -> list[int]:
-    """All HTTP statuses that the operation can return."""
+def list_http_statuses(route: Route) -> list[int]:
+    """Return all HTTP status codes with which the route can respond, sorted."""
     status_codes = {route.status, 400, 401, 403, 404, 405, 413, 417, 429, 500, 503}
     if route.body is not None:
         status_codes |= {406, 415, 408}
@@ -157,17 +157,17 @@ def list_statuses(route: Route) -> list[int]:
     return sorted(status_codes)
 
 
-def _describe_content(content_type: str) -> tuple[str, Tree]:
-    if content_type == RESULT:
+def _build_openapi_response_media_type(content_type: str) -> tuple[str, Tree]:
+    if content_type == RESULT_ENVELOPE:
         return JSON, {"schema": {"$ref": "#/components/schemas/Result"}}
     return content_type.partition(";")[0], {}
 
 
-def _describe_responses(route: Route) -> Tree:
+def _build_openapi_responses(route: Route) -> Tree:
     responses: Tree = {}
-    for status in list_statuses(route):
+    for status in list_http_statuses(route):
         if status < 300:
-            content = dict(map(_describe_content, route.content_types))
+            content = dict(map(_build_openapi_response_media_type, route.content_types))
             responses[str(status)] = {"description": "done", "content": content}
         else:
             problem = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}

@@ -1,7 +1,7 @@
-"""Parameters of a call, declared as data and checked in one place. Pure.
+"""Declares the parameters of API requests as data, and validates them in one place. Pure.
 
-An undeclared name is refused. A list is one value with commas or a repeated name. A value of the wrong form is an
-error without a number. Source: docs/protocol/http-api.md 1.5, 1.6, 1.8.
+An undeclared parameter is rejected. A list is given either as one comma-separated value or by repeating the parameter.
+A value in the wrong format causes HTTP 400 without a Wazuh error code. Source: docs/protocol/http-api.md 1.5, 1.6, 1.8.
 """
 
 from __future__ import annotations
@@ -15,14 +15,16 @@ from garrison.api.http.errors import malformed_request_error
 from garrison.api.http.formats import ValueFormat
 from garrison.api.http.listing import DEFAULT_LIMIT, MAX_LIMIT, ListOptions
 
-LOWERED = frozenset("component configuration hash requirement status type section tag level resource".split())
-"""Names that are accepted in any letter case, as their values are."""
+CASE_INSENSITIVE_PARAMETERS = frozenset(
+    "component configuration hash requirement status type section tag level resource".split()
+)
+"""The API parameters whose names and values are accepted in any letter case."""
 
-MAX_ITEMS = 100_000
-"""Items of a list."""
+MAX_LIST_ITEMS = 100_000
+"""Maximum number of items in a list parameter."""
 
-MAX_VALUE = 1 << 20
-"""Characters of a value."""
+MAX_VALUE_CHARS = 1 << 20
+"""Maximum length of a parameter's value."""
 
 
 Values = Mapping[str, Any]
@@ -30,7 +32,10 @@ Values = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parameter:
-    """One parameter. Without `form` it is a number (`minimum` to `maximum`) or, with `is_flag`, true or false."""
+    """The declaration of a path or query parameter.
+
+    Its value is a boolean (`is_flag`), one of `choices`, a string in the format `form`, or else an integer.
+    """
 
     name: str
     form: ValueFormat | None = None
@@ -42,15 +47,18 @@ class Parameter:
     maximum: int = 1 << 62
     choices: tuple[str, ...] = ()
     documented: ValueFormat | None = None
-    """The documented format, when the API accepts more than it documents."""
+    """A stricter format to publish in the OpenAPI document instead of `form`. Validation still uses `form`."""
 
     about: str = ""
 
-    def value(self, text: str) -> Any:
-        """Parse `text`; an `ApiError` that names the value and the form when it is not valid."""
+    def parse_value(self, text: str) -> Any:
+        """Parse and validate the parameter's raw text.
+
+        Raise an `ApiError` that names the value and the expected format if it is invalid.
+        """
         if self.is_list:
             parts = _split_at_commas(text) if text else []
-            if not parts or len(parts) > MAX_ITEMS:
+            if not parts or len(parts) > MAX_LIST_ITEMS:
                 raise malformed_request_error(f"{self.name}: an empty or too long list")
             return tuple(self._parse_single_value(part) for part in parts)
         return self._parse_single_value(text)
@@ -67,7 +75,7 @@ class Parameter:
                 )
             return text
         if self.form is not None:
-            if not self.form.fits(text):
+            if not self.form.matches(text):
                 raise malformed_request_error(
                     f"{self.name}: '{text[:60]}' is not of the form '{self.form.name}'"
                 )
@@ -75,7 +83,7 @@ class Parameter:
         return self._parse_number(text)
 
     def _parse_number(self, text: str) -> int:
-        if not text.isascii() or not text.lstrip("-").isdigit() or len(text) > 40:
+        if not text.isascii() or not text.removeprefix("-").isdigit() or len(text) > 40:
             raise malformed_request_error(f"{self.name}: '{text[:60]}' is no number")
         number = int(text)
         if not self.minimum <= number <= self.maximum:
@@ -84,34 +92,38 @@ class Parameter:
             )
         return number
 
-    def schema(self) -> dict[str, Any]:
-        """The parameter's type as an OpenAPI schema."""
-        one: dict[str, Any] = {"type": "integer", "minimum": self.minimum, "maximum": self.maximum}
+    def to_openapi_schema(self) -> dict[str, Any]:
+        """Return the parameter's type as an OpenAPI schema."""
+        value_schema: dict[str, Any] = {"type": "integer", "minimum": self.minimum, "maximum": self.maximum}
         if self.is_flag:
-            one = {"type": "boolean"}
+            value_schema = {"type": "boolean"}
         elif self.choices:
-            one = {"type": "string", "enum": list(self.choices)}
+            value_schema = {"type": "string", "enum": list(self.choices)}
         elif self.form is not None:
-            one = (self.documented or self.form).schema(is_item=self.is_list)
+            value_schema = (self.documented or self.form).to_openapi_schema(is_list_item=self.is_list)
         if self.is_list:
-            return {"type": "array", "items": one, "minItems": 1}
-        if self.default is None or (self.form is not None and not self.form.fits(self.default)):
-            return one  # no valid value means the same as leaving the parameter out
-        return {**one, "default": self.default}
+            return {"type": "array", "items": value_schema, "minItems": 1}
+        if self.default is None or (self.form is not None and not self.form.matches(self.default)):
+            return value_schema  # no valid value means the same as leaving the parameter out
+        return {**value_schema, "default": self.default}
 
 
 def _split_at_commas(text: str) -> list[str]:
-    """Split at commas. One client sends the text of a Python list, which the form then refuses."""
+    """Split a list parameter at commas.
+
+    One known client sends Python list syntax, such as `['001']`. The brackets are not removed here, so such a value
+    fails validation later.
+    """
     return text.split(",")
 
 
-def flag_parameter(name: str, default: bool = False, about: str = "") -> Parameter:
-    """A parameter that is true or false."""
-    return Parameter(name=name, is_flag=True, default=default, about=about)
+def flag_parameter(name: str, default: bool = False, description: str = "") -> Parameter:
+    """Declare a boolean query parameter."""
+    return Parameter(name=name, is_flag=True, default=default, about=description)
 
 
-PRETTY = flag_parameter("pretty", about="indent the answer")
-WAIT = flag_parameter("wait_for_complete", about="no time limit for the call")
+PRETTY = flag_parameter("pretty", description="indent the answer")
+WAIT = flag_parameter("wait_for_complete", description="no time limit for the call")
 OFFSET = Parameter(name="offset", default=0, maximum=10**30, about="the first item")
 LIMIT = Parameter(name="limit", default=DEFAULT_LIMIT, minimum=1, maximum=MAX_LIMIT, about="items of a page")
 SORT = Parameter(name="sort", form=formats.SORT, default="", about="[+|-]field,field")
@@ -122,28 +134,31 @@ SELECT = Parameter(name="select", form=formats.FIELD, is_list=True, default=(), 
 Q = Parameter(
     name="q",
     form=formats.QUERY,
-    documented=formats.QUERY_TOLD,
+    documented=formats.DOCUMENTED_QUERY,
     default="",
     about="a query: field op value, ';' and, ',' or",
 )
-DISTINCT = flag_parameter("distinct", about="each item once")
+DISTINCT = flag_parameter("distinct", description="each item once")
 
 LIST = (OFFSET, LIMIT, SORT, SEARCH, SELECT, Q, DISTINCT)
 
 
-def list_parameters(without: str = "", *, maximum: int = MAX_LIMIT) -> tuple[Parameter, ...]:
-    """The parameters of a list call, except those named in `without`."""
-    left_out = set(without.split())
+def build_list_parameters(excluded_names: str = "", *, max_limit: int = MAX_LIMIT) -> tuple[Parameter, ...]:
+    """Return the standard paging, sorting and filtering parameters of a list endpoint.
+
+    `excluded_names` is a space-separated list of parameters to leave out.
+    """
+    excluded = set(excluded_names.split())
     limit = Parameter(
-        name="limit", default=min(DEFAULT_LIMIT, maximum), minimum=1, maximum=maximum, about=LIMIT.about
+        name="limit", default=min(DEFAULT_LIMIT, max_limit), minimum=1, maximum=max_limit, about=LIMIT.about
     )
     return tuple(
-        limit if parameter is LIMIT else parameter for parameter in LIST if parameter.name not in left_out
+        limit if parameter is LIMIT else parameter for parameter in LIST if parameter.name not in excluded
     )
 
 
 def parse_list_options(values: Values) -> ListOptions:
-    """The options of a list call."""
+    """Collect the paging, sorting and filtering options from the parsed parameters of an API request."""
     return ListOptions(
         **{parameter.name: values[parameter.name] for parameter in LIST if parameter.name in values}
     )
@@ -152,40 +167,49 @@ def parse_list_options(values: Values) -> ListOptions:
 def parse_query_parameters(
     declared: Sequence[Parameter], pairs: Iterable[tuple[str, str]], lenient: frozenset[str] = frozenset()
 ) -> dict[str, Any]:
-    """All declared parameters with their values or defaults. `lenient` may hold `unknown-query` and `list-repr`."""
-    known = {parameter.name: parameter for parameter in declared}
-    given: dict[str, list[str]] = {}
+    """Validate a query string's name-value pairs, and return every declared parameter with its value or default.
+
+    `lenient` holds compatibility options: `unknown-query` ignores undeclared parameters, and `list-repr` accepts Python
+    list syntax.
+    """
+    declared_by_name = {parameter.name: parameter for parameter in declared}
+    raw_values: dict[str, list[str]] = {}
     for name, value in pairs:
         lowered = name.lower()
-        if lowered in LOWERED and lowered in known:
+        if lowered in CASE_INSENSITIVE_PARAMETERS and lowered in declared_by_name:
             name, value = lowered, value.lower()
-        if name not in known:
+        if name not in declared_by_name:
             if "unknown-query" in lenient:
                 continue
             raise malformed_request_error(
-                f"the parameter '{name[:60]}' is not known here{_format_known_names(known)}"
+                f"the parameter '{name[:60]}' is not known here{_format_valid_parameter_names_hint(declared_by_name)}"
             )
-        given.setdefault(name, []).append(_normalize_python_list(value) if "list-repr" in lenient else value)
-    return {name: _parse_parameter(parameter, given.get(name, [])) for name, parameter in known.items()}
+        raw_values.setdefault(name, []).append(
+            _normalize_python_list(value) if "list-repr" in lenient else value
+        )
+    return {
+        name: _parse_parameter(parameter, raw_values.get(name, []))
+        for name, parameter in declared_by_name.items()
+    }
 
 
-def _format_known_names(known: Mapping[str, Parameter]) -> str:
-    return f"; known are {', '.join(sorted(known))}" if known else ""
+def _format_valid_parameter_names_hint(parameters: Mapping[str, Parameter]) -> str:
+    return f"; known are {', '.join(sorted(parameters))}" if parameters else ""
 
 
-def _parse_parameter(declared: Parameter, texts: list[str]) -> Any:
-    if not texts:
-        if declared.required:
-            raise malformed_request_error(f"the parameter '{declared.name}' is missing")
-        return declared.default
-    if not declared.is_list:
-        texts = list(dict.fromkeys(texts))  # the same value twice is accepted once
-    if len(texts) > 1 and not declared.is_list:
-        raise malformed_request_error(f"the parameter '{declared.name}' is given with several values")
-    text = ",".join(texts)
-    if len(text) > MAX_VALUE or "\0" in text:
-        raise malformed_request_error(f"{declared.name}: the value is too long, or holds a zero byte")
-    return declared.value(text)
+def _parse_parameter(declaration: Parameter, raw_values: list[str]) -> Any:
+    if not raw_values:
+        if declaration.required:
+            raise malformed_request_error(f"the parameter '{declaration.name}' is missing")
+        return declaration.default
+    if not declaration.is_list:
+        raw_values = list(dict.fromkeys(raw_values))  # the same value twice is accepted once
+    if len(raw_values) > 1 and not declaration.is_list:
+        raise malformed_request_error(f"the parameter '{declaration.name}' is given with several values")
+    text = ",".join(raw_values)
+    if len(text) > MAX_VALUE_CHARS or "\0" in text:
+        raise malformed_request_error(f"{declaration.name}: the value is too long, or holds a zero byte")
+    return declaration.parse_value(text)
 
 
 def _normalize_python_list(text: str) -> str:
@@ -195,12 +219,14 @@ def _normalize_python_list(text: str) -> str:
     return text
 
 
-def parse_path_parameters(declared: Sequence[Parameter], found: Mapping[str, str]) -> dict[str, Any]:
-    """Parse the values in the path."""
+def parse_path_parameters(declared: Sequence[Parameter], raw_values: Mapping[str, str]) -> dict[str, Any]:
+    """Validate the parameters in a URL path, and return their values by name."""
     values = {}
     for parameter in declared:
-        text = found[parameter.name]
-        values[parameter.name] = parameter.value(text.lower() if parameter.name in LOWERED else text)
+        text = raw_values[parameter.name]
+        values[parameter.name] = parameter.parse_value(
+            text.lower() if parameter.name in CASE_INSENSITIVE_PARAMETERS else text
+        )
     return values
 
 
@@ -209,10 +235,12 @@ def parse_path_parameters(declared: Sequence[Parameter], found: Mapping[str, str
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BodyMember:
-    """One member of a JSON body. `kind` is `string`, `integer`, `boolean`, `object` or `strings`.
+    """The declaration of one field of a JSON request body.
 
-    `maximum` is the largest length of a text, also of each item, or the highest number. An object without `members`
-    takes any members.
+    `kind` is `string`, `integer`, `boolean`, `object` or `strings`.
+
+    `maximum` limits the length of a string or of each list element, or the value of an integer. An object with no
+    declared `members` accepts any fields.
     """
 
     name: str
@@ -225,7 +253,7 @@ class BodyMember:
     max_items: int = 1000
     choices: tuple[str, ...] = ()
     documented: ValueFormat | None = None
-    """The documented format, as for a parameter."""
+    """A stricter format to publish in the OpenAPI document instead of `form`. Validation still uses `form`."""
 
     members: tuple[BodyMember, ...] = ()
 
@@ -233,33 +261,42 @@ class BodyMember:
 _TYPES: dict[str, type] = {"string": str, "integer": int, "boolean": bool, "object": dict, "strings": list}
 
 
-def parse_body(members: Sequence[BodyMember], body: Any, *, is_open: bool = False) -> dict[str, Any]:
-    """Check a JSON body and return its declared members. `is_open` allows others."""
+def parse_body(
+    members: Sequence[BodyMember], body: Any, *, allows_extra_fields: bool = False
+) -> dict[str, Any]:
+    """Validate a JSON request body and return its declared fields.
+
+    Undeclared fields are an error unless `allows_extra_fields` is set.
+    """
     if not isinstance(body, dict):
         raise malformed_request_error("the body must be an object")
-    known = {member.name: member for member in members}
-    if not is_open and (unknown := sorted(set(body) - set(known))):
+    members_by_name = {member.name: member for member in members}
+    if not allows_extra_fields and (unknown := sorted(set(body) - set(members_by_name))):
         raise malformed_request_error(
-            f"the member '{unknown[0][:60]}' of the body is not known; known are {', '.join(known)}"
+            f"the member '{unknown[0][:60]}' of the body is not known; known are {', '.join(members_by_name)}"
         )
     for member in members:
         if member.required and member.name not in body:
             raise malformed_request_error(f"the member '{member.name}' of the body is missing")
-    return {name: _validate_member(known[name], value) for name, value in body.items() if name in known}
+    return {
+        name: _validate_body_field(members_by_name[name], value)
+        for name, value in body.items()
+        if name in members_by_name
+    }
 
 
-def _validate_member(member: BodyMember, value: Any) -> Any:
+def _validate_body_field(member: BodyMember, value: Any) -> Any:
     kind = _TYPES[member.kind]
-    is_right = isinstance(value, kind) and not (kind is int and isinstance(value, bool))
-    if not is_right:
+    has_right_type = isinstance(value, kind) and not (kind is int and isinstance(value, bool))
+    if not has_right_type:
         raise malformed_request_error(f"the member '{member.name}' of the body must be of type {member.kind}")
     if kind is list:
         if len(value) < member.min_items:
             raise malformed_request_error(f"{member.name}: {len(value)} are fewer than {member.min_items}")
         if len(value) > member.max_items:
             raise malformed_request_error(f"{member.name}: {len(value)} are more than {member.max_items}")
-        one = replace(member, kind="string")
-        return [_validate_member(one, element) for element in value]
+        item_member = replace(member, kind="string")
+        return [_validate_body_field(item_member, element) for element in value]
     if kind is dict and member.members:
         return parse_body(member.members, value)
     if kind is int and not member.minimum <= value <= member.maximum:
@@ -271,7 +308,7 @@ def _validate_member(member: BodyMember, value: Any) -> Any:
             raise malformed_request_error(
                 f"{member.name}: '{value[:60]}' is not one of {', '.join(member.choices)}"
             )
-        if len(value) > member.maximum or (member.form is not None and not member.form.fits(value)):
+        if len(value) > member.maximum or (member.form is not None and not member.form.matches(value)):
             name = member.form.name if member.form is not None else "text"
             raise malformed_request_error(
                 f"{member.name}: '{value[:60]}' is not of the form '{name}', at most {member.maximum} long"
@@ -280,7 +317,10 @@ def _validate_member(member: BodyMember, value: Any) -> Any:
 
 
 def decode_file_content(text: str) -> bytes:
-    """The bytes of a file in a JSON body; U+DC80 to U+DCFF stand for single bytes. Error 400 for other surrogates."""
+    """Convert file content from a JSON string to bytes; U+DC80 to U+DCFF stand for single raw bytes.
+
+    Raise HTTP error 400 for other surrogates.
+    """
     try:
         return text.encode("utf-8", "surrogateescape")
     except UnicodeEncodeError as error:

@@ -11,19 +11,20 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qsl
 
-from garrison.api.http.errors import ApiError, failure, malformed_request_error
+from garrison.api.http.errors import ApiError, build_api_error, malformed_request_error
 from garrison.api.http.parameters import parse_body
 from garrison.api.http.routes import JSON, OCTETS, Route
-from garrison.api.security.accounts import unauthorized_error
+from garrison.api.security.accounts import build_unauthorized_error
 
 MAX_QUERY_FIELDS = 64
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestHead:
-    """A request without its body. `path` is undecoded; names of `headers` are in lower case.
+    """An HTTP request without its body. `path` is still percent-encoded, and header names are in lower case.
 
-    `is_counted` is False for further calls of one console page, because the first one was counted.
+    `is_counted` says whether the request counts toward the rate limit. When a web console page makes several API calls,
+    only the first one counts.
     """
 
     method: str
@@ -53,14 +54,14 @@ def parse_query_pairs(query: str) -> list[tuple[str, str]]:
 def parse_bearer_token(head: RequestHead) -> str:
     scheme, _, token = head.headers.get("authorization", "").partition(" ")
     if not token:
-        raise unauthorized_error("No authorization token provided", "Bearer")
+        raise build_unauthorized_error("No authorization token provided", "Bearer")
     if scheme.lower() != "bearer":
-        raise unauthorized_error("The token must be given as 'Authorization: Bearer <token>'", "Bearer")
+        raise build_unauthorized_error("The token must be given as 'Authorization: Bearer <token>'", "Bearer")
     return token.strip()
 
 
 def parse_basic_credentials(head: RequestHead) -> tuple[str, str]:
-    """The name and the password of HTTP Basic."""
+    """Return the user name and password from the request's HTTP Basic `Authorization` header."""
     scheme, _, text = head.headers.get("authorization", "").partition(" ")
     try:
         if scheme.lower() != "basic" or len(text) > 4096:
@@ -69,23 +70,27 @@ def parse_basic_credentials(head: RequestHead) -> tuple[str, str]:
         if not colon or not name or "\0" in name:
             raise ValueError(name)
     except (ValueError, binascii.Error) as error:
-        raise unauthorized_error("Log in with a user's name and password (HTTP Basic)", "Basic") from error
+        raise build_unauthorized_error(
+            "Log in with a user's name and password (HTTP Basic)", "Basic"
+        ) from error
     return name, password
 
 
-def decode_body(found: Route, head: RequestHead, content: bytes) -> Any:
-    """The decoded body; None when the operation takes none. Errors 400, 406 (6002), 415.
+def decode_body(route: Route, head: RequestHead, content: bytes) -> Any:
+    """Validate and decode a request body as its route declares; return None if the route takes no body.
+
+    Raise HTTP error 400, 406 (code 6002) or 415 for an invalid body.
 
     A body without a declared type is `application/octet-stream`, as HTTP defines.
     """
-    body = found.body
+    body = route.body
     if body is None:
         return None
     content_type = head.headers.get("content-type", "").partition(";")[0].strip().lower()
     if body.content_type != JSON:
         if content_type != body.content_type and (content_type or body.content_type != OCTETS):
             if content_type:
-                raise failure(6002, f"the body must be {body.content_type}, not {content_type[:60]}")
+                raise build_api_error(6002, f"the body must be {body.content_type}, not {content_type[:60]}")
             raise ApiError(415, f"the body must be declared as {body.content_type}")
         return content
     if not content.strip():
@@ -102,10 +107,10 @@ def decode_body(found: Route, head: RequestHead, content: bytes) -> Any:
         if not isinstance(values, dict):
             raise malformed_request_error("the body must be an object")
         return values
-    return parse_body(body.members, values, is_open=body.is_open)
+    return parse_body(body.members, values, allows_extra_fields=body.is_open)
 
 
-def remove_challenge_for_browsers(error: ApiError, head: RequestHead) -> ApiError:
+def strip_browser_auth_challenge(error: ApiError, head: RequestHead) -> ApiError:
     """Remove `WWW-Authenticate` for browsers, so that they do not open their own password dialog."""
     if "sec-fetch-mode" in head.headers and "WWW-Authenticate" in error.headers:
         error.headers = {name: value for name, value in error.headers.items() if name != "WWW-Authenticate"}

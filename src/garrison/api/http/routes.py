@@ -1,4 +1,7 @@
-"""Operations as data. Routing, checks, the OpenAPI description and tests all use these declarations. Pure."""
+"""Declares API endpoints as data.
+
+Routing, validation, the OpenAPI document and tests all use these declarations. Pure.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +19,13 @@ from garrison.api.security.accounts import Caller
 
 JSON, OCTETS, XML = "application/json", "application/octet-stream", "application/xml"
 TEXT = "text/plain"
-RESULT = "result"
-"""Stands among content types for the usual JSON envelope."""
+RESULT_ENVELOPE = "result"
+"""A placeholder in a route's content types that stands for the standard JSON response envelope."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Body:
-    """The body that an operation takes. `max_bytes` 0 means the configured limit for uploads."""
+    """The declaration of an endpoint's request body. A `max_bytes` of 0 selects the default size limit."""
 
     content_type: str = JSON
     members: tuple[BodyMember, ...] = ()
@@ -34,7 +37,10 @@ class Body:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One checked call. `values` holds the parameters of path and query, `body` the members or the bytes of the body."""
+    """A validated API request.
+
+    `values` holds the path and query parameters; `body` holds the JSON fields or the raw bytes.
+    """
 
     values: Values
     body: Any
@@ -42,19 +48,22 @@ class Call:
     at: datetime
     address: str = ""
     token: str = field(default="", repr=False)
-    """The caller's token. Long answers check whether it is still valid."""
+    """The caller's bearer token.
+
+    Long-running responses, such as alert streams, use it to check that the caller is still authorized.
+    """
 
     precondition: tuple[str, ...] = ()
-    """The required content of the file that an upload replaces: see `filesync.precondition`."""
+    """The `If-Match` or `If-None-Match` condition on the file that an upload replaces (see `filesync.precondition`)."""
 
     @property
     def rights(self) -> Rights:
-        """The rights of the caller."""
+        """The caller's RBAC permissions."""
         return self.caller.rights
 
     @property
-    def who(self) -> str:
-        """The caller's name in the journal of changes."""
+    def caller_name(self) -> str:
+        """The caller's name as the change journal records it; remote callers get the prefix `api:`."""
         return self.caller.user.name if self.caller.is_local else f"api:{self.caller.user.name}"
 
     def __getitem__(self, name: str) -> Any:
@@ -66,7 +75,10 @@ Handler = Callable[[Call, Api], Awaitable[dict[str, Any] | ApiReply]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """One operation. `actions` are the rights that it needs. Only the metrics have no `handler`."""
+    """The declaration of one API endpoint.
+
+    `actions` are the RBAC actions that it requires. Only the metrics endpoint has no `handler`.
+    """
 
     method: str
     path: str
@@ -77,61 +89,64 @@ class Route:
     query: tuple[Parameter, ...] = ()
     body: Body | None = None
     status: int = 200
-    content_types: tuple[str, ...] = (RESULT,)
-    """The content types of a successful answer."""
+    content_types: tuple[str, ...] = (RESULT_ENVELOPE,)
+    """The content types of a successful response."""
 
     is_deprecated: bool = False
     is_experimental: bool = False
     is_open_locally: bool = False
-    """True when the node's own host needs no token, and others may use HTTP Basic."""
+    """True if requests from localhost need no token, and requests from other hosts may use HTTP Basic."""
 
     takes_basic: bool = False
     """True when HTTP Basic may replace the token."""
 
     has_time_limit: bool = True
-    """False for calls without a time limit."""
+    """False if the request timeout never applies to this endpoint."""
 
     is_conditional: bool = False
     """True for uploads that honor `If-Match` and `If-None-Match`."""
 
-    def timeout_s(self, call: Call, usual_s: float) -> float | None:
-        """Seconds that the call may take; None for no limit.
+    def get_timeout_s(self, call: Call, default_timeout_s: float) -> float | None:
+        """Return the timeout of an API call in seconds, or None if it has none.
 
-        Changes have no limit, because a change that is cut off would reach only some agents or nodes.
+        Only GET requests have a timeout, because an interrupted change would reach only some agents or nodes.
         """
         is_bounded = self.has_time_limit and self.method == "GET" and not call.values.get("wait_for_complete")
-        return usual_s if is_bounded and usual_s else None
+        return default_timeout_s if is_bounded and default_timeout_s else None
 
-    def declared(self) -> tuple[Parameter, ...]:
-        """All parameters of the query, including those that every operation has."""
+    def list_query_parameters(self) -> tuple[Parameter, ...]:
+        """Return all query parameters of the endpoint, including the common ones such as `pretty`."""
         return (PRETTY, WAIT, *self.query) if self.has_time_limit else (PRETTY, *self.query)
 
 
 def route(
-    line: str,
+    method_and_path: str,
     actions: str = "",
-    about: str = "",
+    summary: str = "",
     handler: Handler | None = None,
     *,
     query: Sequence[Parameter] = (),
     path: Sequence[Parameter] = (),
-    **more: Any,
+    **route_options: Any,
 ) -> Route:
-    """Declare the route of `"GET /agents"`; `actions` is a text of words."""
-    method, _, where = line.partition(" ")
+    """Build a `Route` from a string such as `"GET /agents"`.
+
+    `actions` lists the required RBAC actions, separated by spaces.
+    """
+    method, _, url_path = method_and_path.partition(" ")
     declared_route = Route(
         method=method,
-        path=where,
+        path=url_path,
         actions=tuple(actions.split()),
-        about=about,
+        about=summary,
         handler=handler,
         query=tuple(query),
         path_values=tuple(path),
-        **more,
+        **route_options,
     )
-    names = [part[1:-1] for part in where.split("/") if part.startswith("{")]
+    names = [part[1:-1] for part in url_path.split("/") if part.startswith("{")]
     assert names == [parameter.name for parameter in path], (
-        f"{line}: the path and the declared parameters differ"
+        f"{method_and_path}: the path and the declared parameters differ"
     )
     return declared_route
 
@@ -144,27 +159,29 @@ class _PathNode:
 
 
 class Router:
-    """Finds the operation of a path. Literal parts come before named ones."""
+    """Finds the routes of a URL path. Literal path segments take precedence over `{parameter}` segments."""
 
     def __init__(self, routes: Iterable[Route]) -> None:
         self.routes = tuple(routes)
         self._root = _PathNode()
         for declared_route in self.routes:
-            place = self._root
+            node = self._root
             for part in _split_path(declared_route.path):
                 if part.startswith("{"):
-                    place.named = place = place.named or _PathNode()
+                    node.named = node = node.named or _PathNode()
                 else:
-                    place = place.plain.setdefault(part, _PathNode())
-            assert declared_route.method not in place.routes, (
+                    node = node.plain.setdefault(part, _PathNode())
+            assert declared_route.method not in node.routes, (
                 f"{declared_route.method} {declared_route.path} is declared twice"
             )
-            place.routes[declared_route.method] = declared_route
+            node.routes[declared_route.method] = declared_route
 
-    def find(self, path: str) -> tuple[Mapping[str, Route], list[str]]:
-        """The operations of an undecoded path by method, and its decoded parts; empty when there is none.
+    def match_path(self, path: str) -> tuple[Mapping[str, Route], list[str]]:
+        """Look up a percent-encoded URL path. Return its routes, keyed by HTTP method, and the decoded path segments.
 
-        A part never matches when its decoded text holds a slash or is not valid UTF-8.
+        Both are empty if no route matches.
+
+        A segment never matches if its decoded text contains a slash or is not valid UTF-8.
         """
         parts = []
         for part in _split_path(path):
@@ -175,26 +192,30 @@ class Router:
             if "/" in text or "\0" in text:
                 return {}, []
             parts.append(text)
-        place = _find_path_node(self._root, parts, 0)
-        return (place.routes, parts) if place is not None else ({}, [])
+        node = _find_path_node(self._root, parts, 0)
+        return (node.routes, parts) if node is not None else ({}, [])
 
 
 def _split_path(path: str) -> list[str]:
-    """Split a path. `//` and `/` are the root; any other empty part counts as a part."""
+    """Split a URL path into segments. `/` and `//` have none; in other paths, empty segments are preserved."""
     return [] if path in ("/", "//", "") else path[1:].split("/")
 
 
-def _find_path_node(place: _PathNode, parts: list[str], at: int) -> _PathNode | None:
-    if at == len(parts):
-        return place if place.routes else None
-    if (inner := place.plain.get(parts[at])) is not None and (
-        node := _find_path_node(inner, parts, at + 1)
+def _find_path_node(parent: _PathNode, parts: list[str], part_index: int) -> _PathNode | None:
+    if part_index == len(parts):
+        return parent if parent.routes else None
+    if (inner := parent.plain.get(parts[part_index])) is not None and (
+        node := _find_path_node(inner, parts, part_index + 1)
     ) is not None:
         return node
-    return _find_path_node(place.named, parts, at + 1) if place.named is not None and parts[at] else None
+    return (
+        _find_path_node(parent.named, parts, part_index + 1)
+        if parent.named is not None and parts[part_index]
+        else None
+    )
 
 
-def extract_path_values(found: Route, parts: Sequence[str]) -> dict[str, str]:
-    """The named parts of a path."""
-    names = _split_path(found.path)
-    return {name[1:-1]: text for name, text in zip(names, parts, strict=True) if name.startswith("{")}
+def extract_path_values(route: Route, path_parts: Sequence[str]) -> dict[str, str]:
+    """Return the values of a route's `{parameter}` path segments by name."""
+    names = _split_path(route.path)
+    return {name[1:-1]: text for name, text in zip(names, path_parts, strict=True) if name.startswith("{")}

@@ -25,31 +25,37 @@ from garrison.core.files import write_atomic
 FOLDER = "api/configuration"
 MAX_FILE_BYTES = 1 << 20
 
-DAYS = 365
-"""Lifetime of the certificate."""
+CERTIFICATE_LIFETIME_DAYS = 365
+"""Lifetime of the API's self-signed certificate."""
 
 
 _MIN_TLS = {"tlsv1": ssl.TLSVersion.TLSv1, "tlsv1.1": ssl.TLSVersion.TLSv1_1}
 
 
 def api_yaml_path(root: Path) -> Path:
-    """The path of the API's configuration. A node without this file serves no API."""
+    """Return the path of `api.yaml` in the node's home directory `root`. A node without this file serves no API."""
     return Home(root).api_yaml
 
 
 def security_yaml_path(root: Path) -> Path:
-    """The path of the initial security configuration."""
+    """Return the path of `security.yaml`, which holds the API's initial token lifetime and RBAC mode."""
     return root / FOLDER / "security" / "security.yaml"
 
 
 def load_settings(root: Path) -> ApiSettings:
-    """The settings of the home `root`; `ConfigError` with all faults of both files."""
+    """Load `api.yaml` and `security.yaml` from the node's home directory `root`.
+
+    Raise `ConfigError` with all errors of both files.
+    """
     api, security = api_yaml_path(root), security_yaml_path(root)
     return read_settings(_load_yaml(api), _load_yaml(security), str(api), str(security))
 
 
-def load_command_rules(root: Path) -> Mapping[str, Any]:
-    """The commands that uploaded configurations may contain; an empty table when the API's files have faults."""
+def load_remote_command_policy(root: Path) -> Mapping[str, Any]:
+    """Return the `remote_commands` settings, which say what commands an uploaded configuration may contain.
+
+    Return an empty mapping if the API's settings are invalid.
+    """
     try:
         rules: Mapping[str, Any] = load_settings(root).get("upload_configuration")["remote_commands"]
     except ConfigError:
@@ -78,12 +84,14 @@ def _load_yaml(path: Path) -> Any:
         raise ConfigError([_make_diagnostic(path, "not YAML", "key: value", line)]) from error
 
 
-def _make_diagnostic(path: Path, found: str, expected: str, line: int = 0) -> Diagnostic:
-    return Diagnostic(path=str(path), line=line, found=found, expected=expected)
+def _make_diagnostic(path: Path, problem: str, expected: str, line: int = 0) -> Diagnostic:
+    return Diagnostic(path=str(path), line=line, found=problem, expected=expected)
 
 
 def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tuple[Path, Path]:
-    """The paths of certificate and key; both are created (mode 0400) when neither exists.
+    """Return the paths of the API's TLS certificate and key.
+
+    If neither exists, create a self-signed pair (mode 0400) first.
 
     Source: docs/protocol/http-api.md 1.1.
     """
@@ -91,14 +99,16 @@ def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tupl
     certificate, key = folder / settings.get("https.cert"), folder / settings.get("https.key")
     if not certificate.exists() and not key.exists():
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        certificate_pem, key_pem = _make_certificate(now, _list_certificate_names(settings))
+        certificate_pem, key_pem = _make_self_signed_certificate(now, _list_certificate_names(settings))
         write_atomic(key, key_pem, 0o400)
         write_atomic(certificate, certificate_pem, 0o400)
     return certificate, key
 
 
 def _list_certificate_names(settings: ApiSettings) -> list[x509.GeneralName]:
-    """The names for the certificate: localhost, the host name, and the addresses that the API listens on."""
+    """Return the subject alternative names for the API's certificate: localhost, the host name, and the addresses on
+    which the API listens.
+    """
     names: list[x509.GeneralName] = [x509.DNSName("localhost")]
     host = socket.gethostname()
     if re.fullmatch(r"[A-Za-z0-9.-]{1,250}", host) and host != "localhost":
@@ -113,7 +123,7 @@ def _list_certificate_names(settings: ApiSettings) -> list[x509.GeneralName]:
     return names
 
 
-def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[bytes, bytes]:
+def _make_self_signed_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[bytes, bytes]:
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "garrison-api")])
     certificate = (
@@ -123,7 +133,7 @@ def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[byt
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=DAYS))
+        .not_valid_after(now + timedelta(days=CERTIFICATE_LIFETIME_DAYS))
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(x509.SubjectAlternativeName(names), critical=False)
         .sign(key, hashes.SHA256())
@@ -135,7 +145,10 @@ def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[byt
 
 
 def create_tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLContext | None:
-    """The TLS context of the API's port; None when TLS is off. `ConfigError` when files or settings do not work."""
+    """Create the TLS context of the API server, or return None if TLS is off.
+
+    Raise `ConfigError` if the TLS files or settings do not work.
+    """
     if not settings.get("https.enabled"):
         return None
     certificate, key = ensure_certificate(root, settings, now)

@@ -10,7 +10,7 @@ import orjson
 
 from garrison.api.http import envelope, formats
 from garrison.api.http.listing import ListShape, build_list_page
-from garrison.api.http.parameters import Parameter, list_parameters, parse_list_options
+from garrison.api.http.parameters import Parameter, build_list_parameters, parse_list_options
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.rpc import Document
@@ -44,7 +44,10 @@ _OWN_REFERENCE = ("source", "external_id", "url")
 
 @cache
 def load_attack_catalog() -> dict[str, list[Document]]:
-    """Return the items of each list under /mitre, by id. The first call unpacks 7 MB. Callers must not change them."""
+    """Return the cached MITRE ATT&CK catalog: the items of each /mitre endpoint, ordered by id.
+
+    The first call unpacks 7 MB. Callers must not change the result.
+    """
     lists: dict[str, list[Document]] = orjson.loads(lzma.decompress(CATALOG.read_bytes()))
     references = [
         {"id": item["id"], "type": kind.removesuffix("s"), **reference}
@@ -56,41 +59,46 @@ def load_attack_catalog() -> dict[str, list[Document]]:
     return lists | {"references": sorted(references, key=lambda item: item["id"])}
 
 
-def mitre_routes() -> list[Route]:
-    """All operations under /mitre."""
+def build_mitre_routes() -> list[Route]:
+    """Return the routes of all endpoints under /mitre."""
     return [
         route(
             f"GET /mitre/{name}",
             "mitre:read",
             f"{name} of ATT&CK",
-            partial(_list_items, name),
+            partial(_list_attack_collection, name),
             query=_build_query_parameters(name),
         )
         for name in FIELDS
     ]
 
 
-def _ids_parameter_name(name: str) -> str:
-    return f"{name.removesuffix('s')}_ids"
+def _get_id_list_parameter_name(collection: str) -> str:
+    return f"{collection.removesuffix('s')}_ids"
 
 
-def _build_query_parameters(name: str) -> list[Parameter]:
+def _build_query_parameters(collection: str) -> list[Parameter]:
     ids = Parameter(
-        name=_ids_parameter_name(name), form=formats.ALPHANUMERIC, is_list=True, about="only these STIX ids"
+        name=_get_id_list_parameter_name(collection),
+        form=formats.ALPHANUMERIC,
+        is_list=True,
+        about="only these STIX ids",
     )
-    return [] if name == "metadata" else [ids, *list_parameters()]
+    return [] if collection == "metadata" else [ids, *build_list_parameters()]
 
 
-async def _list_items(name: str, call: Call, api: Api) -> Document:
-    return await api.thread_pool(partial(_build_page, name, call))
+async def _list_attack_collection(collection: str, call: Call, api: Api) -> Document:
+    return await api.thread_pool(partial(_build_catalog_page, collection, call))
 
 
-def _build_page(name: str, call: Call) -> Document:
-    ids = set(call.values.get(_ids_parameter_name(name)) or ())
-    items = [item for item in load_attack_catalog()[name] if not ids or item["id"] in ids]
-    fields = {field: _KINDS.get(field, FieldKind.TEXT) for field in FIELDS[name].split()}
+def _build_catalog_page(collection: str, call: Call) -> Document:
+    ids = set(call.values.get(_get_id_list_parameter_name(collection)) or ())
+    items = [item for item in load_attack_catalog()[collection] if not ids or item["id"] in ids]
+    fields = {field: _KINDS.get(field, FieldKind.TEXT) for field in FIELDS[collection].split()}
     shape: ListShape[Document] = ListShape(
         fields=fields, read=dict.get, build=dict, ident="id", is_database=True
     )
     page = build_list_page(items, parse_list_options(call.values), shape, call.at)
-    return envelope.list_result(page.items, None, envelope.result_texts(name, "were returned"), page.total)
+    return envelope.build_list_response(
+        page.items, None, envelope.build_list_response_messages(collection, "were returned"), page.total
+    )

@@ -1,1 +1,1 @@
-"""Operations on nodes and on the cluster."""
+"""The API endpoints for nodes and for the cluster."""

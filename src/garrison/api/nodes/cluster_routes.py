@@ -1,4 +1,4 @@
-"""Our own operations on the cluster as a whole."""
+"""The routes of the cluster-wide API endpoints that Garrison adds to Wazuh's API."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import get_args
 
 from garrison.api.agents.routes import NODE
 from garrison.api.http import formats
-from garrison.api.http.parameters import Parameter, flag_parameter, list_parameters
+from garrison.api.http.parameters import Parameter, build_list_parameters, flag_parameter
 from garrison.api.http.routes import Route, route
 from garrison.api.nodes import cluster_views as views
-from garrison.cluster.audit.changes import MAX_KEPT, Kind
+from garrison.cluster.audit.changes import MAX_JOURNAL_ENTRIES, Kind
 from garrison.cluster.status.history import MAX_MINUTES
 
 READ, WRITE = "cluster:read", "cluster:restart"
@@ -26,8 +26,10 @@ TOLERANCE = Parameter(
 )
 
 
-def cluster_routes() -> list[Route]:
-    """Operations that show the cluster, its differences and changes, and that move the master or agents."""
+def build_cluster_routes() -> list[Route]:
+    """Return the /x/v1 routes for cluster topology, configuration drift, the change journal, outputs, failover and
+    agent rebalancing.
+    """
     return [
         route("GET /x/v1/topology", READ, "nodes, engine members, agents and problems", views.topology),
         route(
@@ -41,8 +43,8 @@ def cluster_routes() -> list[Route]:
             "GET /x/v1/drift",
             READ,
             "differences between nodes",
-            views.get_drift,
-            query=[flag_parameter("all", about="also expected differences")],
+            views.get_config_drift,
+            query=[flag_parameter("all", description="also expected differences")],
         ),
         route(
             "GET /x/v1/drift/diff",
@@ -55,21 +57,21 @@ def cluster_routes() -> list[Route]:
             "GET /x/v1/journal",
             "security:read_config",
             "journal of changes",
-            views.list_journal,
-            query=[KIND, *list_parameters(maximum=MAX_KEPT)],
+            views.list_cluster_change_journal,
+            query=[KIND, *build_list_parameters(max_limit=MAX_JOURNAL_ENTRIES)],
         ),
         route(
             "GET /x/v1/config/versions",
             READ,
             "pushed configuration",
             views.list_config_versions,
-            query=list_parameters(),
+            query=build_list_parameters(),
         ),
         route(
             "GET /x/v1/config/versions/{version}/diff",
             READ,
             "changes in a version",
-            views.get_version_diff,
+            views.get_config_version_diff,
             path=[VERSION],
         ),
         route(
@@ -88,12 +90,12 @@ def cluster_routes() -> list[Route]:
             path=[NODE],
             query=[OUTPUT],
         ),
-        *_placement_routes(),
+        *_build_failover_and_drain_routes(),
     ]
 
 
-def _placement_routes() -> list[Route]:
-    one = [NODE]
+def _build_failover_and_drain_routes() -> list[Route]:
+    node_path = [NODE]
     return [
         route("GET /x/v1/failover", READ, "past masters, drained nodes and balance", views.failover),
         route(
@@ -101,23 +103,29 @@ def _placement_routes() -> list[Route]:
             WRITE,
             "move the agents of a node to other nodes",
             views.drain,
-            path=one,
-            query=[flag_parameter("force", about="even when no other node can take them")],
+            path=node_path,
+            query=[flag_parameter("force", description="even when no other node can take them")],
         ),
         route(
             "PUT /x/v1/nodes/{node_id}/undrain",
             WRITE,
             "let a node take agents again",
             views.undrain,
-            path=one,
+            path=node_path,
         ),
-        route("PUT /x/v1/nodes/{node_id}/promote", WRITE, "make a node the master", views.promote, path=one),
+        route(
+            "PUT /x/v1/nodes/{node_id}/promote",
+            WRITE,
+            "make a node the master",
+            views.promote,
+            path=node_path,
+        ),
         route("PUT /x/v1/step-down", WRITE, "hand the master role to another node", views.step_down),
         route(
             "PUT /x/v1/rebalance",
             WRITE,
             "spread agents evenly",
             views.rebalance,
-            query=[flag_parameter("dry_run", about="only report the planned moves"), TOLERANCE],
+            query=[flag_parameter("dry_run", description="only report the planned moves"), TOLERANCE],
         ),
     ]

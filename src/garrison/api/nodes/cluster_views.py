@@ -1,6 +1,6 @@
-"""Our own operations on the cluster as a whole: status, differences, masters, and distribution of agents.
+"""The handlers of Garrison's cluster-wide API endpoints: status, configuration drift, failover and agent rebalancing.
 
-Each one runs a command that the node's tools have too, and returns its answer.
+Each handler runs a node command that the command-line tools use too, and returns its response.
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ from dataclasses import replace
 from typing import Any
 
 from garrison.api.http import envelope
-from garrison.api.http.envelope import result_texts
-from garrison.api.http.errors import failure
+from garrison.api.http.envelope import build_list_response_messages
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.listing import build_list_page, build_list_shape
 from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.node_views import build_request
+from garrison.api.nodes.node_views import build_rpc_request
 from garrison.api.ports import Api
 from garrison.cluster.rpc.configuration import (
     CompareFile,
@@ -31,77 +31,91 @@ from garrison.cluster.rpc.failover import (
     UndrainNode,
 )
 from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus, ShowMinutes
-from garrison.config.settings import without_secrets
+from garrison.config.settings import redact_text
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Request, to_json_values
+from garrison.core.rpc import RPC_METHODS, A, Request, to_json_values
 from garrison.filesync.manifest import shared_file_kind
 from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
 Answer = dict[str, Any]
 
-CHANGES = result_texts("changes", "were returned")
-SHAPE_OF_CHANGES = build_list_shape(["at", "who", "kind", "about", "node"], numbers=["at"])
-VERSIONS = result_texts("versions", "were returned")
+CHANGES = build_list_response_messages("changes", "were returned")
+SHAPE_OF_CHANGES = build_list_shape(["at", "who", "kind", "about", "node"], numeric_fields=["at"])
+VERSIONS = build_list_response_messages("versions", "were returned")
 SHAPE_OF_VERSIONS = build_list_shape(
-    ["number", "who", "at", "message", "back_to", "nodes"], numbers=["number", "at"]
+    ["number", "who", "at", "message", "back_to", "nodes"], numeric_fields=["number", "at"]
 )
 
 
-def require_on_all_nodes(call: Call, api: Api, action: str) -> None:
-    """Error 4000 unless the action is allowed on every live node."""
-    for name in dict.fromkeys([api.cluster.name, *(node.name for node in api.cluster.nodes())]):
-        call.rights.require(action, {"node:id": (name,)})
+def require_permission_on_all_nodes(call: Call, api: Api, action: str) -> None:
+    """Raise API error 4000 unless the caller may perform the RBAC action on every live node."""
+    for name in dict.fromkeys([api.cluster.name, *(node.name for node in api.cluster.list_live_nodes())]):
+        call.rights.require_permission(action, {"node:id": (name,)})
 
 
-async def run_command(call: Call, api: Api, kind: type[Request[A]], **more: object) -> A:
-    """Return the answer to a command whose members are the call's parameters and `more`.
+async def run_cluster_command(
+    call: Call, api: Api, request_type: type[Request[A]], **extra_fields: object
+) -> A:
+    """Build a cluster command from the API call's parameters and `extra_fields`, run it, and return its response.
 
-    A refusal without a number becomes status 400, because the caller must act.
+    If the cluster refuses the command without a specific error code, the response has HTTP status 400 instead of 500,
+    because the caller must resolve the problem.
     """
     try:
-        return await api.cluster.do(build_request(kind, call, **more), call.who)
+        return await api.cluster.run_command(
+            build_rpc_request(request_type, call, **extra_fields), call.caller_name
+        )
     except Refused as error:
         if error.code != 1000:
             raise
-        raise failure(1000, error.message, status=400) from error
+        raise build_api_error(1000, error.message, status=400) from error
 
 
-def make_cluster_command_handler(kind: type[Request[object]], action: str = "cluster:read") -> Handler:
-    """An operation that runs a command for the whole cluster."""
+def make_cluster_command_handler(
+    request_type: type[Request[object]], rbac_action: str = "cluster:read"
+) -> Handler:
+    """Return an API handler that runs a cluster-wide command. The caller must be allowed `rbac_action` on all nodes."""
 
-    async def answer(call: Call, api: Api) -> Answer:
-        require_on_all_nodes(call, api, action)
-        return envelope.data_result(to_json_values(await run_command(call, api, kind)))
+    async def run_command_for_cluster(call: Call, api: Api) -> Answer:
+        require_permission_on_all_nodes(call, api, rbac_action)
+        return envelope.build_data_response(
+            to_json_values(await run_cluster_command(call, api, request_type))
+        )
 
-    return answer
+    return run_command_for_cluster
 
 
-def make_node_command_handler(kind: type[Request[object]]) -> Handler:
-    """An operation that runs a command on the node in the path."""
+def make_node_command_handler(request_type: type[Request[object]]) -> Handler:
+    """Return an API handler that runs a command on the node named in the URL path."""
 
-    async def answer(call: Call, api: Api) -> Answer:
+    async def run_command_for_node(call: Call, api: Api) -> Answer:
         node = call["node_id"]
-        call.rights.require("cluster:restart", {"node:id": (node,)})
-        response = await run_command(call, api, kind, node=node)
-        return envelope.data_result(to_json_values(response), f"{TABLE[kind].name}: {node}")
+        call.rights.require_permission("cluster:restart", {"node:id": (node,)})
+        response = await run_cluster_command(call, api, request_type, node=node)
+        return envelope.build_data_response(
+            to_json_values(response), f"{RPC_METHODS[request_type].name}: {node}"
+        )
 
-    return answer
+    return run_command_for_node
 
 
-async def get_drift(call: Call, api: Api) -> Answer:
-    """Differences between nodes; `all` includes the expected ones."""
-    require_on_all_nodes(call, api, "cluster:read")
-    report = await run_command(call, api, ShowDrift)
+async def get_config_drift(call: Call, api: Api) -> Answer:
+    """Return the settings and files that differ between nodes.
+
+    Expected differences are included only with the `all` parameter.
+    """
+    require_permission_on_all_nodes(call, api, "cluster:read")
+    report = await run_cluster_command(call, api, ShowDrift)
     if not call["all"]:
         settings, files = (
-            tuple(difference for difference in some if not difference.may)
-            for some in (report.settings, report.files)
+            tuple(difference for difference in differences if not difference.may)
+            for differences in (report.settings, report.files)
         )
         report = replace(report, settings=settings, files=files)
-    return envelope.data_result(to_json_values(report))
+    return envelope.build_data_response(to_json_values(report))
 
 
-FILES: dict[str, tuple[str, str]] = {
+READ_RIGHTS_BY_FILE_KIND: dict[str, tuple[str, str]] = {
     "rules": ("rules:read", "rule:file"),
     "decoders": ("decoders:read", "decoder:file"),
     "lists": ("lists:read", "list:file"),
@@ -109,47 +123,59 @@ FILES: dict[str, tuple[str, str]] = {
 
 
 async def get_drift_diff(call: Call, api: Api) -> Answer:
-    """The difference between a node's file and the cluster's. It needs the right to read the file."""
-    require_on_all_nodes(call, api, "cluster:read")
+    """Return the diff between a node's copy of a file and the cluster's version.
+
+    The caller needs permission to read that file.
+    """
+    require_permission_on_all_nodes(call, api, "cluster:read")
     path = call["file"]
     kind, parts = shared_file_kind(path), path.split("/")
     if kind == "groups":
-        call.rights.require("group:read", {"group:id": (parts[2],)})
-    elif kind == "vulnerabilities" and not call.rights.allows_all("syscollector:read", "agent:id"):
-        raise failure(4000, "this file needs syscollector:read on all agents")
-    elif kind in FILES:
-        action, resource = FILES[kind]
-        call.rights.require(action, {resource: (parts[-1],)})
-    return envelope.data_result(to_json_values(await run_command(call, api, CompareFile)))
+        call.rights.require_permission("group:read", {"group:id": (parts[2],)})
+    elif kind == "vulnerabilities" and not call.rights.allows_on_all_resources(
+        "syscollector:read", "agent:id"
+    ):
+        raise build_api_error(4000, "this file needs syscollector:read on all agents")
+    elif kind in READ_RIGHTS_BY_FILE_KIND:
+        action, resource = READ_RIGHTS_BY_FILE_KIND[kind]
+        call.rights.require_permission(action, {resource: (parts[-1],)})
+    return envelope.build_data_response(to_json_values(await run_cluster_command(call, api, CompareFile)))
 
 
-async def list_journal(call: Call, api: Api) -> Answer:
-    """The journal of changes, newest first."""
-    call.rights.require("security:read_config")
-    changes = await run_command(call, api, ListChanges)
+async def list_cluster_change_journal(call: Call, api: Api) -> Answer:
+    """Return a page of the cluster's change journal, newest entry first."""
+    call.rights.require_permission("security:read_config")
+    changes = await run_cluster_command(call, api, ListChanges)
     if call["kind"]:
         changes = [change for change in changes if change.kind in call["kind"]]
     page = build_list_page(
         to_json_values(changes), parse_list_options(call.values), SHAPE_OF_CHANGES, call.at
     )
-    return envelope.list_result(page.items, None, CHANGES, page.total)
+    return envelope.build_list_response(page.items, None, CHANGES, page.total)
 
 
 async def list_config_versions(call: Call, api: Api) -> Answer:
-    """The versions of the pushed configuration, newest first, without their texts."""
-    require_on_all_nodes(call, api, "cluster:read")
-    rows = to_json_values(await run_command(call, api, ListConfigVersions))
+    """Return one page of the configuration versions that were pushed to the nodes, newest first.
+
+    The configuration text is omitted.
+    """
+    require_permission_on_all_nodes(call, api, "cluster:read")
+    rows = to_json_values(await run_cluster_command(call, api, ListConfigVersions))
     summaries = [{name: value for name, value in row.items() if name != "text"} for row in rows]
     page = build_list_page(summaries, parse_list_options(call.values), SHAPE_OF_VERSIONS, call.at)
-    return envelope.list_result(page.items, None, VERSIONS, page.total)
+    return envelope.build_list_response(page.items, None, VERSIONS, page.total)
 
 
-async def get_version_diff(call: Call, api: Api) -> Answer:
-    """The changes in one version. Secret options are never pushed, but arguments of commands may hold secrets."""
-    require_on_all_nodes(call, api, "cluster:read")
+async def get_config_version_diff(call: Call, api: Api) -> Answer:
+    """Return the changes in one version of the configuration that was pushed to the nodes, as a diff with secrets
+    masked.
+
+    Masking is needed because command arguments may contain secrets, although secret options are never pushed.
+    """
+    require_permission_on_all_nodes(call, api, "cluster:read")
     number = int(call["version"])
-    comparison = await run_command(call, api, CompareVersions, new=number)
-    return envelope.data_result({"version": number, "diff": without_secrets(comparison.text)})
+    comparison = await run_cluster_command(call, api, CompareVersions, new=number)
+    return envelope.build_data_response({"version": number, "diff": redact_text(comparison.text)})
 
 
 drain = make_node_command_handler(DrainNode)

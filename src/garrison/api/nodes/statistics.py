@@ -1,7 +1,7 @@
-"""Events and alerts of a node by hour, and the figures of the 4.x daemons. Pure.
+"""A node's hourly event and alert counts, and statistics in the format of the Wazuh 4.x daemons. Pure.
 
-The last MAX_HOURS hours are kept in memory until the node stops. Alerts are not counted by rule, so `alerts` of an hour
-is empty. Source: docs/protocol/http-api.md 2.5.
+The last MAX_HOURS hours are kept in memory until the node stops. Alerts are not counted by rule, so the per-rule
+`alerts` list of each hour is empty. Source: docs/protocol/http-api.md 2.5.
 """
 
 from __future__ import annotations
@@ -15,27 +15,27 @@ from garrison.cluster.rpc.nodes import OwnStatus
 from garrison.ingest.ports import AgentTraffic
 
 MAX_HOURS = 24 * 15
-"""Hours of counts: two of each weekday for the weekly means."""
+"""Number of hourly event counts that are kept in memory. It covers each weekday twice, for the weekly averages."""
 
-DAYS = ("Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat")
+WEEKDAY_NAMES = ("Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat")
 
 
 @dataclass(slots=True)
 class HourStatistics:
-    """The counts of one hour."""
+    """The numbers of events and alerts in one hour."""
 
     events: int = 0
     alerts: int = 0
 
 
-class NodeHours:
-    """The hourly counts of one node, in UTC."""
+class HourlyStatistics:
+    """Counts one node's events and alerts per UTC hour."""
 
     def __init__(self) -> None:
         self._hours: OrderedDict[tuple[date, int], HourStatistics] = OrderedDict()
 
-    def _get_or_create_hour(self, at: datetime) -> HourStatistics:
-        key = (at.astimezone(UTC).date(), at.astimezone(UTC).hour)
+    def _get_or_create_hourly_counts(self, timestamp: datetime) -> HourStatistics:
+        key = (timestamp.astimezone(UTC).date(), timestamp.astimezone(UTC).hour)
         hour = self._hours.get(key)
         if hour is None:
             hour = self._hours[key] = HourStatistics()
@@ -43,15 +43,15 @@ class NodeHours:
                 self._hours.popitem(last=False)
         return hour
 
-    def note(self, events: int, alerts: int, at: datetime) -> None:
-        """Add events and alerts to the present hour."""
+    def add_counts(self, events: int, alerts: int, timestamp: datetime) -> None:
+        """Add events and alerts to the counts of the hour that contains `timestamp`."""
         if events > 0 or alerts > 0:
-            hour = self._get_or_create_hour(at)
+            hour = self._get_or_create_hourly_counts(timestamp)
             hour.events += max(0, events)
             hour.alerts += max(0, alerts)
 
-    def of_day(self, day: date) -> list[dict[str, Any]]:
-        """One item for each hour that has counts."""
+    def list_hourly_counts_for_day(self, day: date) -> list[dict[str, Any]]:
+        """Return the event and alert counts of a day, with one item for each hour that has any."""
         return [
             {
                 "hour": number,
@@ -61,45 +61,48 @@ class NodeHours:
                 "firewall": 0,
                 "alerts": [],
             }
-            for (of_day, number), hour in sorted(self._hours.items())
-            if of_day == day
+            for (counted_day, number), hour in sorted(self._hours.items())
+            if counted_day == day
         ]
 
-    def hourly(self) -> dict[str, Any]:
-        """The mean number of events by hour of the day, and the number of days."""
+    def compute_hourly_averages(self) -> dict[str, Any]:
+        """Return the mean number of events for each hour of the day, and the number of days counted."""
         days = {day for day, _ in self._hours}
         return {
             "averages": [self._compute_mean_events(hour, None) for hour in range(24)],
             "interactions": len(days),
         }
 
-    def weekly(self) -> list[dict[str, Any]]:
-        """The same for each day of the week, Sunday first."""
+    def compute_weekly_averages(self) -> list[dict[str, Any]]:
+        """Return the mean number of events per hour for each day of the week, Sunday first."""
         weekdays = []
-        for place, name in enumerate(DAYS):
-            weekday = (place - 1) % 7
+        for index, name in enumerate(WEEKDAY_NAMES):
+            weekday = (index - 1) % 7
             days = {day for day, _ in self._hours if day.weekday() == weekday}
             hours = [self._compute_mean_events(hour, weekday) for hour in range(24)]
             weekdays.append({name: {"hours": hours, "interactions": len(days)}})
         return weekdays
 
-    def _compute_mean_events(self, number: int, weekday: int | None) -> int:
+    def _compute_mean_events(self, hour_of_day: int, weekday: int | None) -> int:
         events = [
             hour.events
-            for (day, of_day), hour in self._hours.items()
-            if of_day == number and weekday in (None, day.weekday())
+            for (day, counted_hour), hour in self._hours.items()
+            if counted_hour == hour_of_day and weekday in (None, day.weekday())
         ]
         return sum(events) // len(events) if events else 0
 
 
-def remoted_stats(figures: OwnStatus) -> dict[str, float]:
-    """The deprecated flat figures of the agents' port; figures that are not counted are 0."""
+def build_remoted_stats(status: OwnStatus) -> dict[str, float]:
+    """Build the statistics of `wazuh-remoted` in the deprecated format without nested objects.
+
+    Values that Garrison does not count are 0.
+    """
     names = (
         "queue_size total_queue_size tcp_sessions evt_count ctrl_msg_count discarded_count sent_bytes recv_bytes "
         "dequeued_after_close"
     )
-    known = {"tcp_sessions": figures.agents, "evt_count": figures.events}
-    return {name: float(known.get(name, 0)) for name in names.split()}
+    counted = {"tcp_sessions": status.agents, "evt_count": status.events}
+    return {name: float(counted.get(name, 0)) for name in names.split()}
 
 
 _QUEUES = (
@@ -108,16 +111,19 @@ _QUEUES = (
 )
 
 
-def analysisd_stats(figures: OwnStatus) -> dict[str, float]:
-    """The deprecated flat figures of the analysis; figures that are not counted are 0."""
+def build_analysisd_stats(status: OwnStatus) -> dict[str, float]:
+    """Build the statistics of `wazuh-analysisd` in the deprecated format without nested objects.
+
+    Values that Garrison does not count are 0.
+    """
     kinds = "syscheck syscollector rootcheck sca winevt other"
-    stats = {"total_events_decoded": figures.events, "dbsync_messages_dispatched": 0}
+    stats = {"total_events_decoded": status.events, "dbsync_messages_dispatched": 0}
     stats |= {f"{kind}_events_decoded": 0 for kind in kinds.split()}
-    stats |= {"other_events_decoded": figures.events}
-    stats |= {"events_processed": figures.events, "events_received": figures.events}
+    stats |= {"other_events_decoded": status.events}
+    stats |= {"events_processed": status.events, "events_received": status.events}
     stats |= {
-        "events_dropped": figures.lost,
-        "alerts_written": figures.alerts,
+        "events_dropped": status.lost,
+        "alerts_written": status.alerts,
         "firewall_written": 0,
         "fts_written": 0,
     }
@@ -130,12 +136,14 @@ DAEMONS = ("wazuh-remoted", "wazuh-analysisd", "wazuh-db")
 AGENT_DAEMONS = DAEMONS[:2]
 
 
-def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, Any]]:
-    """The figures of the 4.x daemons, as far as this node counts them."""
-    events, alerts = figures.events, figures.alerts
+def build_daemon_stats(status: OwnStatus, started_at: str, timestamp: str) -> list[dict[str, Any]]:
+    """Build the statistics of `wazuh-remoted`, `wazuh-analysisd` and `wazuh-db` in the Wazuh 4.x format, from this
+    node's counters.
+    """
+    events, alerts = status.events, status.alerts
     remoted = {
         "messages": {"received_breakdown": {"event": events}},
-        "tcp_sessions": figures.agents,
+        "tcp_sessions": status.agents,
     }
     analysisd = {
         "events": {"processed": events, "received": events, "written_breakdown": {"alerts": alerts}},
@@ -143,13 +151,13 @@ def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, An
     }
     metrics: tuple[dict[str, Any], ...] = (remoted, analysisd, {"queries": {"received": 0}})
     return [
-        {"name": name, "timestamp": at, "uptime": started, "metrics": daemon_metrics}
+        {"name": name, "timestamp": timestamp, "uptime": started_at, "metrics": daemon_metrics}
         for name, daemon_metrics in zip(DAEMONS, metrics, strict=True)
     ]
 
 
-def agent_metrics(traffic: AgentTraffic) -> dict[str, dict[str, Any]]:
-    """The share of one agent in the figures of each of AGENT_DAEMONS, as far as a node counts it."""
+def build_agent_daemon_stats(traffic: AgentTraffic) -> dict[str, dict[str, Any]]:
+    """Build one agent's `wazuh-remoted` and `wazuh-analysisd` statistics from its message counts."""
     control = {
         "keepalive": traffic.keepalive,
         "request": traffic.request,

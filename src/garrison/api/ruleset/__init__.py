@@ -1,1 +1,1 @@
-"""Operations on rules, decoders and lists."""
+"""The API endpoints for rules, decoders and CDB lists."""

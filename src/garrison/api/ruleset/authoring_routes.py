@@ -1,4 +1,4 @@
-"""Our own operations for rule authors and for enrollment."""
+"""The routes of Garrison's additional API endpoints for rule authoring and agent enrollment."""
 
 from __future__ import annotations
 
@@ -8,15 +8,20 @@ from garrison.api.enrollment import steps as enrollment_steps
 from garrison.api.enrollment import views as enrollment
 from garrison.api.http import formats
 from garrison.api.http.formats import ValueFormat
-from garrison.api.http.parameters import BodyMember, Parameter, flag_parameter, list_parameters
+from garrison.api.http.parameters import BodyMember, Parameter, build_list_parameters, flag_parameter
 from garrison.api.http.routes import OCTETS, Body, Route, route
 from garrison.api.ruleset import version_views
-from garrison.api.ruleset.logtest_views import handle_explained_logtest
+from garrison.api.ruleset.logtest_views import run_logtest_with_explanation
 from garrison.api.ruleset.routes import LOG_FORMATS
-from garrison.api.ruleset.validate_views import MAX_TRIED, RIGHTS, try_draft, validate
+from garrison.api.ruleset.validate_views import (
+    MAX_DRAFT_TEST_LOGS,
+    UPLOAD_ACTION_BY_KIND,
+    run_logtest_with_draft_file,
+    validate_file_without_saving,
+)
 
 ADDRESS = ValueFormat("address", re.compile(r"[A-Za-z0-9.:_-]+"), 253)
-KIND = Parameter(name="kind", choices=tuple(RIGHTS), required=True, about="kind of the file")
+KIND = Parameter(name="kind", choices=tuple(UPLOAD_ACTION_BY_KIND), required=True, about="kind of the file")
 FILE = Parameter(
     name="file",
     form=formats.FIELD,
@@ -31,7 +36,7 @@ SHARED = Parameter(
     about="as etc/shared/default/agent.conf",
 )
 DIGEST = Parameter(name="digest", form=ValueFormat("sha256", re.compile(r"[0-9a-f]{64}"), 64), required=True)
-TOWARDS = Parameter(name="address", form=ADDRESS, required=True, about="a name, or an IP address")
+TARGET_ADDRESS = Parameter(name="address", form=ADDRESS, required=True, about="a name, or an IP address")
 
 HOST = (
     BodyMember(name="os", required=True, choices=enrollment_steps.SYSTEMS),
@@ -56,21 +61,21 @@ DRAFT = (
     BodyMember(name="kind", required=True, choices=("rules", "decoders")),
     BodyMember(name="file", form=formats.FIELD, maximum=128),
     BodyMember(name="text", required=True, maximum=1 << 20),
-    BodyMember(name="logs", kind="strings", required=True, max_items=MAX_TRIED),
+    BodyMember(name="logs", kind="strings", required=True, max_items=MAX_DRAFT_TEST_LOGS),
     BodyMember(name="location", maximum=4096),
     BodyMember(name="log_format", choices=tuple(LOG_FORMATS.split())),
     BodyMember(name="explain", kind="boolean"),
 )
 
 
-def authoring_routes() -> list[Route]:
-    """Checks and trials of new rules, and commands for new hosts."""
+def build_authoring_routes() -> list[Route]:
+    """Return the /x/v1 routes for validating and testing draft rules, for enrolling agents, and for file versions."""
     return [
         route(
             "POST /x/v1/validate",
             "",
             "faults of a file before it is uploaded",
-            validate,
+            validate_file_without_saving,
             query=[KIND, FILE],
             body=Body(content_type=OCTETS),
         ),
@@ -78,14 +83,14 @@ def authoring_routes() -> list[Route]:
             "POST /x/v1/logtest",
             "logtest:run",
             "decoder, rule and alert of a log, with the reasons",
-            handle_explained_logtest,
+            run_logtest_with_explanation,
             body=Body(members=LOG),
         ),
         route(
             "POST /x/v1/logtest/draft",
             "logtest:run",
             "the same with a rule file that is not saved",
-            try_draft,
+            run_logtest_with_draft_file,
             body=Body(members=DRAFT),
         ),
         route(
@@ -99,35 +104,38 @@ def authoring_routes() -> list[Route]:
             "GET /x/v1/enrollment/reach",
             "agent:create",
             "whether this node reaches an address on the ports for agents",
-            enrollment.check_address_reachable,
-            query=[TOWARDS],
+            enrollment.probe_manager_address,
+            query=[TARGET_ADDRESS],
         ),
         route(
             "GET /x/v1/enrollment/trust",
             "agent:create",
             "certificates by which agents recognize this cluster, or the reason why there are none",
             enrollment.get_trusted_certificates,
-            query=[TOWARDS, flag_parameter("fallbacks", about="include every node as a fallback address")],
+            query=[
+                TARGET_ADDRESS,
+                flag_parameter("fallbacks", description="include every node as a fallback address"),
+            ],
         ),
         route(
             "GET /x/v1/enrollment/recent", "agent:read", "the latest agents", enrollment.list_recent_agents
         ),
-        *_build_version_routes(),
+        *_build_file_version_routes(),
     ]
 
 
-def _build_version_routes() -> list[Route]:
-    one = "/x/v1/files/versions/{digest}"
+def _build_file_version_routes() -> list[Route]:
+    version_path = "/x/v1/files/versions/{digest}"
     return [
         route(
             "GET /x/v1/files/versions",
             "",
             "versions of a shared file",
             version_views.list_file_versions,
-            query=[SHARED, *list_parameters()],
+            query=[SHARED, *build_list_parameters()],
         ),
         route(
-            f"GET {one}",
+            f"GET {version_path}",
             "",
             "one of its versions",
             version_views.get_file_version,
@@ -136,7 +144,7 @@ def _build_version_routes() -> list[Route]:
             content_types=(OCTETS,),
         ),
         route(
-            f"PUT {one}/restore",
+            f"PUT {version_path}/restore",
             "",
             "restore a version of the file",
             version_views.restore_file_version,

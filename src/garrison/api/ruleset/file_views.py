@@ -7,7 +7,7 @@ from typing import Any
 
 from garrison.api.http import envelope
 from garrison.api.http.codes import CODES
-from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
+from garrison.api.http.envelope import ApiReply, Failures, build_file_response, build_list_response_messages
 from garrison.api.http.errors import to_api_error
 from garrison.api.http.routes import Call, Handler
 from garrison.api.ports import Api
@@ -15,12 +15,19 @@ from garrison.api.ruleset import items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.views import LISTS, Answer, FileFamily
 from garrison.core.errors import CoordinationError, GarrisonError
-from garrison.filesync.precondition import CHANGED
+from garrison.filesync.precondition import PRECONDITION_FAILED
 
 
-async def _find_file(call: Call, api: Api, family: FileFamily, folder: str | None) -> RulesetFile | None:
-    """The file with the name in the call. Without `folder`, `etc` comes before the shipped `ruleset`."""
-    matches = [file for file in await api.ruleset.files(family.kind) if file.name == call["filename"]]
+async def _find_requested_ruleset_file(
+    call: Call, api: Api, file_family: FileFamily, folder: str | None
+) -> RulesetFile | None:
+    """Return the ruleset file that the request's `filename` parameter names, or None if there is no such file.
+
+    If `folder` is None, a custom file in `etc` takes precedence over a built-in file in `ruleset`.
+    """
+    matches = [
+        file for file in await api.ruleset.list_files(file_family.kind) if file.name == call["filename"]
+    ]
     if folder is not None:
         matches = [file for file in matches if file.folder == folder]
     return min(matches, key=lambda file: file.folder, default=None)
@@ -31,122 +38,148 @@ def _get_requested_folder(call: Call) -> str | None:
     return folder.rstrip("/") if folder is not None else None
 
 
-def make_file_read_handler(family: FileFamily) -> Handler:
-    """An operation that returns one file, parsed or raw."""
+def make_file_read_handler(file_family: FileFamily) -> Handler:
+    """Return an API handler that serves one ruleset file, parsed or raw."""
 
-    async def get(call: Call, api: Api) -> Answer | ApiReply:
+    async def serve_ruleset_file(call: Call, api: Api) -> Answer | ApiReply:
         name = call["filename"]
-        call.rights.require(f"{family.kind}:read", family.facts(name))
-        file = await _find_file(call, api, family, _get_requested_folder(call))
-        texts = result_texts("files", "were returned")
+        call.rights.require_permission(f"{file_family.kind}:read", file_family.rbac_resources_for_file(name))
+        file = await _find_requested_ruleset_file(call, api, file_family, _get_requested_folder(call))
+        texts = build_list_response_messages("files", "were returned")
         if file is None:
             failures = Failures()
-            failures.add(name, family.missing)
-            return envelope.list_result([], failures, texts)
-        is_list = family is LISTS
+            failures.add(name, file_family.missing)
+            return envelope.build_list_response([], failures, texts)
+        is_list = file_family is LISTS
         if call["raw"]:
-            return file_reply(
+            return build_file_response(
                 file.content, "text/plain; charset=utf-8" if is_list else "application/xml; charset=utf-8"
             )
-        return envelope.list_result(
-            [items.parse_list_pairs(file) if is_list else items.parse_to_json_object(file)], None, texts
+        return envelope.build_list_response(
+            [items.parse_cdb_list_pairs(file) if is_list else items.convert_xml_file_to_json(file)],
+            None,
+            texts,
         )
 
-    return get
+    return serve_ruleset_file
 
 
-def _find_folder_error(api: Api, family: FileFamily, folder: str) -> int:
-    """Return 0 when files of the family may be changed in the folder, else the error code."""
+def _get_folder_write_error_code(api: Api, file_family: FileFamily, folder: str) -> int:
+    """Return 0 if ruleset files of this type may be changed in `folder`.
+
+    Otherwise return the API error code that says why not: the folder holds the built-in ruleset, is not configured, or
+    does not exist.
+    """
     if folder.startswith("ruleset/"):
-        return family.shipped
-    if family is LISTS:
-        return 0 if folder == "etc/lists" else family.foreign
-    if folder not in api.ruleset.folders(family.kind):
-        return family.foreign
-    return 0 if api.ruleset.folder_exists(folder) or folder == f"etc/{family.kind}" else family.absent
+        return file_family.shipped
+    if file_family is LISTS:
+        return 0 if folder == "etc/lists" else file_family.foreign
+    if folder not in api.ruleset.list_folders(file_family.kind):
+        return file_family.foreign
+    return (
+        0 if api.ruleset.folder_exists(folder) or folder == f"etc/{file_family.kind}" else file_family.absent
+    )
 
 
-async def _find_upload_error(call: Call, api: Api, family: FileFamily, folder: str) -> tuple[int, str]:
-    """Return (0, "") when the upload may be tried, else the error code and its detail."""
-    if code := _find_folder_error(api, family, folder):
+async def _find_upload_error(call: Call, api: Api, file_family: FileFamily, folder: str) -> tuple[int, str]:
+    """Validate the upload of a ruleset file.
+
+    Return (API error code, detail) if it must be rejected, or (0, "") if it may proceed.
+    """
+    if code := _get_folder_write_error_code(api, file_family, folder):
         return code, ""
     if not call.body:
         return 1112, ""
     if not call.body.strip():
         return 1113, "the file contains only blanks"
-    if family is LISTS and (line := items.find_malformed_line(call.body)):
+    if file_family is LISTS and (line := items.find_malformed_cdb_line(call.body)):
         return 1800, f"line {line} is not key:value"
-    if family is LISTS:
-        other = await _find_file(call, api, family, None)
+    if file_family is LISTS:
+        other = await _find_requested_ruleset_file(call, api, file_family, None)
         if other is not None and other.folder != folder:
             return 1805, ""
-    if await _find_file(call, api, family, folder) is not None:
+    if await _find_requested_ruleset_file(call, api, file_family, folder) is not None:
         if not call["overwrite"]:
             return 1905, ""
-        if not call.rights.allows(f"{family.kind}:delete", family.facts(call["filename"])):
-            return 4000, f"you may not {family.kind}:delete the present file"
+        if not call.rights.allows(
+            f"{file_family.kind}:delete", file_family.rbac_resources_for_file(call["filename"])
+        ):
+            return 4000, f"you may not {file_family.kind}:delete the present file"
     return 0, ""
 
 
-def make_file_upload_handler(family: FileFamily) -> Handler:
-    """An operation that uploads a file: it is checked, written on the master and published to all nodes.
+def make_file_upload_handler(file_family: FileFamily) -> Handler:
+    """Return an API handler that uploads a ruleset file.
 
-    Every fault becomes a failure of the file's path.
+    The file is validated, written on the master and published to all nodes.
+
+    Errors are reported in `failed_items` under the file's path.
     """
 
-    async def put(call: Call, api: Api) -> Answer:
-        call.rights.require(f"{family.kind}:update")
-        folder = _get_requested_folder(call) or f"etc/{family.kind}"
+    async def upload_ruleset_file(call: Call, api: Api) -> Answer:
+        call.rights.require_permission(f"{file_family.kind}:update")
+        folder = _get_requested_folder(call) or f"etc/{file_family.kind}"
         path, texts, failures = (
             f"{folder}/{call['filename']}",
-            result_texts("files", "were uploaded"),
+            build_list_response_messages("files", "were uploaded"),
             Failures(),
         )
-        code, detail = await _find_upload_error(call, api, family, folder)
+        code, detail = await _find_upload_error(call, api, file_family, folder)
         if code:
             failures.add(path, code, detail)
-            return envelope.list_result([], failures, texts)
-        return await _change_file(
-            lambda: api.cluster.change_file(path, call.body, call.who, call.precondition), path, texts, 1113
+            return envelope.build_list_response([], failures, texts)
+        return await _run_file_change_and_build_response(
+            lambda: api.cluster.change_shared_file(path, call.body, call.caller_name, call.precondition),
+            path,
+            texts,
+            1113,
         )
 
-    return put
+    return upload_ruleset_file
 
 
-async def _change_file(
-    change: Callable[[], Any], path: str, texts: envelope.ResultTexts, code: int
+async def _run_file_change_and_build_response(
+    change_file: Callable[[], Any], path: str, result_messages: envelope.ResultTexts, default_error_code: int
 ) -> Answer:
     try:
-        await change()
+        await change_file()
     except CoordinationError:
         raise
     except GarrisonError as error:
         api_error, failures = to_api_error(error), Failures()
-        if api_error.status == CHANGED:
+        if api_error.status == PRECONDITION_FAILED:
             raise api_error from error
         failures.add(
             path,
-            api_error.code if api_error.code in CODES and api_error.code != 1000 else code,
+            api_error.code if api_error.code in CODES and api_error.code != 1000 else default_error_code,
             api_error.detail,
         )
-        return envelope.list_result([], failures, texts)
-    return envelope.list_result([path], None, texts)
+        return envelope.build_list_response([], failures, result_messages)
+    return envelope.build_list_response([path], None, result_messages)
 
 
-def make_file_delete_handler(family: FileFamily) -> Handler:
-    """An operation that deletes a custom file from all nodes."""
+def make_file_delete_handler(file_family: FileFamily) -> Handler:
+    """Return an API handler that deletes a custom ruleset file from all nodes."""
 
-    async def delete(call: Call, api: Api) -> Answer:
+    async def delete_ruleset_file(call: Call, api: Api) -> Answer:
         name = call["filename"]
-        call.rights.require(f"{family.kind}:delete", family.facts(name))
-        folder = _get_requested_folder(call) or f"etc/{family.kind}"
-        path, texts, failures = f"{folder}/{name}", result_texts("files", "were deleted"), Failures()
-        code = _find_folder_error(api, family, folder)
-        if not code and await _find_file(call, api, family, folder) is None:
+        call.rights.require_permission(
+            f"{file_family.kind}:delete", file_family.rbac_resources_for_file(name)
+        )
+        folder = _get_requested_folder(call) or f"etc/{file_family.kind}"
+        path, texts, failures = (
+            f"{folder}/{name}",
+            build_list_response_messages("files", "were deleted"),
+            Failures(),
+        )
+        code = _get_folder_write_error_code(api, file_family, folder)
+        if not code and await _find_requested_ruleset_file(call, api, file_family, folder) is None:
             code = 1906
         if code:
             failures.add(path, code)
-            return envelope.list_result([], failures, texts)
-        return await _change_file(lambda: api.cluster.change_file(path, None, call.who), path, texts, 1907)
+            return envelope.build_list_response([], failures, texts)
+        return await _run_file_change_and_build_response(
+            lambda: api.cluster.change_shared_file(path, None, call.caller_name), path, texts, 1907
+        )
 
-    return delete
+    return delete_ruleset_file

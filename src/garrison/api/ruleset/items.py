@@ -1,4 +1,4 @@
-"""The JSON objects of rules, decoders and lists, read from their files. Pure.
+"""Parses rule, decoder and CDB list files into the JSON objects that the API returns. Pure.
 
 Source: docs/protocol/http-api.md 2.6.
 """
@@ -13,16 +13,19 @@ from typing import Any
 import msgspec
 
 from garrison.analysis.rules.cdb import read_list
-from garrison.analysis.sigma.model import decode_set
+from garrison.analysis.sigma.model import decode_rule_set
 from garrison.analysis.source import SourceFile
-from garrison.analysis.starter import is_starter, moved_ids
+from garrison.analysis.starter import is_starter_ruleset_file, remap_conflicting_ids
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.core.errors import RuleError
 
 Item = dict[str, Any]
 
 COMPLIANCE = ("pci_dss", "gpg13", "gdpr", "hipaa", "nist_800_53", "tsc")
-"""Compliance requirements. Rules name them as groups, `pci_dss_10.2.4`, and the API shows them separately."""
+"""The compliance standards that rules reference through group names such as `pci_dss_10.2.4`.
+
+The API lists these references separately from other groups.
+"""
 
 _ALWAYS_OBJECTS = frozenset({"match", "regex", "prematch", "program_name", "field"})
 _OWN_MEMBERS = frozenset({"description", "group", "mitre"})
@@ -30,7 +33,10 @@ _OWN_MEMBERS = frozenset({"description", "group", "mitre"})
 
 @dataclass(frozen=True, slots=True)
 class RulesetFile:
-    """One file. `folder` is relative to the home; `is_enabled` is True when the configuration loads the file."""
+    """A rule, decoder or CDB list file.
+
+    `folder` is relative to the node's home directory; `is_enabled` is True if the configuration loads the file.
+    """
 
     name: str
     folder: str
@@ -39,21 +45,24 @@ class RulesetFile:
 
     @property
     def path(self) -> str:
-        """The file's path below the home."""
+        """The file's path relative to the node's home directory."""
         return f"{self.folder}/{self.name}"
 
     @property
     def status(self) -> str:
-        """`enabled` or `disabled`."""
+        """`enabled` if the configuration loads the file, otherwise `disabled`."""
         return "enabled" if self.is_enabled else "disabled"
 
-    def item(self) -> Item:
-        """The file's JSON object."""
+    def to_api_item(self) -> Item:
+        """Return the file's name, folder and status as a JSON object of the API."""
         return {"filename": self.name, "relative_dirname": self.folder, "status": self.status}
 
 
 def _parse_root_elements(file: RulesetFile) -> list[RuleElementNode]:
-    """The elements of the file. An unreadable file has none, because the ruleset does not load it either."""
+    """Return the top-level XML elements of a ruleset file.
+
+    A malformed file gives an empty list, because the ruleset does not load it either.
+    """
     try:
         return read_elements(file.content, file.path)
     except RuleError:
@@ -65,45 +74,50 @@ def _decode_text(data: bytes) -> str:
 
 
 def parse_rule_items(file: RulesetFile) -> list[Item]:
-    """The rules of a file, in its order."""
+    """Parse a rule file into one JSON object per rule, in file order."""
     rules = []
     for root in _parse_root_elements(file):
         if root.name.lower() == "group":
-            names = _split_at_commas(root.attribute("name") or b"")
+            names = _split_at_commas(root.get_attribute("name") or b"")
             rules += [
-                _build_rule_item(child, names, file)
+                _convert_rule_element_to_json(child, names, file)
                 for child in root.children
                 if child.name.lower() == "rule"
             ]
     return [rule for rule in rules if rule is not None]
 
 
-def with_moved_ids(rules: list[Item]) -> list[Item]:
-    """The rules with the ids that alerts show: a starter rule has another one where a site's rule uses its own."""
+def renumber_starter_rules(rules: list[Item]) -> list[Item]:
+    """Return the rules' JSON objects, with the ids of Garrison's built-in starter rules changed to those that appear in
+    alerts.
+
+    A starter rule gets a new id if a rule outside the starter ruleset uses the same id.
+    """
     loaded = [
         rule for rule in rules if rule["status"] == "enabled" and rule["details"].get("overwrite") != "yes"
     ]
-    moved = moved_ids(
-        [rule["id"] for rule in loaded if is_starter(rule["filename"])],
-        [rule["id"] for rule in loaded if not is_starter(rule["filename"])],
+    moved = remap_conflicting_ids(
+        [rule["id"] for rule in loaded if is_starter_ruleset_file(rule["filename"])],
+        [rule["id"] for rule in loaded if not is_starter_ruleset_file(rule["filename"])],
     )
     return [
-        _apply_moved_ids(rule, moved) if moved and is_starter(rule["filename"]) else rule for rule in rules
+        _renumber_rule(rule, moved) if moved and is_starter_ruleset_file(rule["filename"]) else rule
+        for rule in rules
     ]
 
 
-def _apply_moved_ids(rule: Item, moved: dict[int, int]) -> Item:
+def _renumber_rule(rule: Item, new_id_by_old: dict[int, int]) -> Item:
     details = dict(rule["details"])
     for name in ("if_sid", "if_matched_sid"):
         if isinstance(details.get(name), str):
             details[name] = re.sub(
-                "[0-9]{1,6}", lambda id_: str(moved.get(int(id_[0]), id_[0])), details[name]
+                "[0-9]{1,6}", lambda id_: str(new_id_by_old.get(int(id_[0]), id_[0])), details[name]
             )
-    return {**rule, "id": moved.get(rule["id"], rule["id"]), "details": details}
+    return {**rule, "id": new_id_by_old.get(rule["id"], rule["id"]), "details": details}
 
 
-def sigma_rules_of(file: RulesetFile) -> list[Item]:
-    """The rules of a set of Sigma rules, without its damaged lines."""
+def parse_sigma_rule_items(file: RulesetFile) -> list[Item]:
+    """Parse a Sigma rule set file into one JSON object per rule, skipping damaged lines."""
     return [
         {
             "id": rule.id,
@@ -113,14 +127,17 @@ def sigma_rules_of(file: RulesetFile) -> list[Item]:
             "author": rule.author,
             "mitre": list(rule.techniques),
             "logic": msgspec.to_builtins(rule.logic),
-            **file.item(),
+            **file.to_api_item(),
         }
-        for rule in decode_set(SourceFile(path=file.path, text=file.content), []).values()
+        for rule in decode_rule_set(SourceFile(path=file.path, text=file.content), []).values()
     ]
 
 
-def as_ordinary_rule(sigma_rule: Item) -> Item:
-    """Return a Sigma rule with the members of an XML rule. Its groups are those of its alerts."""
+def sigma_item_to_rule_item(sigma_rule: Item) -> Item:
+    """Convert the JSON object of a Sigma rule to the format in which the API lists XML rules.
+
+    `groups` is set to the groups that the rule's alerts carry.
+    """
     shared = ("id", "level", "description", "mitre", "filename", "relative_dirname", "status")
     return {
         **{name: sigma_rule[name] for name in shared},
@@ -134,23 +151,25 @@ def _split_at_commas(text: bytes) -> list[str]:
     return [word.strip() for word in _decode_text(text).split(",") if word.strip()]
 
 
-def _build_rule_item(element: RuleElementNode, groups: list[str], file: RulesetFile) -> Item | None:
+def _convert_rule_element_to_json(
+    element: RuleElementNode, groups: list[str], file: RulesetFile
+) -> Item | None:
     attributes = {name.lower(): _decode_text(value) for name, value in element.attributes}
-    identity, level = attributes.pop("id", ""), attributes.pop("level", "0")
-    if not (identity.isascii() and identity.isdigit() and level.isascii() and level.isdigit()):
+    rule_id, level = attributes.pop("id", ""), attributes.pop("level", "0")
+    if not (rule_id.isascii() and rule_id.isdigit() and level.isascii() and level.isdigit()):
         return None
-    every = [*groups]
+    all_groups = [*groups]
     for child in element.children:
         if child.name.lower() == "group":
-            every += _split_at_commas(child.text)
-    plain, requirements = _split_compliance_groups(every)
-    described = [
+            all_groups += _split_at_commas(child.text)
+    plain, requirements = _split_compliance_groups(all_groups)
+    descriptions = [
         _decode_text(child.text) for child in element.children if child.name.lower() == "description"
     ]
     return {
-        "id": int(identity),
+        "id": int(rule_id),
         "level": int(level),
-        "description": " ".join(described),
+        "description": " ".join(descriptions),
         **{"filename": file.name, "relative_dirname": file.folder, "status": file.status},
         "groups": plain,
         **requirements,
@@ -163,7 +182,9 @@ def _build_rule_item(element: RuleElementNode, groups: list[str], file: RulesetF
         ],
         "details": {
             **attributes,
-            **_build_details(child for child in element.children if child.name.lower() not in _OWN_MEMBERS),
+            **_build_definition_details_json(
+                child for child in element.children if child.name.lower() not in _OWN_MEMBERS
+            ),
         },
     }
 
@@ -181,9 +202,9 @@ def _split_compliance_groups(groups: Iterable[str]) -> tuple[list[str], dict[str
     return plain, requirements
 
 
-def _build_details(children: Iterable[RuleElementNode]) -> Item:
+def _build_definition_details_json(child_elements: Iterable[RuleElementNode]) -> Item:
     details: Item = {}
-    for child in children:
+    for child in child_elements:
         value: Any = _decode_text(child.text)
         if child.attributes or child.name.lower() in _ALWAYS_OBJECTS:
             value = {"pattern": value, **{name: _decode_text(text) for name, text in child.attributes}}
@@ -196,7 +217,7 @@ def _build_details(children: Iterable[RuleElementNode]) -> Item:
 
 
 def parse_decoder_items(file: RulesetFile) -> list[Item]:
-    """The decoders of a file, in its order."""
+    """Parse a decoder file into one JSON object per decoder, in file order."""
     decoders: list[Item] = []
     for root in _parse_root_elements(file):
         if root.name.lower() == "decoder":
@@ -208,14 +229,14 @@ def parse_decoder_items(file: RulesetFile) -> list[Item]:
                     "relative_dirname": file.folder,
                     "status": file.status,
                     "position": len(decoders),
-                    "details": {**attributes, **_build_details(root.children)},
+                    "details": {**attributes, **_build_definition_details_json(root.children)},
                 }
             )
     return decoders
 
 
-def build_list_item(file: RulesetFile) -> Item:
-    """A list with its pairs."""
+def build_cdb_list_item(file: RulesetFile) -> Item:
+    """Return the JSON object of a CDB list file: its name, its folder and its key-value pairs."""
     pairs = [
         {"key": _decode_text(key), "value": _decode_text(value)}
         for key, value in read_list(file.content).items()
@@ -223,16 +244,18 @@ def build_list_item(file: RulesetFile) -> Item:
     return {"relative_dirname": file.folder, "filename": file.name, "items": pairs}
 
 
-def parse_list_pairs(file: RulesetFile) -> dict[str, str]:
-    """The list as one object."""
+def parse_cdb_list_pairs(file: RulesetFile) -> dict[str, str]:
+    """Parse a CDB list file into a dictionary."""
     return {_decode_text(key): _decode_text(value) for key, value in read_list(file.content).items()}
 
 
-def parse_to_json_object(file: RulesetFile) -> Item:
-    """The file's elements as objects: attributes as `@name`, text as `#text`, repeats as lists."""
+def convert_xml_file_to_json(file: RulesetFile) -> Item:
+    """Convert an XML ruleset file to JSON: attributes become `@name`, text becomes `#text`, and repeated elements
+    become lists.
+    """
     document: Item = {}
     for root in _parse_root_elements(file):
-        _add_member(document, root.name, _element_to_json(root))
+        _add_or_append_value(document, root.name, _element_to_json(root))
     return document
 
 
@@ -242,28 +265,30 @@ def _element_to_json(element: RuleElementNode) -> Any:
         return text
     members: Item = {f"@{name}": _decode_text(value) for name, value in element.attributes}
     for child in element.children:
-        _add_member(members, child.name, _element_to_json(child))
+        _add_or_append_value(members, child.name, _element_to_json(child))
     if text.strip():
         members["#text"] = text
     return members
 
 
-def _add_member(found: Item, name: str, value: Any) -> None:
-    before = found.get(name)
+def _add_or_append_value(json_object: Item, name: str, value: Any) -> None:
+    before = json_object.get(name)
     if before is None:
-        found[name] = value
+        json_object[name] = value
     else:
-        found[name] = [*before, value] if isinstance(before, list) else [before, value]
+        json_object[name] = [*before, value] if isinstance(before, list) else [before, value]
 
 
-def is_level_in_range(level: int, wanted: str) -> bool:
-    """True when the level equals `N` or lies in `N-M`."""
-    low, dash, high = wanted.partition("-")
+def is_level_in_range(level: int, level_range: str) -> bool:
+    """Return True if a rule level matches `level_range`, which is written as `N` or `N-M`."""
+    low, dash, high = level_range.partition("-")
     return int(low) <= level <= int(high) if dash else level == int(low)
 
 
-def find_malformed_line(content: bytes) -> int:
-    """The number of the first line of a list that is not `key:value` or `key:`; 0 for a valid list."""
+def find_malformed_cdb_line(content: bytes) -> int:
+    """Return the number of the first line of a CDB list that is neither `key:value` nor `key:`, or 0 if the list is
+    valid.
+    """
     for number, line in enumerate(content.splitlines(), 1):
         if line.strip() and (b":" not in line or line.startswith(b":")):
             return number

@@ -1,4 +1,8 @@
-"""Our own operations on rehearsals, hunts and checks for silence. See docs/rehearsal.md."""
+"""The API endpoints for jobs over past events: rehearsals (rule backtests), indicator hunts and checks for silent
+sources.
+
+See docs/rehearsal.md.
+"""
 
 from __future__ import annotations
 
@@ -6,16 +10,16 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from garrison.access.rights import DENIED
-from garrison.api.alerts.filter import parameter_time
+from garrison.access.rights import PERMISSION_DENIED_CODE
+from garrison.api.alerts.filter import parse_time_value
 from garrison.api.http import envelope, formats
-from garrison.api.http.errors import failure
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import BodyMember, Parameter, decode_file_content
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.errors import Refused, RuleError
 from garrison.core.rpc import A, Request, to_json_values
-from garrison.history.rehearsal.indicators import read_indicators
+from garrison.history.rehearsal.indicators import parse_indicators
 from garrison.history.rehearsal.orders import (
     MAX_INDICATORS,
     HuntTask,
@@ -31,10 +35,10 @@ from garrison.history.rehearsal.rpc import (
     SendRequestChunk,
     ShowJob,
     StartJob,
-    split_into_chunks,
+    split_job_input_into_chunks,
 )
 
-JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
+JOB = Parameter(name="job", form=formats.make_value_format("job", r"[0-9a-f]{16}", 16), required=True)
 PERIOD = (
     BodyMember(name="since", form=formats.TIME, maximum=40),
     BodyMember(name="until", form=formats.TIME, maximum=40),
@@ -49,29 +53,29 @@ INDICATORS = BodyMember(
 )
 
 
-def job_routes() -> list[Route]:
-    """The operations that start a job, and those on all kinds of jobs."""
+def build_job_routes() -> list[Route]:
+    """Return the routes that start, list, show and stop history jobs, such as rule backtests and indicator hunts."""
     read = "agent:read rules:read"
     return [
         route(
             "POST /x/v1/rehearsals",
             f"{read} logtest:run",
             "run changed rules on past events",
-            partial(_start_job, _build_rehearsal_task, "7d"),
+            partial(_start_history_job, _build_rule_backtest_task, "7d"),
             body=Body(members=(*REHEARSAL, *PERIOD, GROUP)),
         ),
         route(
             "POST /x/v1/hunts",
             read,
             "search past events for indicators",
-            partial(_start_job, _build_hunt_task, "90d"),
+            partial(_start_history_job, _build_indicator_hunt_task, "90d"),
             body=Body(members=(INDICATORS, *PERIOD, GROUP)),
         ),
         route(
             "POST /x/v1/silence-checks",
             read,
             "find silent sources, decoders and rules",
-            partial(_start_job, lambda _: QuietTask(), "30d"),
+            partial(_start_history_job, lambda _: QuietTask(), "30d"),
             body=Body(members=PERIOD, required=False),
         ),
         route("GET /x/v1/jobs", read, "rehearsals, hunts and checks for silence", _list_jobs),
@@ -79,15 +83,15 @@ def job_routes() -> list[Route]:
             "GET /x/v1/jobs/{job}",
             read,
             "progress and result of a job",
-            _show_job,
+            _get_job_progress_and_result,
             path=[JOB],
         ),
         route("PUT /x/v1/jobs/{job}/stop", read, "stop a job", _stop_job, path=[JOB]),
     ]
 
 
-def _build_rehearsal_task(call: Call) -> RehearsalTask:
-    call.rights.require("logtest:run")
+def _build_rule_backtest_task(call: Call) -> RehearsalTask:
+    call.rights.require_permission("logtest:run")
     files = call.body["files"]
     if not all(text is None or isinstance(text, str) for text in files.values()):
         raise ValueError("files: each path needs the file's text, or null to remove the file")
@@ -95,69 +99,75 @@ def _build_rehearsal_task(call: Call) -> RehearsalTask:
         files={path: None if text is None else decode_file_content(text) for path, text in files.items()}
     )
     for path in task.files:
-        call.rights.require_on_any_resource(f"{path.split('/')[1]}:update")
+        call.rights.require_permission_on_any_resource(f"{path.split('/')[1]}:update")
     return task
 
 
-def _build_hunt_task(call: Call) -> HuntTask:
-    return HuntTask(indicators=read_indicators("\n".join(call.body["indicators"]), "indicators"))
+def _build_indicator_hunt_task(call: Call) -> HuntTask:
+    return HuntTask(indicators=parse_indicators("\n".join(call.body["indicators"]), "indicators"))
 
 
-async def _start_job(
-    make_task: Callable[[Call], JobTask], since: str, call: Call, api: Api
+async def _start_history_job(
+    make_task: Callable[[Call], JobTask], default_since: str, call: Call, api: Api
 ) -> dict[str, Any]:
     _require_full_read_access(call)
     body = call.body
     try:
-        until = min(call.at.timestamp(), parameter_time(body.get("until", ""), "until", call.at))
+        until = min(call.at.timestamp(), parse_time_value(body.get("until", ""), "until", call.at))
         request = JobRequest(
             task=await api.thread_pool(lambda: make_task(call)),
             period=ReplayPeriod(
-                since=parameter_time(body.get("since", since), "since", call.at), until=until
+                since=parse_time_value(body.get("since", default_since), "since", call.at), until=until
             ),
             group=body.get("group", ""),
             max_alerts_per_day=body.get("max_alerts_per_day"),
         )
-        pieces = await api.thread_pool(lambda: split_into_chunks(request))
+        chunks = await api.thread_pool(lambda: split_job_input_into_chunks(request))
     except (ValueError, RuleError, Refused) as error:
-        if isinstance(error, Refused) and error.code == DENIED:
+        if isinstance(error, Refused) and error.code == PERMISSION_DENIED_CODE:
             raise
-        raise failure(1307, str(error).partition("\n")[0]) from error
-    for piece in pieces:
-        await _send_job_request(call, api, SendRequestChunk(piece))
-    return envelope.data_result(
-        to_json_values(await _send_job_request(call, api, StartJob(pieces[0].upload)))
+        raise build_api_error(1307, str(error).partition("\n")[0]) from error
+    for chunk in chunks:
+        await _send_job_request(call, api, SendRequestChunk(chunk))
+    return envelope.build_data_response(
+        to_json_values(await _send_job_request(call, api, StartJob(chunks[0].upload)))
     )
 
 
 async def _list_jobs(call: Call, api: Api) -> dict[str, Any]:
-    return envelope.data_result({"jobs": to_json_values(await _send_job_request(call, api, ListJobs()))})
+    return envelope.build_data_response(
+        {"jobs": to_json_values(await _send_job_request(call, api, ListJobs()))}
+    )
 
 
-async def _show_job(call: Call, api: Api, *, stop: bool = False) -> dict[str, Any]:
-    return envelope.data_result(
+async def _get_job_progress_and_result(call: Call, api: Api, *, stop: bool = False) -> dict[str, Any]:
+    return envelope.build_data_response(
         to_json_values(await _send_job_request(call, api, ShowJob(call["job"], stop)))
     )
 
 
 async def _stop_job(call: Call, api: Api) -> dict[str, Any]:
-    """Stop a job. Only a caller who may change rules may stop the job of somebody else."""
+    """Stop a job. Stopping another user's job requires the `rules:update` permission."""
     jobs = await _send_job_request(call, api, ListJobs())
-    if any(job.id == call["job"] and job.started_by != call.who for job in jobs):
-        call.rights.require_on_any_resource("rules:update")
-    return await _show_job(call, api, stop=True)
+    if any(job.id == call["job"] and job.started_by != call.caller_name for job in jobs):
+        call.rights.require_permission_on_any_resource("rules:update")
+    return await _get_job_progress_and_result(call, api, stop=True)
 
 
 def _require_full_read_access(call: Call) -> None:
-    """Error 4000 unless the caller may read all agents and rules, because a report may show any of them."""
+    """Raise API error 4000 unless the caller may read all agents and rules, because a job's report may show any of
+    them.
+    """
     for action, kind in (("agent:read", "agent:id"), ("rules:read", "rule:file")):
-        if not call.rights.allows_all(action, kind):
-            raise failure(4000, f"jobs over the history need {action} without a restriction")
+        if not call.rights.allows_on_all_resources(action, kind):
+            raise build_api_error(4000, f"jobs over the history need {action} without a restriction")
 
 
 async def _send_job_request(call: Call, api: Api, request: Request[A]) -> A:
     _require_full_read_access(call)
     try:
-        return await api.cluster.do(request, call.who)
+        return await api.cluster.run_command(request, call.caller_name)
     except Refused as error:
-        raise failure(1307, error.message, status=404 if error.code == UNKNOWN_JOB else 400) from error
+        raise build_api_error(
+            1307, error.message, status=404 if error.code == UNKNOWN_JOB else 400
+        ) from error

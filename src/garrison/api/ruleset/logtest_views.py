@@ -1,4 +1,4 @@
-"""The operations on the log test. Source: docs/protocol/http-api.md 2.7."""
+"""The handlers of the API's logtest endpoints. Source: docs/protocol/http-api.md 2.7."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from garrison.api.http import envelope
-from garrison.api.http.errors import failure
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.rpc import RunLogTest
@@ -14,23 +14,32 @@ from garrison.api.ruleset.items import Item
 from garrison.api.ruleset.views import Answer
 
 
-async def handle_logtest(call: Call, api: Api) -> Answer:
-    """The log test's result for a log; error 7000 with its message."""
+async def run_wazuh_logtest(call: Call, api: Api) -> Answer:
+    """Handle the Wazuh-compatible logtest endpoint: run one log through the decoders and rules, and return the result.
+
+    Raise API error 7000 if the log test fails.
+    """
     names = ("event", "log_format", "location", "token")
     return await run_logtest(call, api, {name: call.body[name] for name in names if name in call.body})
 
 
-async def handle_explained_logtest(call: Call, api: Api) -> Answer:
-    """The log test's result; `explain` adds the decoders and rules that were tried and the reasons why they did not
-    match."""
+async def run_logtest_with_explanation(call: Call, api: Api) -> Answer:
+    """Run one log through the log test, and return the result.
+
+    Unless the request sets `explain` to false, the result lists the decoders and rules that were tried, and why they
+    did not match.
+    """
     body = call.body
     token = {"token": body["token"]} if body.get("token") else {}
-    data = (await run_logtest(call, api, {**logtest_parameters(body, body["log"]), **token}))["data"]
-    return envelope.data_result({"token": data["token"], **extract_explained_result(data)})
+    data = (await run_logtest(call, api, {**build_logtest_parameters(body, body["log"]), **token}))["data"]
+    return envelope.build_data_response({"token": data["token"], **extract_explained_result(data)})
 
 
-def logtest_parameters(body: Item, log: str) -> Item:
-    """The parameters of the log test. `body` may give the log's location and format, and whether to explain."""
+def build_logtest_parameters(body: Item, log: str) -> Item:
+    """Build the parameters of a logtest request for one log.
+
+    `body` may give the log's location and format, and whether to explain the result.
+    """
     return {
         "event": log,
         "log_format": body.get("log_format", "syslog"),
@@ -40,7 +49,7 @@ def logtest_parameters(body: Item, log: str) -> Item:
 
 
 def extract_explained_result(data: Mapping[str, Any]) -> Item:
-    """The parts of the log test's answer that our own operations return."""
+    """Return the output, alert, messages and trace of a logtest reply, in the format of the /x/v1 endpoints."""
     return {
         "output": data["output"],
         "alert": data["alert"],
@@ -51,34 +60,44 @@ def extract_explained_result(data: Mapping[str, Any]) -> Item:
 
 
 async def run_logtest(call: Call, api: Api, parameters: Item) -> Answer:
-    """The log test's answer for one log."""
-    call.rights.require("logtest:run")
+    """Check the caller's permission, run the log test on one log, and return the API response."""
+    call.rights.require_permission("logtest:run")
     reply = await _send_logtest_request(api, RunLogTest("log_processing", parameters))
     return {"error": 0, "data": extract_logtest_data(reply)}
 
 
 def extract_logtest_data(reply: Mapping[str, Any]) -> Item:
-    """The `data` of the log test's reply; error 7000 with its message when it processed nothing."""
+    """Return the `data` of a logtest reply.
+
+    Raise API error 7000 with the reply's message if the log was not processed.
+    """
     data: Item = reply.get("data", {})
     if reply.get("error") or data.get("codemsg", -1) < 0:
-        raise failure(
+        raise build_api_error(
             7000, reply.get("message") or "; ".join(map(str, data.get("messages", []))) or "it failed"
         )
     return data
 
 
 async def end_logtest_session(call: Call, api: Api) -> Answer:
-    """End a session of the log test. `codemsg` -1 means that it had ended before."""
-    call.rights.require("logtest:run")
+    """End the log test session that the request's `token` names.
+
+    In the response, a `codemsg` of -1 means that the session had already ended.
+    """
+    call.rights.require_permission("logtest:run")
     reply = await _send_logtest_request(api, RunLogTest("remove_session", {"token": call["token"]}))
     if reply.get("error"):
-        raise failure(7000, str(reply.get("message", "")))
+        raise build_api_error(7000, str(reply.get("message", "")))
     data = reply.get("data", {})
     return {"error": 0, "data": {"codemsg": data.get("codemsg", -1), "messages": data.get("messages", [])}}
 
 
 async def _send_logtest_request(api: Api, request: RunLogTest) -> Item:
-    """Send a request to the master, because its sessions are then found from every node. Without a master, ask this
-    node."""
-    master = next((node.name for node in api.cluster.nodes() if node.type == "master"), api.cluster.name)
-    return await api.cluster.ask(master, request)
+    """Send a logtest request to the master node, which holds all logtest sessions, and return the reply.
+
+    Use the local node if there is no master.
+    """
+    master = next(
+        (node.name for node in api.cluster.list_live_nodes() if node.type == "master"), api.cluster.name
+    )
+    return await api.cluster.call_node(master, request)

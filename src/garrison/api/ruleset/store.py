@@ -1,4 +1,4 @@
-"""The ruleset's files on this node's disk and their items. Threads read them, and each content is parsed once."""
+"""Reads the rule, decoder and CDB list files from this node's disk in threads, and caches their parsed content."""
 
 from __future__ import annotations
 
@@ -19,81 +19,93 @@ from garrison.filesync.local_store import LocalStore
 Kind = Literal["rules", "decoders", "lists"]
 
 MAX_FILE_BYTES = 64 << 20
-"""Size of a file of rules, decoders or lists. A call that needs a larger one fails and names it."""
+"""Maximum size of a rule, decoder or CDB list file. An API call that needs a larger file fails and names it."""
 
 MAX_FILES = 20_000
 
-MAX_PARSED = 4096
-"""Files whose items stay in memory."""
+MAX_CACHED_FILES = 4096
+"""Maximum number of files whose parsed content is cached."""
 
 
 _PARSERS: dict[Kind, Callable[[RulesetFile], list[Item]]] = {
     "rules": items.parse_rule_items,
     "decoders": items.parse_decoder_items,
-    "lists": lambda file: [items.build_list_item(file)],
+    "lists": lambda file: [items.build_cdb_list_item(file)],
 }
 
 
 class RulesetFiles:
-    """The files below the home `root` that the present configuration names."""
+    """Reads the ruleset files under the home directory `root`, from the folders that the current configuration names."""
 
     def __init__(self, root: Path, config: Callable[[], RulesetConfig]) -> None:
         self._root = root
         self._disk = LocalStore(root)
         self._config = config
-        self._parsed: OrderedDict[tuple[Kind, str], tuple[RulesetFile, list[Item]]] = OrderedDict()
+        self._parse_cache: OrderedDict[tuple[Kind, str], tuple[RulesetFile, list[Item]]] = OrderedDict()
         self._lock = asyncio.Lock()
 
-    async def files(self, kind: Kind) -> list[RulesetFile]:
-        """All files of the kind, by folder and name."""
-        return await asyncio.to_thread(self._read_files, kind)
+    async def list_files(self, file_type: Kind) -> list[RulesetFile]:
+        """Return all rule, decoder or CDB list files, ordered by folder and name."""
+        return await asyncio.to_thread(self._read_files, file_type)
 
-    async def items(self, kind: Kind) -> list[Item]:
-        """The items in all files of the kind."""
+    async def list_parsed_definitions(self, file_type: Kind) -> list[Item]:
+        """Return all rules, all decoders or all CDB lists as JSON objects. `file_type` selects which files are parsed."""
         async with self._lock:
-            return await asyncio.to_thread(self._read_items, kind)
+            return await asyncio.to_thread(self._read_and_parse_definitions, file_type)
 
-    async def sigma_rules(self) -> list[Item]:
-        """The rules in all sets of Sigma rules. They are large and rarely read, so they do not stay in memory."""
+    async def list_sigma_rules(self) -> list[Item]:
+        """Return the rules of all Sigma rule sets. They are large and rarely read, so they are not cached."""
         async with self._lock:
             return await asyncio.to_thread(self._read_sigma_rules)
 
     def _read_sigma_rules(self) -> list[Item]:
-        return [rule for file in self._read_files("rules", SET_SUFFIX) for rule in items.sigma_rules_of(file)]
+        return [
+            rule
+            for file in self._read_files("rules", SET_SUFFIX)
+            for rule in items.parse_sigma_rule_items(file)
+        ]
 
-    def folders(self, kind: Kind) -> list[str]:
-        """The configured folders of the kind."""
+    def list_folders(self, file_type: Kind) -> list[str]:
+        """Return the configured and default folders for rules, decoders or CDB lists."""
         config = self._config()
-        if kind == "lists":
+        if file_type == "lists":
             return ["etc/lists"]
-        given: Sequence[FolderConfig] = config.rule_dirs if kind == "rules" else config.decoder_dirs
+        configured: Sequence[FolderConfig] = config.rule_dirs if file_type == "rules" else config.decoder_dirs
         return list(
             dict.fromkeys(
-                [*(directory.path.strip("/") for directory in given), f"ruleset/{kind}", f"etc/{kind}"]
+                [
+                    *(directory.path.strip("/") for directory in configured),
+                    f"ruleset/{file_type}",
+                    f"etc/{file_type}",
+                ]
             )
         )
 
     def folder_exists(self, folder: str) -> bool:
-        """True when the folder exists on this disk."""
+        """Return True if `folder`, a path relative to the home directory, exists on this node."""
         return (self._root / folder).is_dir()
 
-    def _read_files(self, kind: Kind, suffix: str = ".xml") -> list[RulesetFile]:
+    def _read_files(self, file_type: Kind, suffix: str = ".xml") -> list[RulesetFile]:
         files = []
-        for folder in self.folders(kind):
-            for name, place in self._list_file_names(kind, folder, suffix):
-                content = self._read_content(place, name)
+        for folder in self.list_folders(file_type):
+            for name, file_folder in self._list_file_names(file_type, folder, suffix):
+                content = self._read_content(file_folder, name)
                 if content is not None:
-                    files.append(RulesetFile(name, place, self._is_enabled(kind, place, name), content))
+                    files.append(
+                        RulesetFile(
+                            name, file_folder, self._is_file_enabled(file_type, file_folder, name), content
+                        )
+                    )
                 if len(files) > MAX_FILES:
                     raise StoreError(folder, f"more than {MAX_FILES} files")
         return files
 
-    def _list_file_names(self, kind: Kind, folder: str, suffix: str) -> list[tuple[str, str]]:
-        """(name, folder) of the files. Lists may also be in subfolders."""
+    def _list_file_names(self, file_type: Kind, folder: str, suffix: str) -> list[tuple[str, str]]:
+        """Return (name, folder) for each ruleset file in a folder. CDB lists may also be in subfolders."""
         base = self._root / folder
         if not base.is_dir():
             return []
-        if kind != "lists":
+        if file_type != "lists":
             return sorted((path.name, folder) for path in base.glob(f"*{suffix}") if _is_visible_file(path))
         return sorted(
             (path.name, str(path.parent.relative_to(self._root)))
@@ -101,17 +113,20 @@ class RulesetFiles:
             if path.suffix != ".cdb" and _is_visible_file(path)
         )
 
-    def _is_enabled(self, kind: Kind, folder: str, name: str) -> bool:
+    def _is_file_enabled(self, file_type: Kind, folder: str, name: str) -> bool:
         config = self._config()
-        if kind == "lists":
+        if file_type == "lists":
             return f"{folder}/{name}" in {list_path.partition(".cdb")[0] for list_path in config.lists}
-        excluded = config.rule_exclude if kind == "rules" else config.decoder_exclude
-        given = config.rule_dirs if kind == "rules" else config.decoder_dirs
-        is_loaded = folder in [directory.path.strip("/") for directory in given]
+        excluded = config.rule_exclude if file_type == "rules" else config.decoder_exclude
+        configured = config.rule_dirs if file_type == "rules" else config.decoder_dirs
+        is_loaded = folder in [directory.path.strip("/") for directory in configured]
         return is_loaded and f"{folder}/{name}" not in excluded and name not in excluded
 
     def _read_content(self, folder: str, name: str) -> bytes | None:
-        """The file's content; None for a link that leaves the allowed folders, because nodes do not share it either."""
+        """Return a ruleset file's content, or None for a symlink that points outside the allowed folders.
+
+        File synchronization between nodes skips such symlinks too.
+        """
         if (self._root / folder / name).is_symlink():
             try:
                 return self._disk.read(f"{folder}/{name}")
@@ -129,18 +144,18 @@ class RulesetFiles:
             )
         return content
 
-    def _read_items(self, kind: Kind) -> list[Item]:
+    def _read_and_parse_definitions(self, file_type: Kind) -> list[Item]:
         parsed_items: list[Item] = []
-        for file in self._read_files(kind):
-            key = (kind, file.path)
-            known = self._parsed.get(key)
-            if known is None or known[0] != file:
-                known = self._parsed[key] = (file, _PARSERS[kind](file))
-            self._parsed.move_to_end(key)
-            parsed_items += known[1]
-        while len(self._parsed) > MAX_PARSED:
-            self._parsed.popitem(last=False)
-        return items.with_moved_ids(parsed_items) if kind == "rules" else parsed_items
+        for file in self._read_files(file_type):
+            key = (file_type, file.path)
+            cached = self._parse_cache.get(key)
+            if cached is None or cached[0] != file:
+                cached = self._parse_cache[key] = (file, _PARSERS[file_type](file))
+            self._parse_cache.move_to_end(key)
+            parsed_items += cached[1]
+        while len(self._parse_cache) > MAX_CACHED_FILES:
+            self._parse_cache.popitem(last=False)
+        return items.renumber_starter_rules(parsed_items) if file_type == "rules" else parsed_items
 
 
 def _is_visible_file(path: Path) -> bool:

@@ -1,4 +1,7 @@
-"""The operations on rules, decoders, lists and their files. Source: docs/protocol/http-api.md 2.6."""
+"""The handlers of the API endpoints that list rules, decoders, CDB lists and their files.
+
+Source: docs/protocol/http-api.md 2.6.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import Any
 
 from garrison.access.rights import Facts
 from garrison.api.http import envelope
-from garrison.api.http.envelope import Failures, result_texts
+from garrison.api.http.envelope import Failures, build_list_response_messages
 from garrison.api.http.listing import ListShape, build_list_page, build_list_shape
 from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call, Handler
@@ -22,10 +25,10 @@ Answer = dict[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileFamily:
-    """Rules, decoders or lists, with their error codes.
+    """One type of ruleset file (rules, decoders or CDB lists), with its RBAC resource type and its API error codes.
 
-    `missing` is for a missing file; `shipped`, `foreign` and `absent` are for folders that are read-only, not
-    configured or missing.
+    `missing` is the error code for a missing file. The other codes are for folders: `shipped` if the folder is
+    read-only, `foreign` if it is not configured, and `absent` if it does not exist.
     """
 
     kind: Kind
@@ -35,9 +38,9 @@ class FileFamily:
     foreign: int
     absent: int
 
-    def facts(self, name: str) -> Facts:
-        """The properties of a file that rights refer to."""
-        return {self.resource: (name,)}
+    def rbac_resources_for_file(self, filename: str) -> Facts:
+        """Return the RBAC resource that identifies this file in permission checks."""
+        return {self.resource: (filename,)}
 
 
 RULES = FileFamily(kind="rules", resource="rule:file", missing=1415, shipped=1210, foreign=1209, absent=1211)
@@ -56,94 +59,111 @@ SHAPE_OF_RULES = build_list_shape(
         *items.COMPLIANCE,
         "mitre",
     ],
-    ident="id",
-    order="id",
-    numbers=["id", "level"],
-    objects=["details"],
+    id_field="id",
+    default_sort="id",
+    numeric_fields=["id", "level"],
+    object_fields=["details"],
 )
 SHAPE_OF_SIGMA_RULES = build_list_shape(
     ["description", "uuid", "author", "mitre", "filename", "relative_dirname", "status"],
-    ident="id",
-    order="id",
-    numbers=["id", "level"],
-    objects=["logic"],
+    id_field="id",
+    default_sort="id",
+    numeric_fields=["id", "level"],
+    object_fields=["logic"],
 )
 SHAPE_OF_DECODERS = build_list_shape(
     ["name", "filename", "relative_dirname", "status"],
-    ident="name",
-    order="filename",
-    numbers=["position"],
-    objects=["details"],
+    id_field="name",
+    default_sort="filename",
+    numeric_fields=["position"],
+    object_fields=["details"],
 )
 LIST_ORDER = "relative_dirname,filename"
 SHAPE_OF_LISTS = build_list_shape(
-    ["relative_dirname", "filename", "items"], ident="filename", order=LIST_ORDER
+    ["relative_dirname", "filename", "items"], id_field="filename", default_sort=LIST_ORDER
 )
 SHAPE_OF_FILES = build_list_shape(
-    ["filename", "relative_dirname", "status"], ident="filename", order="filename"
+    ["filename", "relative_dirname", "status"], id_field="filename", default_sort="filename"
 )
 SHAPE_OF_NAMES = build_list_shape(["name"])
 
 
-async def _load_visible_items(call: Call, api: Api, family: FileFamily) -> Sequence[Item]:
-    """The items in the files that the caller may read; error 4000 when the caller may read none."""
-    action = f"{family.kind}:read"
-    call.rights.require_on_any_resource(action)
-    all_items = await api.ruleset.items(family.kind)
-    return call.rights.visible(action, all_items, lambda item: family.facts(item["filename"]))
+async def _load_permitted_ruleset_entries(call: Call, api: Api, file_family: FileFamily) -> Sequence[Item]:
+    """Return the rules, decoders or CDB lists from the files that the caller may read.
 
-
-async def _load_filtered_items(call: Call, api: Api, family: FileFamily) -> list[Item]:
-    """The items that also match the filters of rules and decoders."""
-    return [item for item in await _load_visible_items(call, api, family) if _matches_filters(call, item)]
-
-
-def _filter_readable_items(
-    call: Call, found: Sequence[Item], family: FileFamily, failures: Failures
-) -> Sequence[Item]:
-    """The items in the files that the caller may read. Named files that are denied are failures.
-
-    Error 4000 when every named file is denied.
+    Raise API error 4000 if the caller may read no such file.
     """
-    action, names = f"{family.kind}:read", call["filename"]
+    action = f"{file_family.kind}:read"
+    call.rights.require_permission_on_any_resource(action)
+    all_items = await api.ruleset.list_parsed_definitions(file_family.kind)
+    return call.rights.filter_allowed_resources(
+        action, all_items, lambda item: file_family.rbac_resources_for_file(item["filename"])
+    )
+
+
+async def _load_filtered_ruleset_entries(call: Call, api: Api, file_family: FileFamily) -> list[Item]:
+    """Return the rules or decoders that the caller may read and that match the `filename`, `relative_dirname` and
+    `status` parameters.
+    """
+    return [
+        item
+        for item in await _load_permitted_ruleset_entries(call, api, file_family)
+        if _matches_file_filters(call, item)
+    ]
+
+
+def _filter_entries_by_read_permission(
+    call: Call, ruleset_entries: Sequence[Item], file_family: FileFamily, failures: Failures
+) -> Sequence[Item]:
+    """Return the ruleset entries that come from files that the caller may read.
+
+    Files that the request names but the caller may not read are added to `failures`.
+
+    Raise API error 4000 if the caller may read none of the named files.
+    """
+    action, names = f"{file_family.kind}:read", call["filename"]
     if names:
-        call.rights.chosen(action, names, family.facts, failures)
-    return call.rights.visible(action, found, lambda item: family.facts(item["filename"]))
+        call.rights.filter_allowed_ids(action, names, file_family.rbac_resources_for_file, failures)
+    return call.rights.filter_allowed_resources(
+        action, ruleset_entries, lambda item: file_family.rbac_resources_for_file(item["filename"])
+    )
 
 
-def _matches_filters(call: Call, item: Item) -> bool:
+def _matches_file_filters(call: Call, ruleset_entry: Item) -> bool:
     names, folder, status = (
         call.values.get("filename"),
         call.values.get("relative_dirname"),
         call.values.get("status"),
     )
     return (
-        (not names or item["filename"] in names)
-        and (folder is None or item["relative_dirname"] == folder)
-        and (status in (None, "all") or item["status"] == status)
+        (not names or ruleset_entry["filename"] in names)
+        and (folder is None or ruleset_entry["relative_dirname"] == folder)
+        and (status in (None, "all") or ruleset_entry["status"] == status)
     )
 
 
 async def list_rules(call: Call, api: Api) -> Answer:
-    """List rules with filters."""
-    return _list_filtered_rules(call, await _load_visible_items(call, api, RULES))
+    """Return a page of the XML rules that the caller may read, filtered by the request's query parameters."""
+    return _filter_rules_and_build_response(call, await _load_permitted_ruleset_entries(call, api, RULES))
 
 
 async def list_xml_and_sigma_rules(call: Call, api: Api) -> Answer:
-    """List the rules of XML files and of Sigma sets together, with the same filters."""
-    seen = await _load_visible_items(call, api, RULES)
-    converted = map(items.as_ordinary_rule, await api.ruleset.sigma_rules())
-    more = call.rights.visible("rules:read", list(converted), lambda item: RULES.facts(item["filename"]))
-    return await api.thread_pool(lambda: _list_filtered_rules(call, [*seen, *more]))
+    """Return a page of both XML rules and Sigma rules. The query filters are those of `GET /rules`."""
+    xml_rules = await _load_permitted_ruleset_entries(call, api, RULES)
+    converted = map(items.sigma_item_to_rule_item, await api.ruleset.list_sigma_rules())
+    sigma_rules = call.rights.filter_allowed_resources(
+        "rules:read", list(converted), lambda item: RULES.rbac_resources_for_file(item["filename"])
+    )
+    return await api.thread_pool(lambda: _filter_rules_and_build_response(call, [*xml_rules, *sigma_rules]))
 
 
-def _list_filtered_rules(call: Call, seen: Sequence[Item]) -> Answer:
+def _filter_rules_and_build_response(call: Call, visible_rules: Sequence[Item]) -> Answer:
     failures = Failures(are_numbers=True)
-    matches = [item for item in seen if _matches_filters(call, item)]
-    if wanted := [int(rule_id) for rule_id in call["rule_ids"]]:
-        for missing in set(wanted) - {item["id"] for item in seen}:
+    matches = [item for item in visible_rules if _matches_file_filters(call, item)]
+    if rule_ids := [int(rule_id) for rule_id in call["rule_ids"]]:
+        for missing in set(rule_ids) - {item["id"] for item in visible_rules}:
             failures.add(str(missing), 1208)
-        matches = [item for item in matches if item["id"] in wanted]
+        matches = [item for item in matches if item["id"] in rule_ids]
     if (level := call["level"]) is not None:
         matches = [item for item in matches if items.is_level_in_range(item["level"], level)]
     for name in ("group", "mitre", "nist-800-53", *items.COMPLIANCE):
@@ -155,104 +175,128 @@ def _list_filtered_rules(call: Call, seen: Sequence[Item]) -> Answer:
 
 async def list_sigma_rules(call: Call, api: Api) -> Answer:
     """List the Sigma rules in the sets that the caller may read."""
-    call.rights.require_on_any_resource("rules:read")
-    wanted = set(map(int, call["rule_ids"]))
-    matches = [item for item in await api.ruleset.sigma_rules() if not wanted or item["id"] in wanted]
-    seen = call.rights.visible("rules:read", matches, lambda item: RULES.facts(item["filename"]))
-    return await api.thread_pool(lambda: _build_list_response(call, seen, SHAPE_OF_SIGMA_RULES, "rules"))
+    call.rights.require_permission_on_any_resource("rules:read")
+    rule_ids = set(map(int, call["rule_ids"]))
+    matches = [
+        item for item in await api.ruleset.list_sigma_rules() if not rule_ids or item["id"] in rule_ids
+    ]
+    visible_rules = call.rights.filter_allowed_resources(
+        "rules:read", matches, lambda item: RULES.rbac_resources_for_file(item["filename"])
+    )
+    return await api.thread_pool(
+        lambda: _build_list_response(call, visible_rules, SHAPE_OF_SIGMA_RULES, "rules")
+    )
 
 
 def _build_list_response(
-    call: Call, found: Sequence[Item], shape: ListShape[Any], what: str, failures: Failures | None = None
+    call: Call,
+    entries: Sequence[Item],
+    shape: ListShape[Any],
+    plural_noun: str,
+    failures: Failures | None = None,
 ) -> Answer:
-    page = build_list_page(found, parse_list_options(call.values), shape, call.at)
-    return envelope.list_result(page.items, failures, result_texts(what, "were returned"), page.total)
+    page = build_list_page(entries, parse_list_options(call.values), shape, call.at)
+    return envelope.build_list_response(
+        page.items, failures, build_list_response_messages(plural_noun, "were returned"), page.total
+    )
 
 
 async def list_rule_groups(call: Call, api: Api) -> Answer:
-    """The groups of all rules."""
-    groups = {group for item in await _load_filtered_items(call, api, RULES) for group in item["groups"]}
-    return _build_names_response(call, groups, "groups")
+    """Return a page of the group names that occur in the rules."""
+    groups = {
+        group for item in await _load_filtered_ruleset_entries(call, api, RULES) for group in item["groups"]
+    }
+    return _build_string_list_response(call, groups, "groups")
 
 
-async def requirement(call: Call, api: Api) -> Answer:
-    """The values of one compliance requirement in all rules."""
+async def list_compliance_requirement_values(call: Call, api: Api) -> Answer:
+    """Return a page of the values that the rules use for one compliance requirement, such as `pci_dss`."""
     member = call["requirement"].replace("-", "_")
     requirement_values = {
-        value for item in await _load_filtered_items(call, api, RULES) for value in item[member]
+        value for item in await _load_filtered_ruleset_entries(call, api, RULES) for value in item[member]
     }
-    return _build_names_response(call, requirement_values, "values")
+    return _build_string_list_response(call, requirement_values, "values")
 
 
-def _build_names_response(call: Call, found: set[str], what: str) -> Answer:
-    """A list of plain texts. Unlike fields of objects, they sort with capital letters first, as in 4.x."""
+def _build_string_list_response(call: Call, unique_names: set[str], plural_noun: str) -> Answer:
+    """Build a paginated list response of plain strings.
+
+    The strings sort with capital letters first, as in Wazuh 4.x. Lists of objects do not sort that way.
+    """
     options = parse_list_options(call.values)
-    names = sorted(found, reverse=options.sort.startswith("-"))
+    names = sorted(unique_names, reverse=options.sort.startswith("-"))
     if not options.sort.strip("+- "):
         options = replace(options, sort="")
     page = build_list_page([{"name": name} for name in names], options, SHAPE_OF_NAMES, call.at)
-    return envelope.list_result(
-        [row["name"] for row in page.items], None, result_texts(what, "were returned"), page.total
+    return envelope.build_list_response(
+        [row["name"] for row in page.items],
+        None,
+        build_list_response_messages(plural_noun, "were returned"),
+        page.total,
     )
 
 
 async def list_decoders(call: Call, api: Api) -> Answer:
-    """List decoders with filters."""
-    seen, failures = await _load_visible_items(call, api, DECODERS), Failures()
-    matches = [item for item in seen if _matches_filters(call, item)]
-    if wanted := call["decoder_names"]:
-        for missing in set(wanted) - {item["name"] for item in seen}:
+    """Return a page of the decoders that the caller may read, filtered by name, file, folder and status."""
+    visible_decoders, failures = await _load_permitted_ruleset_entries(call, api, DECODERS), Failures()
+    matches = [item for item in visible_decoders if _matches_file_filters(call, item)]
+    if decoder_names := call["decoder_names"]:
+        for missing in set(decoder_names) - {item["name"] for item in visible_decoders}:
             failures.add(missing, 1504)
-        matches = [item for item in matches if item["name"] in wanted]
+        matches = [item for item in matches if item["name"] in decoder_names]
     return _build_list_response(call, matches, SHAPE_OF_DECODERS, "decoders", failures)
 
 
 async def list_parent_decoders(call: Call, api: Api) -> Answer:
-    """Decoders without a parent."""
+    """Return a page of the decoders that have no parent."""
     parent_decoders = [
-        item for item in await _load_filtered_items(call, api, DECODERS) if "parent" not in item["details"]
+        item
+        for item in await _load_filtered_ruleset_entries(call, api, DECODERS)
+        if "parent" not in item["details"]
     ]
     return _build_list_response(call, parent_decoders, SHAPE_OF_DECODERS, "decoders")
 
 
 async def list_cdb_lists(call: Call, api: Api) -> Answer:
-    """Lists with their pairs."""
+    """Return a page of the CDB lists with their key-value pairs."""
     failures = Failures()
-    cdb_lists = await _items_of_lists(call, api, failures)
+    cdb_lists = await _load_filtered_cdb_lists(call, api, failures)
     return _build_list_response(call, cdb_lists, SHAPE_OF_LISTS, "lists", failures)
 
 
-async def _items_of_lists(call: Call, api: Api, failures: Failures) -> list[Item]:
-    seen = _filter_readable_items(call, await api.ruleset.items("lists"), LISTS, failures)
+async def _load_filtered_cdb_lists(call: Call, api: Api, failures: Failures) -> list[Item]:
+    readable = _filter_entries_by_read_permission(
+        call, await api.ruleset.list_parsed_definitions("lists"), LISTS, failures
+    )
     names, folder = call.values.get("filename"), call.values.get("relative_dirname")
     return [
         item
-        for item in seen
+        for item in readable
         if (not names or item["filename"] in names) and folder in (None, item["relative_dirname"])
     ]
 
 
 async def list_cdb_list_files(call: Call, api: Api) -> Answer:
-    """The names and folders of lists."""
+    """Return a page of the file names and folders of the CDB lists."""
     failures = Failures()
     files = [
         {name: cdb_list[name] for name in ("relative_dirname", "filename")}
-        for cdb_list in await _items_of_lists(call, api, failures)
+        for cdb_list in await _load_filtered_cdb_lists(call, api, failures)
     ]
     return _build_list_response(call, files, replace(SHAPE_OF_FILES, order=LIST_ORDER), "files", failures)
 
 
-def make_file_list_handler(family: FileFamily) -> Handler:
-    """An operation that lists the files of a family."""
+def make_file_list_handler(file_family: FileFamily) -> Handler:
+    """Return an API handler that lists the ruleset files of one kind, such as rules or decoders."""
 
-    async def files(call: Call, api: Api) -> Answer:
-        file_items = [file.item() for file in await api.ruleset.files(family.kind)]
+    async def list_files(call: Call, api: Api) -> Answer:
+        file_items = [file.to_api_item() for file in await api.ruleset.list_files(file_family.kind)]
         failures = Failures()
-        seen = [
+        matching_files = [
             item
-            for item in _filter_readable_items(call, file_items, family, failures)
-            if _matches_filters(call, item)
+            for item in _filter_entries_by_read_permission(call, file_items, file_family, failures)
+            if _matches_file_filters(call, item)
         ]
-        return _build_list_response(call, seen, SHAPE_OF_FILES, "files", failures)
+        return _build_list_response(call, matching_files, SHAPE_OF_FILES, "files", failures)
 
-    return files
+    return list_files

@@ -1,1 +1,1 @@
-"""Operations on users, roles, policies and tokens, and the check of each caller."""
+"""The API endpoints for users, roles, policies and tokens, and the authentication and authorization of callers."""

@@ -1,4 +1,4 @@
-"""Checks passwords and tokens of callers. A bounded pool of threads checks the passwords.
+"""Verifies the passwords and tokens of API callers. Password hashes are computed in a bounded thread pool.
 
 Source: docs/protocol/http-api.md 1.3; security classes T5, T10.
 """
@@ -19,7 +19,7 @@ from garrison.access.model import User
 from garrison.access.rights import Rights
 from garrison.access.store import SecurityStore
 from garrison.access.token import TokenClaims
-from garrison.api.http.errors import ApiError, failure
+from garrison.api.http.errors import ApiError, build_api_error
 from garrison.api.http.settings import ApiSettings
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -29,37 +29,46 @@ from garrison.core.log import printable
 
 log = logging.getLogger(__name__)
 
-MAX_WAITING = 200
-"""Log-ins that wait for a thread."""
+MAX_PENDING_LOGINS = 200
+"""Maximum number of logins that wait for a password-hashing thread."""
 
 
 MAX_PASSWORD_CHARS = 1024
 
 
 HASHING_NICENESS = 5
-"""The priority of password checks, so that many log-ins do not delay agents."""
+"""The nice value of the password-hashing threads, so that a burst of logins does not delay agents."""
 
-RENEWED_FOR_S = 12 * 3600
-"""Time after the password during which tokens are renewed."""
+MAX_SESSION_AGE_S = 12 * 3600
+"""Tokens can be renewed for this long after the user logged in with a password."""
 
 
-def create_hashing_pool(threads: int) -> ThreadPoolExecutor:
-    """Threads for passwords alone, because each takes a core for 50 ms. One core stays free for the event loop."""
+def create_password_hashing_pool(threads: int) -> ThreadPoolExecutor:
+    """Create a dedicated thread pool for password hashing, because each hash occupies a CPU core for 50 ms.
+
+    One core stays free for the event loop.
+    """
     maximum = max(1, (os.cpu_count() or 1) - 1)
     return ThreadPoolExecutor(
-        min(threads, maximum), thread_name_prefix="password", initializer=_lower_priority
+        min(threads, maximum), thread_name_prefix="password", initializer=_lower_thread_priority
     )
 
 
-def _lower_priority() -> None:
-    """Lower the priority of this thread. On Linux every thread has its own."""
+def _lower_thread_priority() -> None:
+    """Lower the CPU scheduling priority of the calling thread.
+
+    This works only on Linux, where the nice value is per thread.
+    """
     if sys.platform == "linux":
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), HASHING_NICENESS)
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """The authenticated caller and its rights. `claims` are those of the token; None without a token."""
+    """An authenticated API user with their roles and RBAC permissions.
+
+    `claims` come from the token, and are None if no token was used.
+    """
 
     user: User
     roles: tuple[int, ...]
@@ -67,7 +76,7 @@ class Caller:
     is_run_as: bool = False
     claims: TokenClaims | None = None
     is_local: bool = False
-    """True for an account of the host that calls through the control socket."""
+    """True for an operating-system user who calls through the node's control socket."""
 
 
 class Accounts:
@@ -77,114 +86,129 @@ class Accounts:
         self.store = store
         self._clock = clock
         self._entropy = entropy
-        self._attempts = WindowLimit(
+        self._login_attempt_limit = WindowLimit(
             settings.get("access.max_login_attempts"), settings.get("access.block_time")
         )
-        self._hashing = create_hashing_pool(settings.get("authentication_pool_size"))
-        self._waiting = 0
+        self._hashing_pool = create_password_hashing_pool(settings.get("authentication_pool_size"))
+        self._pending_logins = 0
         self.failed_logins = 0
 
-    async def hashed(self, password: str) -> str:
-        """The hash of a new password, ready to be stored."""
+    async def hash_password(self, password: str) -> str:
+        """Hash a new password with a random salt in the hashing thread pool, and return the hash to store."""
         salt, loop = self._entropy.bytes(16), asyncio.get_running_loop()
-        return await loop.run_in_executor(self._hashing, passwords.hash_password, password, salt)
+        return await loop.run_in_executor(self._hashing_pool, passwords.hash_password, password, salt)
 
     async def log_in(
-        self, name: str, password: str, address: str, given: dict[str, Any] | None = None
+        self, name: str, password: str, address: str, auth_context: dict[str, Any] | None = None
     ) -> str:
-        """Return a new token. Errors 401, 6000 (too many failures from the address), 6004 (no context allowed for the
-        user)."""
-        user = await self._authenticate_user(name, password, address)
-        security, now = self.store.security(), self._clock.now()
-        if given is not None and not user.allow_run_as:
-            raise failure(6004)
-        roles = user.roles if given is None else security.roles_of_context(user, given)
+        """Verify a user's password and return a new token.
+
+        Raise API error 401 (wrong credentials), 6000 (too many failures from the address) or 6004 (the user may not use
+        `run_as`).
+        """
+        user = await self._verify_password_with_rate_limit(name, password, address)
+        security, now = self.store.current_security(), self._clock.now()
+        if auth_context is not None and not user.allow_run_as:
+            raise build_api_error(6004)
+        roles = user.roles if auth_context is None else security.roles_granted_by_context(user, auth_context)
         claims = TokenClaims(
             user=user.name,
-            is_run_as=given is not None,
+            is_run_as=auth_context is not None,
             roles=roles,
             mode=security.mode,
-            stamp=security.stamp(user, roles),
+            stamp=security.token_validity_digest(user, roles),
             since=int(now.timestamp()),
-            context_digest=context.digest_of(given) if given is not None else "",
+            context_digest=context.hash_authorization_context(auth_context)
+            if auth_context is not None
+            else "",
         )
-        return self.store.keys().sign(claims, now, security.token_s)
+        return self.store.token_key_pair().sign_token(claims, now, security.token_s)
 
-    def renewed(self, caller: Caller) -> str:
-        """A new token for the same caller. It ends at the latest RENEWED_FOR_S after the log-in."""
+    def renew_token(self, caller: Caller) -> str:
+        """Return a new token for the same caller. It expires at most `MAX_SESSION_AGE_S` after the original login."""
         now = self._clock.now()
         if caller.claims is None:
-            raise unauthorized_error("Only a token can be renewed: log in", "Bearer")
-        left_s = caller.claims.since + RENEWED_FOR_S - int(now.timestamp())
+            raise build_unauthorized_error("Only a token can be renewed: log in", "Bearer")
+        left_s = caller.claims.since + MAX_SESSION_AGE_S - int(now.timestamp())
         if left_s <= 0:
-            raise unauthorized_error("The password was given too long ago: log in again", "Bearer")
-        return self.store.keys().sign(caller.claims, now, min(self.store.security().token_s, left_s))
+            raise build_unauthorized_error("The password was given too long ago: log in again", "Bearer")
+        return self.store.token_key_pair().sign_token(
+            caller.claims, now, min(self.store.current_security().token_s, left_s)
+        )
 
-    async def _authenticate_user(self, name: str, password: str, address: str) -> User:
-        blocked_s = self._attempts.take(address, self._clock.monotonic())
+    async def _verify_password_with_rate_limit(self, name: str, password: str, address: str) -> User:
+        blocked_s = self._login_attempt_limit.count_request(address, self._clock.monotonic())
         if blocked_s:
-            raise failure(6000, Retry_After=str(int(blocked_s) + 1))
+            raise build_api_error(6000, Retry_After=str(int(blocked_s) + 1))
         user = await self._verify_password(name, password)
         if user is None:
             self.failed_logins += 1
             log.warning(
                 "Log-in to the API refused: user '%s' from %s", printable(name, 64), printable(address, 60)
             )
-            raise unauthorized_error("Invalid credentials", "Basic")
-        self._attempts.give_back(address)
+            raise build_unauthorized_error("Invalid credentials", "Basic")
+        self._login_attempt_limit.refund_request(address)
         return user
 
-    async def authenticate_caller(self, name: str, password: str, address: str) -> Caller:
-        """The caller with this name and password; errors as of `log_in`."""
-        user = await self._authenticate_user(name, password, address)
-        return Caller(user, user.roles, self.store.security().rights(user.roles))
+    async def authenticate_with_password(self, name: str, password: str, address: str) -> Caller:
+        """Verify a user name and password, and return the caller.
+
+        Raise API error 401 (wrong credentials) or 6000 (too many failures from the address).
+        """
+        user = await self._verify_password_with_rate_limit(name, password, address)
+        return Caller(user, user.roles, self.store.current_security().rights_for_roles(user.roles))
 
     async def _verify_password(self, name: str, password: str) -> User | None:
-        if self._waiting >= MAX_WAITING:
-            raise failure(6001, "too many log-ins are under way", Retry_After="5")
+        if self._pending_logins >= MAX_PENDING_LOGINS:
+            raise build_api_error(6001, "too many log-ins are under way", Retry_After="5")
         if len(password) > MAX_PASSWORD_CHARS:
             return None
-        user = self.store.admitted_user(name)
+        user = self.store.find_user_for_login(name)
         stored_hash = user.password if user is not None else passwords.UNKNOWN_USER_HASH
-        self._waiting += 1
+        self._pending_logins += 1
         try:
             checking = asyncio.get_running_loop().run_in_executor(
-                self._hashing, passwords.matches, password, stored_hash
+                self._hashing_pool, passwords.verify_password, password, stored_hash
             )
-            is_right = await checking
+            is_correct = await checking
         finally:
-            self._waiting -= 1
+            self._pending_logins -= 1
         # The password may have changed during the check, so compare with the present user.
-        now = self.store.admitted_user(name)
-        return now if is_right and now is not None and now.password == stored_hash else None
+        current_user = self.store.find_user_for_login(name)
+        return (
+            current_user
+            if is_correct and current_user is not None and current_user.password == stored_hash
+            else None
+        )
 
-    async def caller(self, token: str) -> Caller:
-        """The caller of the token; error 401 with the reason.
+    async def authenticate_token(self, token: str) -> Caller:
+        """Verify a token and return its caller. Raise HTTP error 401 with the reason if the token is invalid.
 
-        When the token does not match this node's data, the engine is read once more.
+        If the token does not match this node's copy of the users and roles, the copy is refreshed from the cluster
+        engine. The token is then checked again.
         """
         try:
-            claims = self.store.keys().read(token, self._clock.now())
+            claims = self.store.token_key_pair().verify_token(token, self._clock.now())
         except PeerError as error:
-            raise unauthorized_error(error.reason, "Bearer") from error
-        caller = self._resolve_caller(claims)
-        if caller is None and await self.store.refresh():
-            caller = self._resolve_caller(claims)
+            raise build_unauthorized_error(error.reason, "Bearer") from error
+        caller = self._find_caller_for_token_claims(claims)
+        if caller is None and await self.store.reload_from_cluster():
+            caller = self._find_caller_for_token_claims(claims)
         if caller is None:
-            raise unauthorized_error("The token is no longer valid: log in again", "Bearer")
+            raise build_unauthorized_error("The token is no longer valid: log in again", "Bearer")
         return caller
 
-    def _resolve_caller(self, claims: TokenClaims) -> Caller | None:
-        security = self.store.security()
-        user = self.store.admitted_user(claims.user)
+    def _find_caller_for_token_claims(self, claims: TokenClaims) -> Caller | None:
+        security = self.store.current_security()
+        user = self.store.find_user_for_login(claims.user)
         if user is None or (claims.is_run_as and not user.allow_run_as):
             return None
         roles = claims.roles if claims.is_run_as else user.roles
-        if roles != claims.roles or claims.stamp != security.stamp(user, roles):
+        if roles != claims.roles or claims.stamp != security.token_validity_digest(user, roles):
             return None
-        return Caller(user, roles, security.rights(roles), claims.is_run_as, claims)
+        return Caller(user, roles, security.rights_for_roles(roles), claims.is_run_as, claims)
 
 
-def unauthorized_error(detail: str, scheme: str) -> ApiError:
-    """Error 401; `scheme` is the authentication method to use."""
+def build_unauthorized_error(detail: str, scheme: str) -> ApiError:
+    """Build an HTTP 401 error whose `WWW-Authenticate` header names the authentication `scheme`."""
     return ApiError(401, detail, headers={"WWW-Authenticate": f'{scheme} realm="Garrison"'})

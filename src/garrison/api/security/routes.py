@@ -1,4 +1,4 @@
-"""The operations under /security. Source: docs/protocol/http-api.md 3."""
+"""The API routes under /security. Source: docs/protocol/http-api.md 3."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from garrison.access.change import Kind
 from garrison.access.model import MAX_TOKEN_S, MIN_TOKEN_S
 from garrison.api.http import formats
 from garrison.api.http.application import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
-from garrison.api.http.parameters import BodyMember, Parameter, flag_parameter, list_parameters
-from garrison.api.http.routes import RESULT, TEXT, Body, Call, Route, route
+from garrison.api.http.parameters import BodyMember, Parameter, build_list_parameters, flag_parameter
+from garrison.api.http.routes import RESULT_ENVELOPE, TEXT, Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.security import link_views, session_views, views
 
 Answer = dict[str, Any]
 
-RAW = flag_parameter("raw", about="only the token as plain text")
+RAW = flag_parameter("raw", description="only the token as plain text")
 
 
-def _build_id_list_parameter(name: str, *, required: bool = False, takes_all: bool = False) -> Parameter:
-    form = formats.NUMBERS_OR_ALL if takes_all else formats.NUMBERS
+def _build_id_list_parameter(name: str, *, required: bool = False, accepts_all: bool = False) -> Parameter:
+    form = formats.NUMBERS_OR_ALL if accepts_all else formats.NUMBERS
     return Parameter(name=name, form=form, is_list=True, required=required, default=())
 
 
@@ -36,17 +36,20 @@ NAME = BodyMember(name="name", form=formats.ROLE_NAME, maximum=64)
 NEW_NAME = BodyMember(name="name", form=formats.ROLE_NAME, maximum=64, required=True)
 
 
-def security_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
-    """All operations under /security; `all_routes` returns every operation of the API."""
-    return [*_session_routes(all_routes), *_security_item_routes(), *_link_routes()]
+def build_security_routes(get_routes: Callable[[], Iterable[Route]]) -> list[Route]:
+    """Return the routes of all endpoints under /security. `get_routes` returns every route of the API."""
+    return [*_build_session_routes(get_routes), *_build_rbac_crud_routes(), *_build_role_assignment_routes()]
 
 
 async def _unreachable_login_handler(call: Call, api: Api) -> Answer:
-    """The application answers log-ins before it calls a handler."""
+    """Raise `AssertionError`.
+
+    This placeholder is never called, because `Application` handles logins before it dispatches to a handler.
+    """
     raise AssertionError("a log-in reached its handler")
 
 
-def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
+def _build_session_routes(get_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     context_body = Body(is_any_object=True, max_bytes=MAX_CONTEXT_BYTES)
     config_body = Body(
         members=(
@@ -56,7 +59,11 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             BodyMember(name="rbac_mode", choices=("white", "black")),
         )
     )
-    token: dict[str, Any] = {"query": [RAW], "content_types": (RESULT, TEXT), "has_time_limit": False}
+    token: dict[str, Any] = {
+        "query": [RAW],
+        "content_types": (RESULT_ENVELOPE, TEXT),
+        "has_time_limit": False,
+    }
     return [
         route(f"POST {LOG_IN}", "", "log in", _unreachable_login_handler, **token),
         route(f"GET {LOG_IN}", "", "log in", _unreachable_login_handler, is_deprecated=True, **token),
@@ -86,39 +93,39 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             "GET /security/actions",
             "",
             "actions that policies can allow",
-            session_views.make_action_list_handler(all_routes),
+            session_views.make_rbac_action_list_handler(get_routes),
             query=[Parameter(name="endpoint", form=formats.ANY, default="")],
         ),
         route(
             "GET /security/resources",
             "",
             "resources that policies can name",
-            session_views.resources,
+            session_views.list_rbac_resources,
             query=[Parameter(name="resource", form=formats.ANY, default="")],
         ),
         route(
             "GET /security/config",
             "security:read_config",
             "the security configuration",
-            session_views.get_config,
+            session_views.get_security_config,
         ),
         route(
             "PUT /security/config",
             "security:update_config",
             "change it",
-            session_views.set_config,
+            session_views.set_security_config,
             body=config_body,
         ),
         route(
             "DELETE /security/config",
             "security:update_config",
             "reset the security configuration",
-            session_views.reset_config,
+            session_views.reset_security_config,
         ),
     ]
 
 
-def _security_item_routes() -> list[Route]:
+def _build_rbac_crud_routes() -> list[Route]:
     new_user = Body(
         members=(
             BodyMember(name="username", form=formats.USER_NAME, maximum=64, required=True),
@@ -130,28 +137,28 @@ def _security_item_routes() -> list[Route]:
     members = (actions, replace(actions, name="resources"), BodyMember(name="effect", required=True))
     policy = BodyMember(name="policy", kind="object", members=members)
     rule = BodyMember(name="rule", kind="object")
-    needed = [replace(member, required=True) for member in (policy, rule)]
+    required_members = [replace(member, required=True) for member in (policy, rule)]
     routes = []
     for kind in kinds:
-        name = views.ids_parameter_name(kind)
-        query = [_build_id_list_parameter(name), *list_parameters()]
+        name = views.get_id_list_parameter_name(kind)
+        query = [_build_id_list_parameter(name), *build_list_parameters()]
         routes.append(
             route(
                 f"GET /security/{kind}",
                 "security:read",
                 f"list {kind}",
-                views.make_list_handler(kind),
+                views.make_entity_list_handler(kind),
                 query=query,
             )
         )
-        gone = [_build_id_list_parameter(name, required=True, takes_all=True)]
+        delete_query = [_build_id_list_parameter(name, required=True, accepts_all=True)]
         routes.append(
             route(
                 f"DELETE /security/{kind}",
                 "security:delete",
                 f"delete {kind}",
-                views.make_delete_handler(kind),
-                query=gone,
+                views.make_entity_delete_handler(kind),
+                query=delete_query,
             )
         )
     return [
@@ -161,7 +168,7 @@ def _security_item_routes() -> list[Route]:
             "PUT /security/users/{user_id}",
             "security:update",
             "another password",
-            views.change_user,
+            views.set_user_password,
             path=[_build_id_parameter("user_id")],
             body=Body(members=(BodyMember(name="password", maximum=256),)),
         ),
@@ -169,7 +176,7 @@ def _security_item_routes() -> list[Route]:
             "PUT /security/users/{user_id}/run_as",
             "security:edit_run_as",
             "allow an authorization context",
-            views.set_run_as,
+            views.set_user_run_as_permission,
             path=[_build_id_parameter("user_id")],
             query=[flag_parameter("allow_run_as")],
         ),
@@ -184,7 +191,7 @@ def _security_item_routes() -> list[Route]:
             "PUT /security/roles/{role_id}",
             "security:update",
             "rename a role",
-            views.change_role,
+            views.rename_role,
             path=[_build_id_parameter("role_id")],
             body=Body(members=(NAME,)),
         ),
@@ -193,7 +200,7 @@ def _security_item_routes() -> list[Route]:
             "security:create",
             "add a policy",
             views.add_policy,
-            body=Body(members=(NEW_NAME, needed[0])),
+            body=Body(members=(NEW_NAME, required_members[0])),
         ),
         route(
             "PUT /security/policies/{policy_id}",
@@ -208,7 +215,7 @@ def _security_item_routes() -> list[Route]:
             "security:create",
             "add a rule",
             views.add_rule,
-            body=Body(members=(NEW_NAME, needed[1])),
+            body=Body(members=(NEW_NAME, required_members[1])),
         ),
         route(
             "PUT /security/rules/{rule_id}",
@@ -221,14 +228,14 @@ def _security_item_routes() -> list[Route]:
     ]
 
 
-def _link_routes() -> list[Route]:
+def _build_role_assignment_routes() -> list[Route]:
     user, role = [_build_id_parameter("user_id")], [_build_id_parameter("role_id")]
     routes = [
         route(
             "POST /security/users/{user_id}/roles",
             "security:update",
             "give roles to a user",
-            link_views.link_roles,
+            link_views.assign_roles_to_user,
             path=user,
             query=[_build_id_list_parameter("role_ids", required=True), POSITION],
         ),
@@ -236,27 +243,44 @@ def _link_routes() -> list[Route]:
             "DELETE /security/users/{user_id}/roles",
             "security:delete",
             "take roles from a user",
-            link_views.unlink_roles,
+            link_views.unassign_roles_from_user,
             path=user,
-            query=[_build_id_list_parameter("role_ids", required=True, takes_all=True)],
+            query=[_build_id_list_parameter("role_ids", required=True, accepts_all=True)],
         ),
     ]
     kinds: tuple[Literal["policies", "rules"], ...] = ("policies", "rules")
     for kind in kinds:
-        where = f"/security/roles/{{role_id}}/{kind}"
-        more = [POSITION] if kind == "policies" else []
-        query = [_build_id_list_parameter(views.ids_parameter_name(kind), required=True), *more]
-        maker, taker = (
-            link_views.make_link_handler(kind, is_removal=False),
-            link_views.make_link_handler(kind, is_removal=True),
+        url_path = f"/security/roles/{{role_id}}/{kind}"
+        extra_parameters = [POSITION] if kind == "policies" else []
+        query = [
+            _build_id_list_parameter(views.get_id_list_parameter_name(kind), required=True),
+            *extra_parameters,
+        ]
+        link_handler, unlink_handler = (
+            link_views.make_role_assignment_handler(kind, is_removal=False),
+            link_views.make_role_assignment_handler(kind, is_removal=True),
         )
-        gone = [_build_id_list_parameter(views.ids_parameter_name(kind), required=True, takes_all=True)]
+        delete_query = [
+            _build_id_list_parameter(views.get_id_list_parameter_name(kind), required=True, accepts_all=True)
+        ]
         routes.append(
-            route(f"POST {where}", "security:update", f"give {kind} to a role", maker, path=role, query=query)
+            route(
+                f"POST {url_path}",
+                "security:update",
+                f"give {kind} to a role",
+                link_handler,
+                path=role,
+                query=query,
+            )
         )
         routes.append(
             route(
-                f"DELETE {where}", "security:delete", f"take {kind} from a role", taker, path=role, query=gone
+                f"DELETE {url_path}",
+                "security:delete",
+                f"take {kind} from a role",
+                unlink_handler,
+                path=role,
+                query=delete_query,
             )
         )
     return routes

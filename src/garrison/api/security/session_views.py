@@ -1,4 +1,4 @@
-"""The operations on the caller's account, sessions and the security configuration.
+"""The API handlers for the caller's own account, for tokens, and for the security configuration.
 
 Source: docs/protocol/http-api.md 1.3, 2.9.
 """
@@ -11,140 +11,160 @@ from typing import Any
 from garrison.access import change as security_change
 from garrison.access import passwords, rights_table
 from garrison.access.model import (
-    TOKEN_S,
+    DEFAULT_TOKEN_LIFETIME_S,
     Security,
-    end_tokens,
+    revoke_tokens,
 )
 from garrison.api.http import envelope
-from garrison.api.http.envelope import result_texts
-from garrison.api.http.errors import ApiError, failure
+from garrison.api.http.envelope import build_list_response_messages
+from garrison.api.http.errors import ApiError, build_api_error
 from garrison.api.http.routes import Call, Route
 from garrison.api.ports import Api
-from garrison.api.security.items import policy_item, role_item, rule_item, user_item
+from garrison.api.security.items import policy_to_json, role_to_json, security_rule_to_json, user_to_json
 
 Answer = dict[str, Any]
 
 
 async def get_current_user(call: Call, api: Api) -> Answer:
-    """The caller with complete roles, policies and rules."""
-    security = api.accounts.store.security()
-    item = user_item(call.caller.user)
-    item["roles"] = [_expand_role(security, role) for role in call.caller.roles if role in security.roles]
-    return envelope.list_result([item], None, result_texts("users", "were returned"))
+    """Return the calling user with their roles, including each role's policies and security rules."""
+    security = api.accounts.store.current_security()
+    item = user_to_json(call.caller.user)
+    item["roles"] = [
+        _role_to_json_with_policies_and_rules(security, role)
+        for role in call.caller.roles
+        if role in security.roles
+    ]
+    return envelope.build_list_response([item], None, build_list_response_messages("users", "were returned"))
 
 
-def _expand_role(security: Security, number: int) -> Answer:
-    role = security.roles[number]
-    item = role_item(security, role)
-    item["policies"] = [policy_item(security, security.policies[policy_id]) for policy_id in role.policies]
-    item["rules"] = [rule_item(security, security.rules[rule_id]) for rule_id in role.rules]
+def _role_to_json_with_policies_and_rules(security: Security, role_id: int) -> Answer:
+    role = security.roles[role_id]
+    item = role_to_json(security, role)
+    item["policies"] = [policy_to_json(security, security.policies[policy_id]) for policy_id in role.policies]
+    item["rules"] = [security_rule_to_json(security, security.rules[rule_id]) for rule_id in role.rules]
     return item
 
 
 async def get_current_user_policies(call: Call, api: Api) -> Answer:
-    """The caller's rights: action -> resource -> effect."""
-    data: Answer = {**call.rights.listed(), "rbac_mode": call.rights.mode}
-    return envelope.data_result(data, "Your rights were returned")
+    """Return the calling user's RBAC permissions as a mapping of action to resource to effect."""
+    data: Answer = {**call.rights.effects_by_action(), "rbac_mode": call.rights.mode}
+    return envelope.build_data_response(data, "Your rights were returned")
 
 
-def make_action_list_handler(routes: Callable[[], Iterable[Route]]) -> Callable[[Call, Api], Any]:
-    async def list_actions(call: Call, api: Api) -> Answer:
-        of_action: dict[str, list[str]] = {}
-        for route in routes():
+def make_rbac_action_list_handler(get_routes: Callable[[], Iterable[Route]]) -> Callable[[Call, Api], Any]:
+    async def list_rbac_actions(call: Call, api: Api) -> Answer:
+        endpoints_by_action: dict[str, list[str]] = {}
+        for route in get_routes():
             for action in route.actions:
-                of_action.setdefault(action, []).append(f"{route.method} {route.path}")
-        wanted = call["endpoint"]
-        if wanted and not any(wanted in ends for ends in of_action.values()):
-            raise failure(4020)
+                endpoints_by_action.setdefault(action, []).append(f"{route.method} {route.path}")
+        endpoint = call["endpoint"]
+        if endpoint and not any(endpoint in endpoints for endpoints in endpoints_by_action.values()):
+            raise build_api_error(4020)
         data = {
             name: {
                 "description": about,
                 "resources": list(resources),
                 "example": {
                     "actions": [name],
-                    "resources": [f"{resource}:{rights_table.EXAMPLES[resource]}" for resource in resources],
+                    "resources": [
+                        f"{resource}:{rights_table.EXAMPLE_RESOURCE_VALUES[resource]}"
+                        for resource in resources
+                    ],
                     "effect": "allow",
                 },
-                "related_endpoints": of_action.get(name, []),
+                "related_endpoints": endpoints_by_action.get(name, []),
             }
             for name, (about, resources) in rights_table.ACTIONS.items()
-            if not wanted or wanted in of_action.get(name, [])
+            if not endpoint or endpoint in endpoints_by_action.get(name, [])
         }
-        return envelope.data_result(data)
+        return envelope.build_data_response(data)
 
-    return list_actions
+    return list_rbac_actions
 
 
-async def resources(call: Call, api: Api) -> Answer:
-    """The kinds of resources that policies can name."""
-    wanted = call["resource"]
-    if wanted and wanted not in rights_table.RESOURCES:
-        raise failure(4019)
+async def list_rbac_resources(call: Call, api: Api) -> Answer:
+    """Return the resource types that RBAC policies can name, with their descriptions."""
+    resource_type = call["resource"]
+    if resource_type and resource_type not in rights_table.RESOURCES:
+        raise build_api_error(4019)
     descriptions = {
         name: {"description": about}
         for name, about in rights_table.RESOURCES.items()
-        if not wanted or name == wanted
+        if not resource_type or name == resource_type
     }
-    return envelope.data_result(descriptions)
+    return envelope.build_data_response(descriptions)
 
 
 async def log_out(call: Call, api: Api) -> Answer:
-    """End all tokens of the caller."""
-    number = call.caller.user.id
-    await api.accounts.store.change(lambda security: (end_tokens(security, users=(number,)), None))
-    return envelope.message_result(f"The sessions of {call.caller.user.name} have ended")
+    """Revoke all tokens of the calling user."""
+    user_id = call.caller.user.id
+    await api.accounts.store.update_security_data(
+        lambda security: (revoke_tokens(security, users=(user_id,)), None)
+    )
+    return envelope.build_message_response(f"The sessions of {call.caller.user.name} have ended")
 
 
 async def revoke_all_tokens(call: Call, api: Api) -> Answer:
-    """End all tokens of all users."""
-    await api.accounts.store.change(lambda security: (end_tokens(security, everybody=True), None))
-    return envelope.message_result("All sessions have ended")
+    """Revoke the tokens of all users."""
+    await api.accounts.store.update_security_data(
+        lambda security: (revoke_tokens(security, revoke_all=True), None)
+    )
+    return envelope.build_message_response("All sessions have ended")
 
 
-async def get_config(call: Call, api: Api) -> Answer:
-    """The lifetime of tokens, and the mode for actions without a policy."""
-    security = api.accounts.store.security()
-    return envelope.data_result({"auth_token_exp_timeout": security.token_s, "rbac_mode": security.mode})
+async def get_security_config(call: Call, api: Api) -> Answer:
+    """Return the token lifetime and the RBAC mode: `white` (deny by default) or `black` (allow by default)."""
+    security = api.accounts.store.current_security()
+    return envelope.build_data_response(
+        {"auth_token_exp_timeout": security.token_s, "rbac_mode": security.mode}
+    )
 
 
-async def set_config(call: Call, api: Api) -> Answer:
-    """Change the lifetime, the mode or both. All tokens end."""
+async def set_security_config(call: Call, api: Api) -> Answer:
+    """Change the token lifetime, the RBAC mode or both. This revokes all tokens."""
     token_s, mode = call.body.get("auth_token_exp_timeout"), call.body.get("rbac_mode")
     if token_s is None and mode is None:
-        raise failure(4001)
-    await api.accounts.store.change(
-        lambda security: (security_change.set_config(security, token_s, mode), None)
+        raise build_api_error(4001)
+    await api.accounts.store.update_security_data(
+        lambda security: (security_change.set_security_config(security, token_s, mode), None)
     )
-    return envelope.message_result("The security configuration was changed; everybody must log in again")
+    return envelope.build_message_response(
+        "The security configuration was changed; everybody must log in again"
+    )
 
 
-async def reset_config(call: Call, api: Api) -> Answer:
-    """Reset the security configuration. All tokens end."""
-    await api.accounts.store.change(
-        lambda security: (security_change.set_config(security, TOKEN_S, "white"), None)
+async def reset_security_config(call: Call, api: Api) -> Answer:
+    """Reset the token lifetime and the RBAC mode to their defaults. This revokes all tokens."""
+    await api.accounts.store.update_security_data(
+        lambda security: (
+            security_change.set_security_config(security, DEFAULT_TOKEN_LIFETIME_S, "white"),
+            None,
+        )
     )
-    return envelope.message_result("The security configuration was reset; everybody must log in again")
+    return envelope.build_message_response(
+        "The security configuration was reset; everybody must log in again"
+    )
 
 
 async def renew_token(call: Call, api: Api) -> dict[str, Any]:
-    """Return a new token for the same user, roles and context."""
-    return envelope.data_result({"token": api.accounts.renewed(call.caller)})
+    """Return a new API token with the same user, roles and authorization context as the caller's current token."""
+    return envelope.build_data_response({"token": api.accounts.renew_token(call.caller)})
 
 
 async def change_password(call: Call, api: Api) -> dict[str, Any]:
-    """Change the caller's password after a check of the present one. Failed checks count as failed log-ins."""
+    """Change the caller's password after verifying the current one. A wrong current password counts as a failed login."""
     user = call.caller.user
-    passwords.check_new_password(call.body["password"])
+    passwords.require_strong_password(call.body["password"])
     try:
-        await api.accounts.authenticate_caller(user.name, call.body["current"], call.address)
+        await api.accounts.authenticate_with_password(user.name, call.body["current"], call.address)
     except ApiError as error:
         if error.status != 401:
             raise
-        raise failure(5090) from error
-    password_hash = await api.accounts.hashed(call.body["password"])
+        raise build_api_error(5090) from error
+    password_hash = await api.accounts.hash_password(call.body["password"])
 
-    def make(security: Security) -> tuple[Security, None]:
+    def store_new_password_hash(security: Security) -> tuple[Security, None]:
         return security_change.set_password(security, user.id, password_hash), None
 
-    await api.accounts.store.change(make)
-    return envelope.message_result("Your password was changed: log in again")
+    await api.accounts.store.update_security_data(store_new_password_hash)
+    return envelope.build_message_response("Your password was changed: log in again")

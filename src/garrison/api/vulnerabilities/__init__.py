@@ -1,1 +1,4 @@
-"""Operations on findings, decisions and the feed. See docs/vulnerabilities.md."""
+"""The API endpoints for vulnerability findings, triage decisions and the vulnerability feed.
+
+See docs/vulnerabilities.md.
+"""

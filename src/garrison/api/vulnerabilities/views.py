@@ -1,4 +1,7 @@
-"""Our own operations that read findings. Each node answers from its own copy of the host states."""
+"""Garrison's API endpoints that read vulnerability findings.
+
+Each node responds from its own copy of the host inventory.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,16 @@ from typing import Any
 from msgspec.structs import replace
 
 from garrison.api.agents.routes import AGENT, AGENTS
-from garrison.api.agents.views import required_row, select_rows
-from garrison.api.alerts.filter import parameter_time
+from garrison.api.agents.views import require_agent_row, select_agent_rows
+from garrison.api.alerts.filter import parse_time_value
 from garrison.api.http import envelope, formats
-from garrison.api.http.envelope import ApiReply, Failures, result_texts
-from garrison.api.http.errors import failure
+from garrison.api.http.envelope import ApiReply, Failures, build_list_response_messages
+from garrison.api.http.errors import build_api_error
 from garrison.api.http.parameters import Parameter, flag_parameter
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.rpc import A, Document, Request, encode, to_json_values
-from garrison.hosts.schema import agent_number
+from garrison.hosts.schema import agent_id_to_number
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.feeds.model import CVE
 from garrison.vulnerabilities.reports import HostFinding, ReportPage
@@ -38,11 +41,15 @@ from garrison.vulnerabilities.rpc import (
 
 ROOT = "/x/v1/vulnerabilities"
 READ = "syscollector:read"
-"""Findings follow from the inventory and public data, and 4.14 has no right of their own."""
+"""The RBAC action for reading findings.
 
-CVE_ID = formats.form("cve", CVE.pattern, 21)
-WORDS = formats.form("text", r"[^\x00]+", 255)
-RETURNED = result_texts("vulnerabilities", "were returned")
+Wazuh 4.14 has no action for findings. The inventory action is used, because findings are derived from the inventory and
+public data.
+"""
+
+CVE_ID = formats.make_value_format("cve", CVE.pattern, 21)
+WORDS = formats.make_value_format("text", r"[^\x00]+", 255)
+RETURNED = build_list_response_messages("vulnerabilities", "were returned")
 
 _HOSTS = (AGENTS, Parameter(name="group", form=formats.GROUP, default="", about="only hosts of this group"))
 _TIME = (
@@ -63,8 +70,8 @@ _FILTERS = (
     Parameter(
         name="severity", choices=("critical", "high", "medium", "low", "untriaged"), is_list=True, default=()
     ),
-    flag_parameter("exploited", about="only CVEs in CISA's catalog"),
-    flag_parameter("fixable", about="only findings with a fixed version"),
+    flag_parameter("exploited", description="only CVEs in CISA's catalog"),
+    flag_parameter("fixable", description="only findings with a fixed version"),
 )
 _LIST = (
     *_FILTERS,
@@ -74,8 +81,8 @@ _LIST = (
 _EXPORTS = {"csv": "text/csv", "cyclonedx": "application/vnd.cyclonedx+json"}
 
 
-def finding_routes() -> list[Route]:
-    """The operations below ROOT that read findings."""
+def build_finding_routes() -> list[Route]:
+    """Return the routes under /x/v1/vulnerabilities that read findings."""
     order = Parameter(name="sort", choices=("risk", "hosts"), default="risk")
     days = Parameter(name="days", default=30, minimum=1, maximum=MAX_TREND_DAYS)
     cve = Parameter(name="cve", form=CVE_ID, required=True)
@@ -119,7 +126,7 @@ def finding_routes() -> list[Route]:
             f"{host}/cves/{{cve}}",
             READ,
             "the chain behind a verdict",
-            _explain_cve,
+            _explain_cve_verdict_for_host,
             path=[AGENT, cve],
             query=_TIME,
         ),
@@ -136,95 +143,110 @@ def finding_routes() -> list[Route]:
 
 
 async def call_local_node(api: Api, request: Request[A]) -> A:
-    """Return this node's answer."""
-    return await api.cluster.ask(api.cluster.name, request)
+    """Send an RPC request to this node and return its response."""
+    return await api.cluster.call_node(api.cluster.name, request)
 
 
-def to_json_with_agent_name(api: Api, item: object) -> Document:
-    """Return an item as JSON, with `agent_name` beside its `agent`."""
-    members: Document = to_json_values(item)
+def to_json_with_agent_name(api: Api, record: object) -> Document:
+    """Convert a record, such as a vulnerability finding, to a JSON object.
+
+    If the object has an `agent` id, add that agent's name as `agent_name`.
+    """
+    members: Document = to_json_values(record)
     if "agent" in members:
-        agent = api.agents.agent(members["agent"])
+        agent = api.agents.get_agent(members["agent"])
         members["agent_name"] = agent.name if agent else ""
     return members
 
 
-def build_host_filter(call: Call, api: Api) -> FindingFilter:
-    """Return the filter for the agent in the path. Errors 1701, 4000."""
-    return FindingFilter(agents=[agent_number(required_row(call, api, READ, call["agent_id"]).agent.id)])
+def build_finding_filter_for_agent(call: Call, api: Api) -> FindingFilter:
+    """Return a filter that selects the vulnerability findings of the agent in the URL path.
+
+    Raise API error 1701 (unknown agent) or 4000 (permission denied).
+    """
+    return FindingFilter(
+        agents=[agent_id_to_number(require_agent_row(call, api, READ, call["agent_id"]).agent.id)]
+    )
 
 
-async def fetch_all_findings(api: Api, wanted: FindingFilter) -> list[HostFinding]:
-    """Return all findings of one host."""
-    return (await call_local_node(api, ListFindings(wanted))).items
+async def fetch_all_findings(api: Api, finding_filter: FindingFilter) -> list[HostFinding]:
+    """Return the vulnerability findings that match `finding_filter`, as reported by this node."""
+    return (await call_local_node(api, ListFindings(finding_filter))).items
 
 
-def _apply_call_parameters(wanted: FindingFilter, call: Call) -> FindingFilter:
+def _apply_query_parameters_to_filter(finding_filter: FindingFilter, call: Call) -> FindingFilter:
     values = {name: value for name, value in call.values.items() if name in FindingFilter.__struct_fields__}
     if text := values.pop("as_of", ""):
         values["as_of"] = datetime.fromtimestamp(
-            min(parameter_time(text, "as_of", call.at), call.at.timestamp()), UTC
+            min(parse_time_value(text, "as_of", call.at), call.at.timestamp()), UTC
         )
-    return replace(wanted, **values)
+    return replace(finding_filter, **values)
 
 
-def _build_fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
-    call.rights.require_on_any_resource(READ)
+def _build_finding_filter_for_fleet(call: Call, api: Api, failures: Failures) -> FindingFilter:
+    call.rights.require_permission_on_any_resource(READ)
     group, agents = call["group"], None
-    sees_all = call.rights.allows_all(READ, "agent:id")
+    sees_all = call.rights.allows_on_all_resources(READ, "agent:id")
     if group and sees_all and not api.groups.group_exists(group):  # a typo must not look like a clean group
-        raise failure(1710, f"there is no group {group[:60]!r}")
+        raise build_api_error(1710, f"there is no group {group[:60]!r}")
     if call["agents_list"] or group or not sees_all:
-        rows = select_rows(call, api, READ, call["agents_list"], failures)
-        agents = [agent_number(row.agent.id) for row in rows if not group or group in row.agent.groups]
-    return _apply_call_parameters(FindingFilter(agents=agents), call)
+        rows = select_agent_rows(call, api, READ, call["agents_list"], failures)
+        agents = [agent_id_to_number(row.agent.id) for row in rows if not group or group in row.agent.groups]
+    return _apply_query_parameters_to_filter(FindingFilter(agents=agents), call)
 
 
-async def _list_findings(kind: type[FindingQuery[ReportPage[Any]]], call: Call, api: Api) -> Document:
+async def _list_findings(query_type: type[FindingQuery[ReportPage[Any]]], call: Call, api: Api) -> Document:
     failures = Failures()
     page = await call_local_node(
-        api, kind(await api.thread_pool(lambda: _build_fleet_filter(call, api, failures)))
+        api, query_type(await api.thread_pool(lambda: _build_finding_filter_for_fleet(call, api, failures)))
     )
-    answer = envelope.list_result(
+    response = envelope.build_list_response(
         [to_json_with_agent_name(api, row) for row in page.items], failures, RETURNED, page.total
     )
-    answer["data"]["feed_built"] = to_json_values(page.feed_built)
-    return answer
+    response["data"]["feed_built"] = to_json_values(page.feed_built)
+    return response
 
 
-async def _count_findings(kind: type[FindingQuery[Any]], call: Call, api: Api) -> Document:
+async def _count_findings(query_type: type[FindingQuery[Any]], call: Call, api: Api) -> Document:
     failures = Failures()
-    wanted = await api.thread_pool(lambda: _build_fleet_filter(call, api, failures))
+    finding_filter = await api.thread_pool(lambda: _build_finding_filter_for_fleet(call, api, failures))
     if failures:
-        raise failure(failures.items()[-1]["error"]["code"])
-    return envelope.data_result(to_json_values(await call_local_node(api, kind(wanted))))
+        raise build_api_error(failures.build_failed_items()[-1]["error"]["code"])
+    return envelope.build_data_response(
+        to_json_values(await call_local_node(api, query_type(finding_filter)))
+    )
 
 
 async def _get_feed_status(call: Call, api: Api) -> Document:
-    call.rights.require_on_any_resource(READ)
-    return envelope.data_result(to_json_values(await call_local_node(api, ShowFeed())))
+    call.rights.require_permission_on_any_resource(READ)
+    return envelope.build_data_response(to_json_values(await call_local_node(api, ShowFeed())))
 
 
-async def _explain_cve(call: Call, api: Api) -> Document:
-    return envelope.data_result(
+async def _explain_cve_verdict_for_host(call: Call, api: Api) -> Document:
+    return envelope.build_data_response(
         to_json_with_agent_name(
             api,
             await call_local_node(
-                api, ExplainCve(_apply_call_parameters(build_host_filter(call, api), call))
+                api,
+                ExplainCve(
+                    _apply_query_parameters_to_filter(build_finding_filter_for_agent(call, api), call)
+                ),
             ),
         )
     )
 
 
 async def _export_findings(call: Call, api: Api) -> ApiReply:
-    agent = required_row(call, api, READ, call["agent_id"]).agent
-    wanted = _apply_call_parameters(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
+    agent = require_agent_row(call, api, READ, call["agent_id"]).agent
+    finding_filter = _apply_query_parameters_to_filter(
+        FindingFilter(agents=[agent_id_to_number(agent.id)], state="all"), call
+    )
     # no file may look like a clean host
-    if not (exposures := (await call_local_node(api, ListExposedHosts(wanted))).items):
-        raise failure(
+    if not (exposures := (await call_local_node(api, ListExposedHosts(finding_filter))).items):
+        raise build_api_error(
             1307, f"agent {agent.id} cannot be judged: there is no feed, or no inventory for that time"
         )
-    findings = await fetch_all_findings(api, wanted)
+    findings = await fetch_all_findings(api, finding_filter)
     if call["format"] == "csv":
         suffix, content = "csv", await api.thread_pool(lambda: exports.to_csv(findings))
     else:

@@ -1,1 +1,1 @@
-"""Similar hosts for `garrison bench inventory`, and the measurements with them."""
+"""Generates similar synthetic hosts for `garrison bench inventory`, and runs the measurements on them."""

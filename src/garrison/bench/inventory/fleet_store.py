@@ -1,7 +1,7 @@
-"""Measures the store of host states alone: CPU time for a row, disk for a host, and two questions.
+"""Benchmarks the host state store in isolation: CPU time per row, disk space per host, and the duration of two queries.
 
-The first hosts go through the writer, message by message. The others are SQL copies of them, because 10,000 hosts have
-40 million rows. All times are CPU time of this process.
+The first hosts are written message by message. The remaining hosts are copied from them with SQL, because writing the
+40 million rows of 10,000 hosts would be too slow. All times are CPU time of this process.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from itertools import chain, zip_longest
 from pathlib import Path
 from statistics import median
 
-from garrison.bench.inventory.similar_hosts import DAILY_MESSAGES, ROWS, ModelScan, SimilarHost
+from garrison.bench.inventory.similar_hosts import DAILY_MESSAGES, ROWS, ModelScan, SyntheticHost
 from garrison.bench.result import Result
 from garrison.core.batches import batched
 from garrison.hosts.reader import HostReader, read_hosts
@@ -22,112 +22,133 @@ from garrison.hosts.store.batch import HostBatch
 from garrison.hosts.store.store import HostWriter
 from garrison.hosts.store.upkeep_store import open_store
 from garrison.hosts.tables import PACKAGES, TABLES
-from garrison.wire.package_versions import rpm_key
+from garrison.wire.package_versions import rpm_sort_key
 
-MAX_WRITTEN = 50
+MAX_WRITTEN_HOSTS = 50
 DAYS, DAY = 30, 86400 * SECOND
 BUSY_BATCH, QUIET_BATCH = 500, 47
-"""Messages in a transaction: a full entry of the log, and a quarter of a second of 10,000 quiet agents."""
+"""The number of messages per transaction. `BUSY_BATCH` is one full entry of the host log; `QUIET_BATCH` is what 10,000
+idle agents send in a quarter of a second.
+"""
 
 
-class MeasuredFleet:
-    """A new store at `path`, which begins DAYS days ago."""
+class HostStoreBenchmark:
+    """Benchmarks a new host state store at `path`, whose simulated history covers the last `DAYS` days."""
 
     def __init__(self, path: Path, result: Result) -> None:
         self._path, self._result = path, result
         self._db = open_store(path)
         self._writer = HostWriter(self._db)
-        self._moment = self._began = int(time.time()) * SECOND - (DAYS + 1) * DAY
+        self._simulated_time = self._history_start = int(time.time()) * SECOND - (DAYS + 1) * DAY
         self._cpu_s, self._messages = 0.0, 0
 
-    def measure(self, scan: ModelScan, agents: int) -> None:
-        """Fill the store, note all figures, and close it."""
-        hosts, note = (
-            [SimilarHost(scan, number) for number in range(min(agents, MAX_WRITTEN))],
-            self._result.note,
+    def fill_store_and_measure(self, template_scan: ModelScan, agent_count: int) -> None:
+        """Fill the host state store with simulated hosts, close it, and record the CPU, disk and query measurements in
+        the result.
+        """
+        hosts, record = (
+            [SyntheticHost(template_scan, number) for number in range(min(agent_count, MAX_WRITTEN_HOSTS))],
+            self._result.record_measurement,
         )
         with closing(self._db):
-            self._play_first_scans(hosts[:1], 0)
-            first_bytes = self._size_bytes()
-            self._play_first_scans(hosts[1:], 1)
-            note(
+            self._write_initial_inventory_scans(hosts[:1], 0)
+            first_bytes = self._database_size_bytes()
+            self._write_initial_inventory_scans(hosts[1:], 1)
+            record(
                 "store: CPU for a row of a first scan", self._measure_cpu_per_message_s() * 1e6, "µs", "less"
             )
             for day in range(DAYS):
-                self._moment += DAY
-                self._apply_messages(
-                    (agent, message) for agent, host in enumerate(hosts) for message in host.changes(day)
+                self._simulated_time += DAY
+                self._write_agent_messages_to_store(
+                    (agent, message)
+                    for agent, host in enumerate(hosts)
+                    for message in host.generate_daily_changes(day)
                 )
-            note("store: CPU for a change", self._measure_cpu_per_message_s() * 1e6, "µs", "less")
-            further_bytes = (self._size_bytes() - first_bytes) / max(1, len(hosts) - 1)
-            note(f"store: disk for each further host, {DAYS} days", further_bytes / 1e6, "MB", "less")
-            self._apply_messages(
-                (agent, message) for agent, host in enumerate(hosts) for message in host.checks()
+            record("store: CPU for a change", self._measure_cpu_per_message_s() * 1e6, "µs", "less")
+            further_bytes = (self._database_size_bytes() - first_bytes) / max(1, len(hosts) - 1)
+            record(f"store: disk for each further host, {DAYS} days", further_bytes / 1e6, "MB", "less")
+            self._write_agent_messages_to_store(
+                (agent, message)
+                for agent, host in enumerate(hosts)
+                for message in host.build_integrity_checks()
             )
             self._measure_cpu_per_message_s()
-            self._copy_host_rows(len(hosts), agents)
-            note(f"store: disk for {agents} hosts", self._size_bytes() / 1e6, "MB", "less")
-            hours = [list(chain(*host.build_quiet_hour_messages())) for host in hosts]
-            sample = range(0, agents, max(1, agents // 500))
-            if self._apply_messages(
+            self._fill_store_with_copied_hosts(len(hosts), agent_count)
+            record(f"store: disk for {agent_count} hosts", self._database_size_bytes() / 1e6, "MB", "less")
+            hours = [list(chain(*host.build_idle_agent_hourly_messages())) for host in hosts]
+            sample = range(0, agent_count, max(1, agent_count // 500))
+            if self._write_agent_messages_to_store(
                 ((agent, message) for agent in sample for message in hours[agent % len(hosts)]), QUIET_BATCH
             ):
                 self._result.problems.append("the store differs from its hosts")
-            note(
+            record(
                 "store: a quiet day",
-                self._measure_cpu_per_message_s() * agents * DAILY_MESSAGES / 864,
+                self._measure_cpu_per_message_s() * agent_count * DAILY_MESSAGES / 864,
                 "% of a core",
                 "less",
             )
-        package = scan.packages[DAYS]
-        name, bound = str(package["name"]), rpm_key(f"{package['version']}+1")
+        package = template_scan.packages[DAYS]
+        name, bound = str(package["name"]), rpm_sort_key(f"{package['version']}+1")
         self._time_query(
             "hosts with a package below a version",
-            agents,
-            lambda found: _count_hosts_with_older_package(found, name, bound),
+            agent_count,
+            lambda reader: _count_hosts_with_older_package(reader, name, bound),
         )
         self._time_query(
-            f"one host {DAYS} days ago", ROWS, lambda found: _count_rows(found, self._began + DAY // 2)
+            f"one host {DAYS} days ago",
+            ROWS,
+            lambda reader: _count_rows_of_first_host(reader, self._history_start + DAY // 2),
         )
 
-    def _play_first_scans(self, hosts: Sequence[SimilarHost], first: int) -> None:
-        """Play first scans side by side: each agent sends ten rows in its turn."""
+    def _write_initial_inventory_scans(self, hosts: Sequence[SyntheticHost], first_agent: int) -> None:
+        """Write the hosts' first inventory scans to the store, interleaved: each agent sends ten rows at a time."""
         scans = []
-        for agent, host in enumerate(hosts, first):
-            answers = self._apply_messages((agent, check) for check in host.checks())
-            scans.append(batched(chain(*map(host.answer, answers), host.assessment()), 10))
-        turns = zip_longest(*scans)
-        self._apply_messages(
-            (agent, row) for turn in turns for agent, rows in enumerate(turn, first) for row in rows or ()
+        for agent, host in enumerate(hosts, first_agent):
+            responses = self._write_agent_messages_to_store(
+                (agent, check) for check in host.build_integrity_checks()
+            )
+            scans.append(
+                batched(
+                    chain(*map(host.respond_to_sync_request, responses), host.generate_sca_messages()), 10
+                )
+            )
+        rounds = zip_longest(*scans)
+        self._write_agent_messages_to_store(
+            (agent, row)
+            for round_rows in rounds
+            for agent, rows in enumerate(round_rows, first_agent)
+            for row in rows or ()
         )
 
-    def _apply_messages(self, messages: Iterable[tuple[int, bytes]], size: int = BUSY_BATCH) -> list[bytes]:
+    def _write_agent_messages_to_store(
+        self, messages: Iterable[tuple[int, bytes]], batch_size: int = BUSY_BATCH
+    ) -> list[bytes]:
         answers: list[bytes] = []
-        for some in batched(messages, size):
+        for batch in batched(messages, batch_size):
             number = self._writer.position.sequence + 1
-            texts = [(agent, chr(message[0]), message.split(b":", 2)[2]) for agent, message in some]
-            began = time.process_time()
-            outcome = self._writer.apply(HostBatch("bench", number, self._moment, texts))
+            texts = [(agent, chr(message[0]), message.split(b":", 2)[2]) for agent, message in batch]
+            started_at = time.process_time()
+            outcome = self._writer.apply_batch(HostBatch("bench", number, self._simulated_time, texts))
             self._writer.commit("bench", number)
-            self._cpu_s += time.process_time() - began
+            self._cpu_s += time.process_time() - started_at
             self._messages += len(texts)
             answers += (answer for _, answer in outcome.answers)
             self._result.problems += outcome.faults.values()
         return answers
 
     def _measure_cpu_per_message_s(self) -> float:
-        """Return the CPU time for each message since the last call."""
+        """Return the average CPU seconds per message written since the last call, and reset the counters."""
         cost_s, self._cpu_s, self._messages = self._cpu_s / self._messages, 0.0, 0
         return cost_s
 
-    def _size_bytes(self) -> int:
+    def _database_size_bytes(self) -> int:
         return int(
             self._db.execute(
                 "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
             ).fetchone()[0]
         )
 
-    def _copy_host_rows(self, written: int, agents: int) -> None:
+    def _fill_store_with_copied_hosts(self, written_hosts: int, total_hosts: int) -> None:
         db = self._db
         for name in (
             "budgets",
@@ -136,31 +157,34 @@ class MeasuredFleet:
         ):
             columns = [column for (column,) in db.execute("SELECT name FROM pragma_table_info(?)", (name,))]
             values = ", ".join("agent + ?1" if column == "agent" else f'"{column}"' for column in columns)
-            rounds = [(first, min(written, agents - first)) for first in range(written, agents, written)]
+            rounds = [
+                (first, min(written_hosts, total_hosts - first))
+                for first in range(written_hosts, total_hosts, written_hosts)
+            ]
             db.executemany(f"INSERT INTO {name} SELECT {values} FROM {name} WHERE agent < ?2", rounds)
         for table in TABLES:
-            db.execute(f"UPDATE {table}_content SET held = held * ? / ?", (agents, written))
+            db.execute(f"UPDATE {table}_content SET held = held * ? / ?", (total_hosts, written_hosts))
 
-    def _time_query(self, name: str, expected: int, count: Callable[[HostReader], int]) -> None:
+    def _time_query(self, name: str, expected_rows: int, run_query: Callable[[HostReader], int]) -> None:
         times = []
         for _ in range(3):
-            began = time.process_time()
+            started_at = time.process_time()
             with read_hosts(self._path) as hosts:
-                row_count = count(hosts)
-            times.append(time.process_time() - began)
-        self._result.note(f"store: {name}", median(times), "s", "less")
-        if row_count != expected:
-            self._result.problems.append(f"{name}: {row_count} rows instead of {expected}")
+                row_count = run_query(hosts)
+            times.append(time.process_time() - started_at)
+        self._result.record_measurement(f"store: {name}", median(times), "s", "less")
+        if row_count != expected_rows:
+            self._result.problems.append(f"{name}: {row_count} rows instead of {expected_rows}")
 
 
-def _count_hosts_with_older_package(hosts: HostReader, name: str, bound: bytes) -> int:
+def _count_hosts_with_older_package(hosts: HostReader, package_name: str, version_key: bytes) -> int:
     older = [
         content.id
-        for content in hosts.contents(PACKAGES, name=name)
-        if rpm_key(str(content.cells["version"])) < bound
+        for content in hosts.iter_shared_row_contents(PACKAGES, name=package_name)
+        if rpm_sort_key(str(content.cells["version"])) < version_key
     ]
-    return len({holder.agent for holder in hosts.holders(PACKAGES, older)})
+    return len({holder.agent for holder in hosts.find_hosts_with_contents(PACKAGES, older)})
 
 
-def _count_rows(hosts: HostReader, as_of: int) -> int:
-    return sum(len(list(hosts.rows(table, [0], as_of))) for table in TABLES.values())
+def _count_rows_of_first_host(hosts: HostReader, as_of: int) -> int:
+    return sum(len(list(hosts.iter_rows(table, [0], as_of))) for table in TABLES.values())

@@ -1,12 +1,13 @@
-"""The log lines that the agents send, and marked lines that are recognized in the manager's alerts. Pure.
+"""Generates the log lines that simulated agents send.
+
+Some are latency probes: lines with a unique marker that reappears in the manager's alerts. Pure.
 
     Nov 25 22:00:01 b-1f3a9c sshd[4242]: Invalid user gbm-1f3a9c-2-17-86400123456 from 10.0.0.17 port 4242
                                                            run  |  |  microseconds of the machine's monotonic clock
                                                           process  number
 
-Every ruleset has a rule for an unknown SSH user. All marks have different users and addresses, and each run has its
-own host name, so no rule combines several of them.
-The built-in lines are our own text in the usual formats.
+Every ruleset has a rule for an unknown SSH user. Every probe has a different user and address, and each run has a
+different host name, so no rule correlates several probes. The built-in lines are our own text in the usual formats.
 """
 
 from __future__ import annotations
@@ -17,69 +18,82 @@ from dataclasses import dataclass
 
 LOCATION = b"/var/log/bench.log"
 MAX_LINE_BYTES = 60_000
-"""Longer lines of a log file are not sent."""
+"""Maximum length of a log line that a simulated agent sends. Longer lines are skipped."""
 
 _MARK = rb"gbm-%s-(\d{1,4})-(\d{1,12})-(\d{1,16})"
 
 
 @dataclass(frozen=True, slots=True)
 class MarkedLine:
-    """One marked line from an alert: its process, its number there, and its time (monotonic seconds)."""
+    """A latency probe line found in an alert: the load process that sent it, its sequence number, and its send time
+    (monotonic seconds).
+    """
 
     process: int
     number: int
     sent_at: float
 
 
-def build_marked_line(run: str, process: int, number: int, now: float, stamp: str) -> bytes:
-    """Return a line that is recognized in an alert. `stamp` is the syslog time; `number` is below 16 million."""
-    user = f"gbm-{run}-{process}-{number}-{int(now * 1e6)}"
-    address = f"10.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
-    return f"{stamp} b-{run} sshd[4242]: Invalid user {user} from {address} port {1024 + process}".encode()
+def build_latency_probe_line(
+    run_id: str, process_number: int, sequence: int, now: float, syslog_time: str
+) -> bytes:
+    """Build an sshd log line with a unique marker, so that its alert can be found to measure latency.
+
+    `sequence` must be below 16 million.
+    """
+    user = f"gbm-{run_id}-{process_number}-{sequence}-{int(now * 1e6)}"
+    address = f"10.{sequence >> 16 & 255}.{sequence >> 8 & 255}.{sequence & 255}"
+    return (
+        f"{syslog_time} b-{run_id} sshd[4242]: Invalid user {user} from {address} port "
+        f"{1024 + process_number}"
+    ).encode()
 
 
-def compile_mark_pattern(run: str) -> re.Pattern[bytes]:
-    """Return a pattern for the marks of one run."""
-    return re.compile(_MARK % re.escape(run.encode()))
+def compile_latency_marker_regex(run_id: str) -> re.Pattern[bytes]:
+    """Compile the regular expression that finds one benchmark run's latency markers in alerts."""
+    return re.compile(_MARK % re.escape(run_id.encode()))
 
 
-def read_mark(found: re.Match[bytes]) -> MarkedLine:
-    """Return the decoded mark."""
-    return MarkedLine(int(found[1]), int(found[2]), int(found[3]) / 1e6)
+def parse_latency_marker(match: re.Match[bytes]) -> MarkedLine:
+    """Decode the process, sequence number and send time from a matched latency marker."""
+    return MarkedLine(int(match[1]), int(match[2]), int(match[3]) / 1e6)
 
 
-def select_usable_lines(text: bytes) -> list[bytes]:
+def select_sendable_log_lines(log_file_content: bytes) -> list[bytes]:
     """Return the lines of a log file that can be sent: not empty, and short enough for a message."""
-    return [line for line in text.split(b"\n") if line.strip() and len(line) <= MAX_LINE_BYTES]
+    return [line for line in log_file_content.split(b"\n") if line.strip() and len(line) <= MAX_LINE_BYTES]
 
 
 def to_event_messages(lines: Sequence[bytes]) -> list[bytes]:
-    """Return each line as an agent's event message."""
+    """Wrap each log line in an agent event message of the form `1:<location>:<line>`."""
     return [b"1:" + LOCATION + b":" + line for line in lines]
 
 
 def generate_sample_lines(count: int = 1000) -> list[bytes]:
-    """Return `count` lines of usual Linux hosts, always the same; about half alert at one line a second."""
-    return [_generate_line(number).encode() for number in range(count)]
+    """Return `count` deterministic log lines of typical Linux hosts.
+
+    About half of them raise an alert when sent at one line per second.
+    """
+    return [_generate_sample_log_line(number).encode() for number in range(count)]
 
 
-def _generate_line(number: int) -> str:
-    form = _FORMS[number % len(_FORMS)]
-    second = number // 7 % 86400
+def _generate_sample_log_line(line_number: int) -> str:
+    form = _LINE_TEMPLATES[line_number % len(_LINE_TEMPLATES)]
+    second = line_number // 7 % 86400
     return form.format(
         stamp=f"Nov 25 {second // 3600:02d}:{second // 60 % 60:02d}:{second % 60:02d}",
-        host=("web01", "db02", "gate", "mail")[number % 4],
-        pid=1000 + number * 37 % 30000,
-        user=("root", "admin", "oracle", "test", "deploy", "postgres")[number * 7 % 6],
-        ip=f"203.0.113.{1 + number * 13 % 250}",
-        other=f"198.51.100.{1 + number * 29 % 250}",
-        port=1024 + number * 71 % 60000,
-        size=200 + number * 97 % 40000,
-        id=f"{number * 2654435761 % 2**32:08x}",
+        host=("web01", "db02", "gate", "mail")[line_number % 4],
+        pid=1000 + line_number * 37 % 30000,
+        user=("root", "admin", "oracle", "test", "deploy", "postgres")[line_number * 7 % 6],
+        ip=f"203.0.113.{1 + line_number * 13 % 250}",
+        other=f"198.51.100.{1 + line_number * 29 % 250}",
+        port=1024 + line_number * 71 % 60000,
+        size=200 + line_number * 97 % 40000,
+        id=f"{line_number * 2654435761 % 2**32:08x}",
     )
 
 
-_FORMS = (
+_LINE_TEMPLATES = (
     "{stamp} {host} sshd[{pid}]: Failed password for {user} from {ip} port {port} ssh2",
     "{stamp} {host} sshd[{pid}]: Failed password for invalid user {user}1 from {ip} port {port} ssh2",
     "{stamp} {host} sshd[{pid}]: Accepted publickey for {user} from {other} port {port} ssh2: RSA SHA256:{id}",

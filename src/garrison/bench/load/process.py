@@ -1,4 +1,6 @@
-"""One load process: reads commands from its parent as frames of JSON, and answers each with one frame.
+"""The entry point of a load-generating child process.
+
+It reads commands from its parent as JSON frames, and sends one response frame for each.
 
     {"order": "set_up", ...}   {"order": "connect", "per_s": 0}   {"order": "flow", "events_per_s": 100, ...}
     {"order": "read"}          {"order": "enroll", ...}           {"order": "end"}
@@ -18,99 +20,108 @@ from typing import Any
 import uvloop
 
 from garrison.bench.load import lines
-from garrison.bench.load.enroll_client import Enrollments, EnrollOptions, summarize_enrollments
+from garrison.bench.load.enroll_client import EnrollmentRunner, EnrollOptions, summarize_enrollments
 from garrison.bench.load.swarm_client import SimulatedAgents, SwarmOptions
 from garrison.core.process import Channel, begin_child
 from garrison.wire.client_keys import KeyEntry, decode_key_file
 
 
 class LoadProcess:
-    """Carries out the commands."""
+    """Executes the parent's commands inside one load-generating process."""
 
     def __init__(self) -> None:
         self._swarm: SimulatedAgents | None = None
 
-    async def carry_out(self, order: dict[str, Any]) -> dict[str, Any]:
-        """Carry out a command and return its answer."""
-        match order["order"]:
+    async def execute_command(self, command: dict[str, Any]) -> dict[str, Any]:
+        """Execute one command from the parent process, and return the response."""
+        match command["order"]:
             case "set_up":
-                self._swarm = create_swarm(order)
+                self._swarm = create_simulated_agents(command)
                 return {"agents": len(self._swarm.agents)}
             case "connect":
-                self._require_swarm().begin(float(order["per_s"]))
+                self._require_simulated_agents().start_connecting(float(command["per_s"]))
                 return {}
             case "flow":
-                self._require_swarm().flow(float(order["events_per_s"]), float(order["marks_per_s"]))
+                self._require_simulated_agents().set_send_rates(
+                    float(command["events_per_s"]), float(command["marks_per_s"])
+                )
                 return {}
             case "read":
-                return self._require_swarm().snapshot().to_json()
+                return self._require_simulated_agents().read_load_counters().to_json()
             case "enroll":
-                return await enroll(order)
+                return await enroll_agents(command)
             case "end":
                 if self._swarm is not None:
-                    await self._swarm.end()
+                    await self._swarm.shut_down()
                 return {}
             case other:
                 raise AssertionError(f"unknown order {other}")
 
-    def _require_swarm(self) -> SimulatedAgents:
+    def _require_simulated_agents(self) -> SimulatedAgents:
         assert self._swarm is not None, "set_up comes first"
         return self._swarm
 
 
-def create_swarm(order: dict[str, Any]) -> SimulatedAgents:
-    """Return the swarm with the agents' keys and encrypted events."""
-    entries = decode_key_file(Path(order["keys"]).read_text("utf-8")).entries
-    first, count = int(order["first"]), int(order["count"])
-    text = Path(order["log"]).read_bytes() if order["log"] else b""
-    chosen = lines.select_usable_lines(text) if order["log"] else lines.generate_sample_lines()
-    orders = SwarmOptions(
-        run=order["run"],
-        number=int(order["number"]),
-        first=first,
-        servers=parse_addresses(order["servers"]),
-        sources=tuple(order["sources"]),
-        spreads=bool(order["spreads"]),
-        keepalive_s=float(order["keepalive_s"]),
-        retry_s=float(order["retry_s"]),
-        tries=int(order["tries"]),
-        parallel=int(order["parallel"]),
-        fresh=bool(order["fresh"]),
+def create_simulated_agents(setup_command: dict[str, Any]) -> SimulatedAgents:
+    """Create the simulated agents for a `set_up` command: load their keys and encrypt their events in advance."""
+    entries = decode_key_file(Path(setup_command["keys"]).read_text("utf-8")).entries
+    first, count = int(setup_command["first"]), int(setup_command["count"])
+    text = Path(setup_command["log"]).read_bytes() if setup_command["log"] else b""
+    log_lines = (
+        lines.select_sendable_log_lines(text) if setup_command["log"] else lines.generate_sample_lines()
     )
-    swarm = SimulatedAgents(orders, list(entries[first : first + count]), lines.to_event_messages(chosen))
+    options = SwarmOptions(
+        run=setup_command["run"],
+        number=int(setup_command["number"]),
+        first=first,
+        servers=parse_addresses(setup_command["servers"]),
+        sources=tuple(setup_command["sources"]),
+        spreads=bool(setup_command["spreads"]),
+        keepalive_s=float(setup_command["keepalive_s"]),
+        retry_s=float(setup_command["retry_s"]),
+        tries=int(setup_command["tries"]),
+        parallel=int(setup_command["parallel"]),
+        fresh=bool(setup_command["fresh"]),
+    )
+    swarm = SimulatedAgents(options, list(entries[first : first + count]), lines.to_event_messages(log_lines))
     swarm.pre_encrypt_events()
     gc.collect()
     gc.freeze()
     return swarm
 
 
-async def enroll(order: dict[str, Any]) -> dict[str, Any]:
-    """Enroll agents, and append their keys to the file in the command."""
-    orders = EnrollOptions(
-        servers=parse_addresses(order["servers"]),
-        sources=tuple(order["sources"]),
-        names=tuple(f"{order['prefix']}{number:06d}" for number in range(order["first"], order["last"])),
-        parallel=int(order["parallel"]),
-        password=order["password"],
-        check_at=parse_addresses(order["check_at"]),
+async def enroll_agents(command: dict[str, Any]) -> dict[str, Any]:
+    """Run an `enroll` command: enroll the agents, and append their keys to the file `command["keys"]`.
+
+    Return the enrollment results as JSON.
+    """
+    options = EnrollOptions(
+        servers=parse_addresses(command["servers"]),
+        sources=tuple(command["sources"]),
+        names=tuple(
+            f"{command['prefix']}{number:06d}" for number in range(command["first"], command["last"])
+        ),
+        parallel=int(command["parallel"]),
+        password=command["password"],
+        check_at=parse_addresses(command["check_at"]),
     )
-    tally = await Enrollments(orders).run()
-    descriptor = os.open(order["keys"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    tally = await EnrollmentRunner(options).run()
+    descriptor = os.open(command["keys"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:
 
-        def keep(entry: KeyEntry) -> None:
-            file.write(f"{entry.line()}\n")
+        def save_key(entry: KeyEntry) -> None:
+            file.write(f"{entry.format_line()}\n")
 
-        return summarize_enrollments(tally, keep)
-
-
-def parse_addresses(given: list[list[Any]]) -> tuple[tuple[str, int], ...]:
-    """Return addresses with their ports."""
-    return tuple((str(address), int(port)) for address, port in given)
+        return summarize_enrollments(tally, save_key)
 
 
-async def serve() -> None:
-    """Carry out the parent's commands until it closes the channel."""
+def parse_addresses(pairs: list[list[Any]]) -> tuple[tuple[str, int], ...]:
+    """Convert JSON `[address, port]` pairs to tuples."""
+    return tuple((str(address), int(port)) for address, port in pairs)
+
+
+async def serve_parent_commands() -> None:
+    """Execute the parent process's commands until it closes the channel."""
     parent = await Channel.open(begin_child().connection)
     worker = LoadProcess()
     while True:
@@ -119,11 +130,11 @@ async def serve() -> None:
         except EOFError:
             return
         try:
-            answer = await worker.carry_out(json.loads(command))
+            response = await worker.execute_command(json.loads(command))
         except Exception:  # noqa: BLE001  the parent reports it and ends this process
-            answer = {"error": traceback.format_exc()}
-        parent.send(json.dumps(answer).encode())
+            response = {"error": traceback.format_exc()}
+        parent.send(json.dumps(response).encode())
 
 
 if __name__ == "__main__":
-    uvloop.run(serve())
+    uvloop.run(serve_parent_commands())

@@ -16,34 +16,51 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.counters import Counters
 
 RANDOM = 4242
-LEVEL = 1
-"""Compression level. Agents use 9, which only takes more CPU time of the load and is the same work for the manager."""
+COMPRESSION_LEVEL = 1
+"""The zlib compression level.
+
+Real agents use level 9. Level 1 saves CPU time in the load generator, and causes the same work for the manager.
+"""
 
 
-class Sealer:
-    """Encrypts for one agent. `start` is the first global counter, higher than in any earlier run."""
+class MessageEncryptor:
+    """Encrypts the messages of one simulated agent.
+
+    `start_counter` is the first global message counter, and must be higher than in any earlier run.
+    """
 
     __slots__ = ("_counters", "_prefix", "key")
 
-    def __init__(self, entry: KeyEntry, start: int) -> None:
-        self.key: ChannelKey = agent_message.derive_channel_key(entry)
-        self._prefix = entry.id
-        self._counters = Counters(start, 0)
+    def __init__(self, key_entry: KeyEntry, start_counter: int) -> None:
+        self.key: ChannelKey = agent_message.derive_channel_key(key_entry)
+        self._prefix = key_entry.id
+        self._counters = Counters(start_counter, 0)
 
-    def frame(self, message: bytes) -> bytes:
-        """Return the encrypted message with its TCP frame."""
+    def encrypt_and_frame(self, message: bytes) -> bytes:
+        """Encrypt a message with the next message counter value, and return it with its TCP length prefix."""
         self._counters = self._counters.next()
         return encode_frame(
-            agent_message.seal_envelope(
-                message, self.key, CipherMethod.AES, self._counters, RANDOM, prefix=self._prefix, level=LEVEL
+            agent_message.encrypt_envelope(
+                message,
+                self.key,
+                CipherMethod.AES,
+                self._counters,
+                RANDOM,
+                prefix=self._prefix,
+                level=COMPRESSION_LEVEL,
             )
         )
 
 
-def select_agent_events(events: Sequence[bytes], agent: int, agents: int, maximum: int) -> list[bytes]:
-    """Return the events of one agent, so that all `agents` in turn send every event in order.
+def select_agent_events(
+    events: Sequence[bytes], agent_index: int, agent_count: int, max_total_events: int
+) -> list[bytes]:
+    """Return the events that one simulated agent sends.
 
-    All agents together store at most `maximum` events, or one each, because encrypted events take memory.
+    The events are assigned to the agents round-robin, which preserves their overall order.
+
+    Encrypted events take memory, so all agents together get at most `max_total_events` events. Every agent still gets
+    at least one.
     """
-    events_per_agent = max(1, min(maximum // agents, -(-len(events) // agents)))
-    return [events[(agent + place * agents) % len(events)] for place in range(events_per_agent)]
+    events_per_agent = max(1, min(max_total_events // agent_count, -(-len(events) // agent_count)))
+    return [events[(agent_index + index * agent_count) % len(events)] for index in range(events_per_agent)]

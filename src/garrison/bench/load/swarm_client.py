@@ -17,17 +17,17 @@ from collections import deque
 from dataclasses import dataclass
 
 from garrison.bench.load.agent_client import AgentPhase, SimulatedAgent
-from garrison.bench.load.lines import LOCATION, build_marked_line
+from garrison.bench.load.lines import LOCATION, build_latency_probe_line
 from garrison.bench.load.sealing import select_agent_events
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.plan import AGENTS_PER_SOURCE, count_due_events
-from garrison.core.connect import connect_first, resolve
+from garrison.core.connect import connect_to_first_responding_address, resolve_host
 from garrison.core.tasks import TaskSet
 from garrison.wire.client_keys import KeyEntry
 
 TICK_S = 0.005
-CONNECTORS = 32
-"""Agents that connect at the same time."""
+MAX_CONNECT_TASKS = 32
+"""Maximum number of agents that open their TCP connection at the same time."""
 HELLO_TIMEOUT_S = 60.0
 """Time that a stock agent waits for the handshake."""
 
@@ -40,14 +40,23 @@ SEND_BUFFER_BYTES = 64 * 1024
 """The kernel's send buffer of a connection."""
 
 MAX_BEHIND_S = 0.2
-"""Delay that is made up for by faster sending."""
+"""How far, in seconds, sending may fall behind the target rate and still catch up.
+
+Events that are later than this are skipped.
+"""
 IP_BIND_ADDRESS_NO_PORT = 24
-"""Linux: choose the port when connecting, so that one address can use all its ports for each manager."""
+"""The Linux socket option that defers the choice of the source port until `connect`.
+
+One source address can then use all its ports for each manager.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwarmOptions:
-    """The options of a swarm. Agents try the servers in turn; with `spreads`, they start at different ones."""
+    """The options for the simulated agents of one load process.
+
+    Agents try the servers in order; with `spreads`, they start at different servers.
+    """
 
     run: str
     number: int
@@ -60,48 +69,53 @@ class SwarmOptions:
     tries: int
     parallel: int
     fresh: bool
-    """Encrypt every event separately."""
+    """True to encrypt every event anew instead of resending frames that were encrypted in advance."""
 
 
 class SimulatedAgents:
     """All agents of one load process."""
 
-    def __init__(self, orders: SwarmOptions, entries: list[KeyEntry], events: list[bytes]) -> None:
-        self._orders = orders
+    def __init__(self, options: SwarmOptions, key_entries: list[KeyEntry], events: list[bytes]) -> None:
+        self._options = options
         self._events = events
         counter = int(time.time()) % 2**31
         self.agents = [
-            SimulatedAgent(self, entry, place, self._pick_first_server(place), counter)
-            for place, entry in enumerate(entries)
+            SimulatedAgent(self, entry, index, self._pick_initial_manager_index(index), counter)
+            for index, entry in enumerate(key_entries)
         ]
         self.tally = LoadTally()
         self._ready: deque[SimulatedAgent] = deque()
-        self._later: list[tuple[float, int]] = []
-        self._hellos: deque[tuple[float, SimulatedAgent]] = deque()
+        self._retry_heap: list[tuple[float, int]] = []
+        self._handshake_deadlines: deque[tuple[float, SimulatedAgent]] = deque()
         self._handshakes = 0
-        self._starting = 0.0
+        self._connects_per_s = 0.0
         self._started = len(self.agents)
         self._starts_at = 0.0
-        self._wakes: deque[asyncio.Future[None]] = deque()
+        self._idle_connectors: deque[asyncio.Future[None]] = deque()
         self._task_set = TaskSet("swarm")
         self._tick_handle: asyncio.TimerHandle | None = None
         self._next_sender = 0
-        self._keepalive_place = 0.0
+        self._keepalive_cursor = 0.0
         self._flow_rate = self._mark_rate = 0.0
         self._flow_at = self._last_tick = self.now()
         self._flow_sent = self._marks_sent = 0
         self._is_ending = False
 
-    def _pick_first_server(self, place: int) -> int:
-        return (self._orders.first + place) % len(self._orders.servers) if self._orders.spreads else 0
+    def _pick_initial_manager_index(self, agent_index: int) -> int:
+        return (
+            (self._options.first + agent_index) % len(self._options.servers) if self._options.spreads else 0
+        )
 
     def now(self) -> float:
         """Return monotonic seconds, which are the same in all processes of this computer."""
         return time.monotonic()
 
     def pre_encrypt_events(self) -> None:
-        """Encrypt the repeated events once; does nothing if every event is encrypted separately."""
-        if self._orders.fresh or not self._events:
+        """Encrypt each agent's events in advance, so that the frames can be resent cheaply.
+
+        Do nothing if the `fresh` option is set.
+        """
+        if self._options.fresh or not self._events:
             return
         for agent in self.agents:
             agent.pre_encrypt_events(
@@ -110,23 +124,26 @@ class SimulatedAgents:
 
     # -- life -----------------------------------------------------------------------------------------------------
 
-    def begin(self, connects_per_s: float) -> None:
-        """Connect all agents at this rate; 0: as fast as `parallel` allows."""
-        if self._tick_handle is None:
-            for _ in range(min(CONNECTORS, max(1, self._orders.parallel))):
-                self._task_set.start(self._connect_in_turn(), name="connector")
-            self._last_tick = self.now()
-            self._tick()
-        self._starting, self._started, self._starts_at = connects_per_s, 0, self.now()
+    def start_connecting(self, connects_per_s: float) -> None:
+        """Start connecting all agents at `connects_per_s`.
 
-    async def end(self) -> None:
+        A rate of 0 connects them as fast as the `parallel` option allows.
+        """
+        if self._tick_handle is None:
+            for _ in range(min(MAX_CONNECT_TASKS, max(1, self._options.parallel))):
+                self._task_set.start(self._connect_queued_agents(), name="connector")
+            self._last_tick = self.now()
+            self._run_tick_and_schedule_next()
+        self._connects_per_s, self._started, self._starts_at = connects_per_s, 0, self.now()
+
+    async def shut_down(self) -> None:
         """Shut down every agent."""
         self._is_ending = True
         if self._tick_handle is not None:
             self._tick_handle.cancel()
-        await self._task_set.end()
+        await self._task_set.cancel_all()
         for agent in self.agents:
-            agent.end()
+            agent.shut_down()
         for _ in range(200):
             if not any(agent.unsent_bytes for agent in self.agents):
                 break
@@ -134,13 +151,16 @@ class SimulatedAgents:
         for agent in self.agents:
             agent.close()
 
-    def flow(self, events_per_s: float, marks_per_s: float) -> None:
-        """Set the rates of events and marked lines."""
-        self._flow_rate, self._mark_rate = events_per_s, marks_per_s
+    def set_send_rates(self, events_per_s: float, probes_per_s: float) -> None:
+        """Set how many events and how many latency probes the agents send per second."""
+        self._flow_rate, self._mark_rate = events_per_s, probes_per_s
         self._flow_at, self._flow_sent, self._marks_sent = self.now(), 0, 0
 
-    def snapshot(self) -> LoadTally:
-        """Return the current counts. Called often, so unsent data is only counted if there were events."""
+    def read_load_counters(self) -> LoadTally:
+        """Return the current load counters.
+
+        To keep frequent calls cheap, the agents' unsent bytes are not summed before the first event has been sent.
+        """
         if self.tally.events:
             self.tally.unsent_bytes = sum(agent.unsent_bytes for agent in self.agents)
         self.tally.cpu_s = time.process_time()
@@ -148,68 +168,68 @@ class SimulatedAgents:
 
     # -- the tick -------------------------------------------------------------------------------------------------
 
-    def _tick(self) -> None:
+    def _run_tick_and_schedule_next(self) -> None:
         loop = asyncio.get_running_loop()
-        self._tick_handle = loop.call_later(TICK_S, self._tick)
+        self._tick_handle = loop.call_later(TICK_S, self._run_tick_and_schedule_next)
         now = self.now()
-        passed, self._last_tick = min(1.0, now - self._last_tick), now
-        self._start_due_agents(now)
-        self._queue_due_retries(now)
+        elapsed_s, self._last_tick = min(1.0, now - self._last_tick), now
+        self._queue_agents_due_to_connect(now)
+        self._queue_agents_due_to_reconnect(now)
         self._close_expired_handshakes(now)
-        self._send_due_keepalives(now, passed)
+        self._send_due_keepalives(now, elapsed_s)
         if self._flow_rate:
-            self._send_events(now)
+            self._send_due_events(now)
         if self._mark_rate:
-            self._send_marks(now)
+            self._send_latency_probes(now)
 
-    def _start_due_agents(self, now: float) -> None:
+    def _queue_agents_due_to_connect(self, now: float) -> None:
         if self._started < len(self.agents):
-            wanted = len(self.agents)
-            if self._starting:
-                wanted = min(wanted, int((now - self._starts_at) * self._starting) + 1)
-            self._ready.extend(self.agents[self._started : wanted])
-            self._started = max(self._started, wanted)
+            due_count = len(self.agents)
+            if self._connects_per_s:
+                due_count = min(due_count, int((now - self._starts_at) * self._connects_per_s) + 1)
+            self._ready.extend(self.agents[self._started : due_count])
+            self._started = max(self._started, due_count)
         self._wake_connect_tasks()
 
     def _wake_connect_tasks(self) -> None:
-        free = self._orders.parallel - self._handshakes
-        while self._wakes and free > 0 and self._ready:
-            waiting = self._wakes.popleft()
+        free = self._options.parallel - self._handshakes
+        while self._idle_connectors and free > 0 and self._ready:
+            waiting = self._idle_connectors.popleft()
             if not waiting.done():
                 waiting.set_result(None)
                 free -= 1
 
-    def _queue_due_retries(self, now: float) -> None:
-        while self._later and self._later[0][0] <= now:
-            self._ready.append(self.agents[heapq.heappop(self._later)[1]])
+    def _queue_agents_due_to_reconnect(self, now: float) -> None:
+        while self._retry_heap and self._retry_heap[0][0] <= now:
+            self._ready.append(self.agents[heapq.heappop(self._retry_heap)[1]])
 
     def _close_expired_handshakes(self, now: float) -> None:
-        hellos = self._hellos
+        hellos = self._handshake_deadlines
         while hellos and (hellos[0][1].phase is not AgentPhase.HELLO or hellos[0][0] <= now):
             _, agent = hellos.popleft()
             if agent.phase is AgentPhase.HELLO and now - agent.sent_at >= HELLO_TIMEOUT_S:
                 agent.close()
-                self.failed(agent, refused=False)
+                self.on_connect_failed(agent, refused=False)
 
-    def _send_due_keepalives(self, now: float, passed: float) -> None:
-        if not self._orders.keepalive_s or not self.agents:
+    def _send_due_keepalives(self, now: float, elapsed_s: float) -> None:
+        if not self._options.keepalive_s or not self.agents:
             return
         count = len(self.agents)
-        first = int(self._keepalive_place)
-        self._keepalive_place += min(count, count * passed / self._orders.keepalive_s)
-        for place in range(first, int(self._keepalive_place)):
-            agent = self.agents[place % count]
+        first = int(self._keepalive_cursor)
+        self._keepalive_cursor += min(count, count * elapsed_s / self._options.keepalive_s)
+        for index in range(first, int(self._keepalive_cursor)):
+            agent = self.agents[index % count]
             if agent.phase is AgentPhase.UP and not agent.is_paused:
                 self._send_keepalive(agent, now)
-        self._keepalive_place %= count
+        self._keepalive_cursor %= count
 
     def _send_keepalive(self, agent: SimulatedAgent, now: float) -> None:
         if agent.waits_since is not None:
             self.tally.late += 1
-        agent.send_keepalive(now, is_fresh=self._orders.fresh)
+        agent.send_keepalive(now, is_fresh=self._options.fresh)
         self.tally.keepalives += 1
 
-    def _send_events(self, now: float) -> None:
+    def _send_due_events(self, now: float) -> None:
         rate, tally, agents = self._flow_rate, self.tally, self.agents
         due = count_due_events(
             (now - self._flow_at) * rate, self._flow_sent, max(1, int(rate * MAX_BEHIND_S))
@@ -236,7 +256,7 @@ class SimulatedAgents:
         agent.send(event)
         return len(event)
 
-    def _send_marks(self, now: float) -> None:
+    def _send_latency_probes(self, now: float) -> None:
         due = count_due_events(
             (now - self._flow_at) * self._mark_rate,
             self._marks_sent,
@@ -247,8 +267,8 @@ class SimulatedAgents:
             agent = self.agents[self.tally.marks * 7919 % len(self.agents)]
             self._marks_sent += 1
             if agent.phase is AgentPhase.UP and not agent.is_paused:
-                line = build_marked_line(
-                    self._orders.run, self._orders.number, self.tally.marks, self.now(), stamp
+                line = build_latency_probe_line(
+                    self._options.run, self._options.number, self.tally.marks, self.now(), stamp
                 )
                 agent.send(b"1:" + LOCATION + b":" + line)
                 self.tally.marks += 1
@@ -256,12 +276,12 @@ class SimulatedAgents:
 
     # -- connecting -----------------------------------------------------------------------------------------------
 
-    async def _connect_in_turn(self) -> None:
+    async def _connect_queued_agents(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            if not self._ready or self._handshakes >= self._orders.parallel:
+            if not self._ready or self._handshakes >= self._options.parallel:
                 waiting = loop.create_future()
-                self._wakes.append(waiting)
+                self._idle_connectors.append(waiting)
                 await waiting
                 continue
             agent = self._ready.popleft()
@@ -272,64 +292,66 @@ class SimulatedAgents:
             await self._connect(loop, agent)
 
     async def _connect(self, loop: asyncio.AbstractEventLoop, agent: SimulatedAgent) -> None:
-        address = self._orders.servers[agent.server]
+        address = self._options.servers[agent.server]
 
-        def prepare(sock: socket.socket) -> None:
+        def configure_socket(sock: socket.socket) -> None:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
-            if self._orders.sources:
+            if self._options.sources:
                 sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
-                sock.bind((self._orders.sources[agent.place // AGENTS_PER_SOURCE], 0))
+                sock.bind((self._options.sources[agent.place // AGENTS_PER_SOURCE], 0))
 
         try:
             async with asyncio.timeout(HELLO_TIMEOUT_S):
-                opened = await connect_first(await resolve(*address), prepare=prepare)
+                opened = await connect_to_first_responding_address(
+                    await resolve_host(*address), prepare=configure_socket
+                )
             await loop.create_connection(lambda: agent, sock=opened)
         except OSError:
             agent.phase = AgentPhase.IDLE
-            self.failed(agent, refused=False)
+            self.on_connect_failed(agent, refused=False)
             return
-        self._hellos.append((self.now() + HELLO_TIMEOUT_S, agent))
+        self._handshake_deadlines.append((self.now() + HELLO_TIMEOUT_S, agent))
 
     # -- events of agents ---------------------------------------------------------------------------------------------
 
-    def up(self, agent: SimulatedAgent) -> None:
+    def on_connected(self, agent: SimulatedAgent) -> None:
         now = self.now()
         self._handshakes -= 1
         self.tally.up += 1
         self.tally.connects += 1
         self.tally.hello.add(now - agent.sent_at)
-        if self._orders.keepalive_s:
+        if self._options.keepalive_s:
             self._send_keepalive(agent, now)
         self._wake_connect_tasks()
 
-    def failed(self, agent: SimulatedAgent, *, refused: bool) -> None:
+    def on_connect_failed(self, agent: SimulatedAgent, *, refused: bool) -> None:
         self._handshakes -= 1
         if refused:
             self.tally.refused += 1
         else:
             self.tally.failed += 1
         agent.tries += 1
-        if agent.tries >= self._orders.tries:
+        if agent.tries >= self._options.tries:
             agent.tries = 0
-            agent.server = (agent.server + 1) % len(self._orders.servers)
-        self._schedule_retry(agent, self._orders.retry_s)
+            agent.server = (agent.server + 1) % len(self._options.servers)
+        self._schedule_reconnect(agent, self._options.retry_s)
 
-    def lost(self, agent: SimulatedAgent, *, asked: bool) -> None:
+    def on_disconnected(self, agent: SimulatedAgent, *, is_requested: bool) -> None:
         self.tally.up -= 1
         if self._is_ending:
             return
-        if asked:
+        if is_requested:
             self.tally.moved += 1
         else:
             self.tally.dropped += 1
-        self._schedule_retry(
+        self._schedule_reconnect(
             agent, MIN_PAUSE_S if self.now() - agent.connected_at >= SHORT_LIFE_S else SHORT_LIFE_S
         )
 
-    def _schedule_retry(self, agent: SimulatedAgent, after_s: float) -> None:
+    def _schedule_reconnect(self, agent: SimulatedAgent, delay_s: float) -> None:
         if not self._is_ending:
-            heapq.heappush(self._later, (self.now() + max(MIN_PAUSE_S, after_s), agent.place))
+            heapq.heappush(self._retry_heap, (self.now() + max(MIN_PAUSE_S, delay_s), agent.place))
 
-    def acked(self, seconds: float) -> None:
+    def on_keepalive_acked(self, latency_s: float) -> None:
         self.tally.acks += 1
-        self.tally.ack.add(seconds)
+        self.tally.ack.add(latency_s)

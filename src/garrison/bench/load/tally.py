@@ -10,7 +10,10 @@ from garrison.bench.histogram import Histogram, merge_histograms
 
 @dataclass(slots=True, kw_only=True)
 class LoadTally:
-    """Counts since the start; `up`, `unsent_bytes` and `cpu_s` are current values. Durations are in seconds."""
+    """The counters of a load process since its start; `up`, `unsent_bytes` and `cpu_s` are current values.
+
+    Durations are in seconds.
+    """
 
     up: int = 0
     """Agents that are connected now."""
@@ -18,7 +21,7 @@ class LoadTally:
     refused: int = 0
     """Handshakes that the manager refused."""
     failed: int = 0
-    """Attempts without an answer: refused by the kernel, closed, or timed out."""
+    """Connection attempts without a response: refused by the kernel, closed, or timed out."""
     dropped: int = 0
     """Connections that the manager closed after the handshake."""
     moved: int = 0
@@ -26,19 +29,19 @@ class LoadTally:
     keepalives: int = 0
     acks: int = 0
     late: int = 0
-    """Keepalives without an answer when the next one was due."""
+    """Keepalives that were still unacknowledged when the next one was due."""
     events: int = 0
     marks: int = 0
     event_bytes: int = 0
     slowed: int = 0
-    """Skipped events of agents whose connection accepted no more data."""
+    """How often an agent was skipped when an event was due, because its connection's write buffer was full."""
     unsent_bytes: int = 0
     cpu_s: float = 0.0
     hello: Histogram = field(default_factory=Histogram)
     ack: Histogram = field(default_factory=Histogram)
 
     def to_json(self) -> dict[str, object]:
-        """Return the counts for the parent process."""
+        """Serialize the counters as a JSON object for the parent process."""
         encoded: dict[str, object] = {}
         for tally_field in fields(self):
             value = getattr(self, tally_field.name)
@@ -47,7 +50,10 @@ class LoadTally:
 
     @classmethod
     def from_json(cls, data: Mapping[str, object]) -> LoadTally:
-        """Return the counts of `to_json`. Only for data of our own processes."""
+        """Rebuild the counters from the output of `to_json`.
+
+        Use it only for trusted data from the benchmark's own processes.
+        """
         tally = cls()
         for tally_field in fields(cls):
             value = data[tally_field.name]
@@ -58,12 +64,12 @@ class LoadTally:
         return tally
 
 
-def sum_tallies(parts: Iterable[LoadTally]) -> LoadTally:
-    """Return the sums over all processes."""
-    parts = list(parts)
+def sum_tallies(tallies: Iterable[LoadTally]) -> LoadTally:
+    """Add up the counters and histograms of several load processes."""
+    tallies = list(tallies)
     sums = LoadTally()
     for tally_field in fields(LoadTally):
-        values = [getattr(part, tally_field.name) for part in parts]
+        values = [getattr(tally, tally_field.name) for tally in tallies]
         if isinstance(getattr(sums, tally_field.name), Histogram):
             setattr(sums, tally_field.name, merge_histograms(values))
         else:

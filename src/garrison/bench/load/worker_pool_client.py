@@ -11,7 +11,7 @@ from garrison.bench.load.tally import LoadTally, sum_tallies
 from garrison.core.errors import GarrisonError
 from garrison.core.process import ChildProcess, spawn
 
-MAX_ANSWER_BYTES = 16 * 1024 * 1024
+MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 END_TIMEOUT_S = 10.0
 
 
@@ -20,7 +20,7 @@ class WorkerFailed(GarrisonError):
 
 
 class Worker:
-    """One load process. It carries out one command at a time."""
+    """The handle of one load-generating child process, which executes one command at a time."""
 
     def __init__(self, process: ChildProcess) -> None:
         self._process = process
@@ -31,54 +31,65 @@ class Worker:
         """The process id."""
         return self._process.pid
 
-    async def order(self, name: str, within_s: float, **words: Any) -> dict[str, Any]:
-        """Send a command and return its answer; raises `WorkerFailed` after a timeout or an error."""
+    async def send_command(self, command_name: str, timeout_s: float, **arguments: Any) -> dict[str, Any]:
+        """Send a command to the load process and return its response. Raise `WorkerFailed` on a timeout or an error."""
         try:
-            async with self._lock, asyncio.timeout(within_s):
-                self._process.channel.send(json.dumps({"order": name, **words}).encode())
-                answer = await self._process.receive()
+            async with self._lock, asyncio.timeout(timeout_s):
+                self._process.channel.send(json.dumps({"order": command_name, **arguments}).encode())
+                encoded_response = await self._process.receive()
         except TimeoutError:
-            raise WorkerFailed(f"load process {self.pid} did not {name} within {within_s:g} s") from None
+            raise WorkerFailed(
+                f"load process {self.pid} did not {command_name} within {timeout_s:g} s"
+            ) from None
         except ChildProcessError as error:
             raise WorkerFailed(f"load process {self.pid} has ended: {error}") from error
-        response: dict[str, Any] = json.loads(answer)
+        response: dict[str, Any] = json.loads(encoded_response)
         if "error" in response:
             raise WorkerFailed(f"load process {self.pid}: {response['error']}")
         return response
 
-    async def end(self) -> None:
-        """Close the channel, which ends the process; kill it after a timeout."""
-        await self._process.end(END_TIMEOUT_S)
+    async def stop(self) -> None:
+        """Stop the load process by closing its command channel.
+
+        Kill the process if it does not exit within `END_TIMEOUT_S`.
+        """
+        await self._process.shut_down(END_TIMEOUT_S)
 
 
 class WorkerPool:
-    """All load processes."""
+    """The pool of load-generating child processes."""
 
     def __init__(self) -> None:
         self.workers: list[Worker] = []
 
-    async def start(self, count: int) -> None:
-        """Start processes until there are `count`."""
-        for _ in range(count - len(self.workers)):
-            process = await spawn("garrison.bench.load.process", max_reply_bytes=MAX_ANSWER_BYTES)
+    async def start(self, process_count: int) -> None:
+        """Start load processes until the pool has `process_count` of them."""
+        for _ in range(process_count - len(self.workers)):
+            process = await spawn("garrison.bench.load.process", max_reply_bytes=MAX_RESPONSE_BYTES)
             self.workers.append(Worker(process))
 
-    async def each(
-        self, name: str, words: Iterable[Mapping[str, Any]], within_s: float = 60.0
+    async def send_command_to_each(
+        self, command_name: str, arguments_per_worker: Iterable[Mapping[str, Any]], timeout_s: float = 60.0
     ) -> list[dict[str, Any]]:
-        """Send each process its own command in parallel; return the answers."""
-        pairs = zip(self.workers, words, strict=False)
-        return await asyncio.gather(*(worker.order(name, within_s, **given) for worker, given in pairs))
+        """Send a command to the load processes in parallel, each with its own arguments, and return their responses."""
+        pairs = zip(self.workers, arguments_per_worker, strict=False)
+        return await asyncio.gather(
+            *(worker.send_command(command_name, timeout_s, **arguments) for worker, arguments in pairs)
+        )
 
-    async def all(self, name: str, within_s: float = 60.0, **words: Any) -> list[dict[str, Any]]:
-        """Send all processes the same command; return the answers."""
-        return await asyncio.gather(*(worker.order(name, within_s, **words) for worker in self.workers))
+    async def broadcast_command(
+        self, command_name: str, timeout_s: float = 60.0, **arguments: Any
+    ) -> list[dict[str, Any]]:
+        """Send the same command to all load processes, and return their responses."""
+        return await asyncio.gather(
+            *(worker.send_command(command_name, timeout_s, **arguments) for worker in self.workers)
+        )
 
-    async def read(self) -> LoadTally:
-        """Return the sum of the current counts."""
-        return sum_tallies(map(LoadTally.from_json, await self.all("read")))
+    async def read_counters(self) -> LoadTally:
+        """Return the current counters, summed over all load processes."""
+        return sum_tallies(map(LoadTally.from_json, await self.broadcast_command("read")))
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Stop all processes."""
-        await asyncio.gather(*(worker.end() for worker in self.workers))
+        await asyncio.gather(*(worker.stop() for worker in self.workers))
         self.workers = []

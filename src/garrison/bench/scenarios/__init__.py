@@ -1,1 +1,4 @@
-"""The scenarios: one module each, with a function `play(run)` that controls the order of events and notes the results."""
+"""The benchmark scenarios.
+
+Each module has a `run_..._benchmark(run)` function that drives the load and records the results.
+"""

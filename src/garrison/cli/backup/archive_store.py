@@ -1,4 +1,4 @@
-"""A backup in one file: a compressed tar with a list of its parts and their digests.
+"""Reads and writes a backup file: a compressed tar archive with a manifest of its files and their digests.
 
     garrison-backup.json    format, cluster, node, time; SHA-256 and size of every other part
     etc/client.keys         the registered agents, in the stock format
@@ -30,14 +30,14 @@ from garrison.core import version
 from garrison.core.errors import StoreError
 from garrison.filesync.manifest import MAX_FILE_BYTES, shared_file_kind
 
-LIST = "garrison-backup.json"
+MANIFEST_NAME = "garrison-backup.json"
 FORMAT = 1
 MAX_PARTS = 50_000
-"""Files in one backup."""
+"""Maximum number of files in one backup archive."""
 MAX_KEYS_BYTES = 256 << 20
-"""Size of `client.keys` and each list."""
+"""Maximum size of `client.keys`, and of each JSON file in a backup (manifest, groups, users, history)."""
 MAX_ARCHIVE_BYTES = 512 << 20
-"""Size of all parts, unpacked. A restore holds them in memory."""
+"""Maximum unpacked size of all files in a backup. A restore holds them in memory."""
 
 KEYS, GROUPS, HISTORY, USERS = "etc/client.keys", "groups.json", "history.json", "users.json"
 PUSHED = "node/pushed.conf"
@@ -46,7 +46,7 @@ NOT_RESTORED = ("node/ossec.conf", "node/local_internal_options.conf", "node/api
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Archive:
-    """A backup in memory: its `parts` by path, without the list."""
+    """A backup archive in memory. `parts` holds the contents of its files by path, without the manifest."""
 
     cluster: str
     node: str
@@ -54,32 +54,32 @@ class Archive:
     parts: Mapping[str, bytes]
 
 
-def write_archive(path: Path, cluster: str, node: str, parts: Mapping[str, bytes]) -> None:
-    """Write the complete file or none, readable only by its owner; raises `StoreError`."""
-    size = sum(map(len, parts.values()))
+def write_archive(path: Path, cluster: str, node: str, files: Mapping[str, bytes]) -> None:
+    """Write a backup archive atomically, readable only by its owner. Raise `StoreError` on failure."""
+    size = sum(map(len, files.values()))
     if size > MAX_ARCHIVE_BYTES:
-        largest = ", ".join(sorted(parts, key=lambda name: -len(parts[name]))[:3])
+        largest = ", ".join(sorted(files, key=lambda name: -len(files[name]))[:3])
         reason = f"{size >> 20} MiB in all, more than the {MAX_ARCHIVE_BYTES >> 20} MiB that can be restored"
         raise StoreError(str(path), f"{reason}; the largest files: {largest}")
     made_at = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    known = {
-        name: {"sha256": hashlib.sha256(data).hexdigest(), "size": len(data)} for name, data in parts.items()
+    digests = {
+        name: {"sha256": hashlib.sha256(data).hexdigest(), "size": len(data)} for name, data in files.items()
     }
-    head = {
+    manifest = {
         "format": FORMAT,
         "made_by": f"garrison {version.GARRISON}",
         "made_at": made_at,
         "cluster": cluster,
         "node": node,
-        "parts": known,
+        "parts": digests,
     }
-    whole = {LIST: json.dumps(head, indent=1).encode(), **parts}
+    all_files = {MANIFEST_NAME: json.dumps(manifest, indent=1).encode(), **files}
     partial = path.with_name(path.name + ".part")
     try:
         descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
             with tarfile.open(fileobj=file, mode="w:gz") as tar:
-                for name, data in whole.items():
+                for name, data in all_files.items():
                     member = tarfile.TarInfo(name)
                     member.size, member.mode = len(data), 0o600
                     tar.addfile(member, io.BytesIO(data))
@@ -93,15 +93,18 @@ def write_archive(path: Path, cluster: str, node: str, parts: Mapping[str, bytes
 
 
 def read_archive(path: Path) -> Archive:
-    """Read and check a backup; raises `StoreError` with the reason."""
+    """Read a backup archive into memory, and verify its files against the digests in its manifest.
+
+    Raise `StoreError` if it is unreadable or damaged.
+    """
     try:
         with tarfile.open(path, mode="r:gz") as tar:
-            parts = _read_members(path, tar)
+            parts = _read_tar_members(path, tar)
     except (OSError, tarfile.TarError, EOFError) as error:
-        why = getattr(error, "strerror", None) or error
-        raise StoreError(str(path), f"it cannot be read as a backup: {why}") from error
-    head = _parse_manifest(path, parts.pop(LIST, None))
-    listed = head["parts"]
+        reason = getattr(error, "strerror", None) or error
+        raise StoreError(str(path), f"it cannot be read as a backup: {reason}") from error
+    manifest = _parse_manifest(path, parts.pop(MANIFEST_NAME, None))
+    listed = manifest["parts"]
     if set(listed) != set(parts):
         raise StoreError(str(path), "its parts do not match its list: it is damaged, or was changed")
     for name, data in parts.items():
@@ -110,20 +113,20 @@ def read_archive(path: Path) -> Archive:
                 str(path), f"{name} does not have the digest of the list: it is damaged, or was changed"
             )
     return Archive(
-        cluster=str(head.get("cluster", "")),
-        node=str(head.get("node", "")),
-        made_at=str(head.get("made_at", "")),
+        cluster=str(manifest.get("cluster", "")),
+        node=str(manifest.get("node", "")),
+        made_at=str(manifest.get("made_at", "")),
         parts=parts,
     )
 
 
-def _read_members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
+def _read_tar_members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
     parts: dict[str, bytes] = {}
     size = 0
     for member in tar:
         if len(parts) >= MAX_PARTS:
             raise StoreError(str(path), f"it has more than {MAX_PARTS} parts")
-        limit = _get_max_part_bytes(member.name)
+        limit = _get_archive_member_size_limit(member.name)
         if limit is None or not member.isreg() or member.name in parts:
             raise StoreError(str(path), f"it contains an unexpected part: {member.name[:200]!r}")
         if member.size > limit:
@@ -137,22 +140,24 @@ def _read_members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
     return parts
 
 
-def _get_max_part_bytes(name: str) -> int | None:
-    """Return the maximum size of a part; None for a name that no backup contains."""
-    if name in (KEYS, GROUPS, HISTORY, USERS, LIST):
+def _get_archive_member_size_limit(name: str) -> int | None:
+    """Return the size limit of a file in a backup archive, or None if no backup contains a file of that name."""
+    if name in (KEYS, GROUPS, HISTORY, USERS, MANIFEST_NAME):
         return MAX_KEYS_BYTES
     return MAX_FILE_BYTES if name in NOT_RESTORED or shared_file_kind(name) is not None else None
 
 
 def _parse_manifest(path: Path, text: bytes | None) -> Mapping[str, Mapping[str, Mapping[str, object]]]:
     try:
-        head = json.loads(text or b"")
+        manifest = json.loads(text or b"")
     except (ValueError, RecursionError) as error:
         raise StoreError(str(path), "it has no list of parts: it is not a backup of Garrison") from error
-    if not isinstance(head, dict) or not isinstance(head.get("parts"), dict):
+    if not isinstance(manifest, dict) or not isinstance(manifest.get("parts"), dict):
         raise StoreError(str(path), "its list of parts is not valid")
-    if head.get("format") != FORMAT:
-        raise StoreError(str(path), f"it has the format {head.get('format')!r}, this version reads {FORMAT}")
-    if not all(isinstance(row, dict) for row in head["parts"].values()):
+    if manifest.get("format") != FORMAT:
+        raise StoreError(
+            str(path), f"it has the format {manifest.get('format')!r}, this version reads {FORMAT}"
+        )
+    if not all(isinstance(row, dict) for row in manifest["parts"].values()):
         raise StoreError(str(path), "its list of parts is not valid")
-    return head
+    return manifest

@@ -1,4 +1,7 @@
-"""The host states of a backup. They are a file of their own, `FILE.hosts`, because they may take gigabytes."""
+"""Saves and restores the host state database of a backup.
+
+It is a separate file, `FILE.hosts`, because it may take gigabytes.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +9,15 @@ import os
 from pathlib import Path
 
 from garrison.core.errors import StoreError
-from garrison.hosts.schema import RESTORED, store_path
+from garrison.hosts.schema import RESTORED_FILE, store_path
 from garrison.hosts.store.upkeep_store import copy_store
 
 
-def save_hosts(root: Path, backup: Path) -> Path | None:
-    """Return the written file; None when this node has no host states. Raises `StoreError`."""
+def save_host_states(root: Path, backup: Path) -> Path | None:
+    """Copy the host state database to `<backup>.hosts` and return that path, or None if this node has no such database.
+
+    Raise `StoreError` on failure.
+    """
     path = Path(f"{backup}.hosts")
     if not store_path(root).exists():
         if path.exists():
@@ -23,17 +29,22 @@ def save_hosts(root: Path, backup: Path) -> Path | None:
     return path
 
 
-def restore_hosts(root: Path, backup: Path, refusal: str, *, is_tried: bool) -> str:
-    """Hand the host states to the node, and return a line for the operator; empty without any. Raises `StoreError`.
+def restore_host_states(root: Path, backup: Path, skip_reason: str, *, is_dry_run: bool) -> str:
+    """Copy a backup's host state database to the path from which the node loads restored data.
 
-    `refusal` says why the cluster is left alone: the same ids may mean other agents there.
+    Return a message for the operator.
+
+    Return an empty string if the backup has no such database. Raise `StoreError` on failure.
+
+    If `skip_reason` is not empty, nothing is copied and the message gives that reason. The copy must be skipped if the
+    backup's agent ids may belong to other agents in this cluster.
     """
-    path, target = Path(f"{backup}.hosts"), store_path(root).with_name(RESTORED)
+    path, target = Path(f"{backup}.hosts"), store_path(root).with_name(RESTORED_FILE)
     if not path.exists():
         return ""
-    if refusal:
-        return f"{path} is not restored, because {refusal}"
-    if is_tried:
+    if skip_reason:
+        return f"{path} is not restored, because {skip_reason}"
+    if is_dry_run:
         return f"The host states in {path} would be restored"
     try:
         target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)

@@ -10,18 +10,18 @@ from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.backup.former_config import FormerConfig, format_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.leftovers import find_files_not_imported
-from garrison.cli.backup.restore import print_report
+from garrison.cli.backup.restore import print_import_report
 from garrison.cli.backup.take_over import import_files_and_agents
 from garrison.cli.terminal.output import print_error
-from garrison.cluster.control.client import NotRunning, add_home_option, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, find_home_directory
 from garrison.config.home import Home
-from garrison.config.parse import parse_manager
-from garrison.config.reader import load_manager, load_text
+from garrison.config.parse import parse_manager_config
+from garrison.config.reader import load_manager_config, read_config_file_text
 from garrison.core.errors import ConfigError, Refused, RuleError, StoreError
 from garrison.core.log import printable
 
-MAX_SHOWN = 20
-"""Faulty rules that the summary names."""
+MAX_RULE_ERRORS_SHOWN = 20
+"""Maximum number of rule errors or disabled rules that the import summary lists."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -41,19 +41,24 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Import; return 0 when all was imported, 1 when something was not. Repeating it changes nothing more."""
-    source, home = Path(options.folder), find_home(options.home)
+    """Import an existing manager's home directory.
+
+    Return exit status 0 if everything was imported, otherwise 1. The import is idempotent.
+    """
+    source, home = Path(options.folder), find_home_directory(options.home)
     try:
         former = read_former_manager(source, with_ruleset=not options.without_ruleset)
-        print_closed_ports(Home(home), former.config)
-        done = import_files_and_agents(home, former.takeover, former.files, is_tried=options.dry_run)
+        warn_about_missing_listener_ports(Home(home), former.config)
+        report = import_files_and_agents(home, former.takeover, former.files, is_dry_run=options.dry_run)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as error:
         print_error(error)
         return 1
-    done.left += former.left
-    status = print_report(done, is_tried=options.dry_run)
-    print_not_imported(source, former, options.without_ruleset, has_ports=False)
-    if sections := format_sections(former.config.common_sections(has_stock_rules=former.has_stock_rules)):
+    report.left += former.left
+    status = print_import_report(report, is_dry_run=options.dry_run)
+    print_data_not_imported(source, former, options.without_ruleset, imports_ports=False)
+    if sections := format_sections(
+        former.config.build_cluster_wide_sections(has_stock_rules=former.has_stock_rules)
+    ):
         print(
             "The rules also need these sections of its ossec.conf. Write them to a file and push it to all nodes with "
             f"garrison cluster config push FILE:\n\n{sections}\n"
@@ -61,69 +66,77 @@ def run(options: argparse.Namespace) -> int:
     return status
 
 
-def print_not_imported(
-    source: Path, former: FormerManager, is_without_ruleset: bool, *, has_ports: bool = True
+def print_data_not_imported(
+    source: Path, former_manager: FormerManager, is_without_ruleset: bool, *, imports_ports: bool = True
 ) -> None:
-    """Print the data that was not imported, and the alerts that will be missing because of it."""
-    for why, paths in find_files_not_imported(source, former.taken).items():
-        print(f"not imported: {printable(', '.join(paths), None)}: {why}")
-    for section, names in former.config.options_not_imported(has_ports=has_ports).items():
+    """Print the former manager's files and settings that were not imported.
+
+    Warn about missing alerts if the stock rules were not imported.
+    """
+    for reason, paths in find_files_not_imported(source, former_manager.taken).items():
+        print(f"not imported: {printable(', '.join(paths), None)}: {reason}")
+    for section, names in former_manager.config.options_not_imported(imports_ports=imports_ports).items():
         print(f"not imported: <{section}> of etc/ossec.conf: {', '.join(names)}")
-    if not former.has_stock_rules:
-        why = "--without-ruleset" if is_without_ruleset else f"{source}/ruleset has none"
+    if not former_manager.has_stock_rules:
+        reason = "--without-ruleset" if is_without_ruleset else f"{source}/ruleset has none"
         print(
-            f"MISSING ALERTS: the stock rules were not imported ({why}). The starter ruleset is used instead, and your "
+            f"MISSING ALERTS: the stock rules were not imported ({reason}). The starter ruleset "
+            "is used instead, and your "
             "rules below a stock rule (<if_sid>) never fire."
         )
-    print_configuration_faults(source)
+    print_unsupported_settings(source)
 
 
-def print_closed_ports(home: Home, former: FormerConfig) -> None:
+def warn_about_missing_listener_ports(home: Home, former_config: FormerConfig) -> None:
     """Print the ports of the former manager on which the node does not listen. Raises `ConfigError`."""
-    remotes = load_manager(home).config.remotes
+    remotes = load_manager_config(home).config.remotes
     listening = {f"{remote.port}/{protocol}" for remote in remotes for protocol in remote.protocols}
-    for port in sorted(former.event_ports() - listening):
+    for port in sorted(former_config.agent_and_syslog_ports() - listening):
         print(
             f"MISSING EVENTS: the former manager listened on {port}: add this port to <remote> in {home.conf}"
         )
 
 
-def print_configuration_faults(source: Path) -> None:
-    """Print the settings of the manager's configuration that have no effect, or another one, in Garrison."""
+def print_unsupported_settings(source: Path) -> None:
+    """Print the settings in the imported manager's `ossec.conf` that Garrison ignores or treats differently."""
     path = source / "etc/ossec.conf"
     if not path.is_file():
         return
     try:
-        faults = parse_manager(load_text(path), str(path), {}).warnings
+        diagnostics = parse_manager_config(read_config_file_text(path), str(path), {}).warnings
     except ConfigError as error:
-        faults = tuple(error.faults)
-    if faults:
+        diagnostics = tuple(error.faults)
+    if diagnostics:
         print(f"These settings of {path} have no effect, or another one, in Garrison:")
-    for fault in faults:
-        print(f"  {fault}")
+    for diagnostic in diagnostics:
+        print(f"  {diagnostic}")
 
 
-def print_rule_count(home: Home) -> None:
-    """Print the number of rules of a stopped node, and the rules that are disabled."""
-    config = load_manager(home).config
+def print_rule_count_and_disabled_rules(home: Home) -> None:
+    """Compile the ruleset in the node's home directory, and print the number of rules in use.
+
+    Also print rule errors and disabled rules.
+    """
+    config = load_manager_config(home).config
     source = load_ruleset(config.ruleset, config.alerts, home.root)
     try:
         program = compile_program(source, filters=False)
     except RuleError as error:
-        broken = [str(fault) for fault in error.faults if not fault.is_warning]
+        broken = [str(diagnostic) for diagnostic in error.faults if not diagnostic.is_warning]
         print(
             f"MISSING ALERTS: the ruleset has {len(broken)} errors; faulty files are disabled until they are corrected:"
         )
-        print("\n".join(f"  {line}" for line in broken[:MAX_SHOWN]))
-        if len(broken) > MAX_SHOWN:
-            print(f"  and {len(broken) - MAX_SHOWN} more: garrison check-rules lists all of them")
+        print("\n".join(f"  {line}" for line in broken[:MAX_RULE_ERRORS_SHOWN]))
+        if len(broken) > MAX_RULE_ERRORS_SHOWN:
+            print(f"  and {len(broken) - MAX_RULE_ERRORS_SHOWN} more: garrison check-rules lists all of them")
         return
     print(f"{program.rule_count} rules are in use.")
-    left = [str(warning) for warning in program.warnings if "left out" in warning.found]
-    if left:
-        print(f"MISSING ALERTS: {len(left)} rules are disabled:")
-        print("\n".join(f"  {line}" for line in left[:MAX_SHOWN]))
-    if len(left) > MAX_SHOWN:
+    disabled = [str(warning) for warning in program.warnings if "left out" in warning.found]
+    if disabled:
+        print(f"MISSING ALERTS: {len(disabled)} rules are disabled:")
+        print("\n".join(f"  {line}" for line in disabled[:MAX_RULE_ERRORS_SHOWN]))
+    if len(disabled) > MAX_RULE_ERRORS_SHOWN:
         print(
-            f"  and {len(left) - MAX_SHOWN} more: garrison-control start writes all of them to logs/ossec.log"
+            f"  and {len(disabled) - MAX_RULE_ERRORS_SHOWN} more: garrison-control start writes "
+            "all of them to logs/ossec.log"
         )

@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 from garrison.cli.backup.take_over import TakeoverReport, import_agents
-from garrison.cluster.control.client import NotRunning, add_home_option, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, find_home_directory
 from garrison.core.errors import Refused, StoreError
-from garrison.registry.takeover_store import Takeover, keys_text
+from garrison.registry.takeover_store import Takeover, key_file_to_text
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -22,28 +22,36 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 0 when every agent is registered; otherwise print the reason for each missing one and return 1."""
-    path, done = Path(arguments.file), TakeoverReport()
+    """Import the agents of a `client.keys` file.
+
+    Return exit status 0 if all are registered; otherwise print the reason for each missing one and return 1.
+    """
+    path, report = Path(arguments.file), TakeoverReport()
     try:
-        takeover = Takeover(keys=keys_text(path.read_bytes()), groups={})
-        import_agents(find_home(arguments.home), takeover, done, is_tried=arguments.dry_run)
+        takeover = Takeover(keys=key_file_to_text(path.read_bytes()), groups={})
+        import_agents(find_home_directory(arguments.home), takeover, report, is_dry_run=arguments.dry_run)
     except OSError as error:
         print(f"ERROR: {path}: {error.strerror}", file=sys.stderr)
         return 1
     except (NotRunning, Refused, StoreError) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
-    for line in done.left:
+    for line in report.left:
         print(line.replace("client.keys", str(path), 1), file=sys.stderr)
-    word = (
-        "would be added" if arguments.dry_run else "will be added at the start" if done.is_later else "added"
+    outcome = (
+        "would be added"
+        if arguments.dry_run
+        else "will be added at the start"
+        if report.is_later
+        else "added"
     )
     print(
-        f"{done.agents} agents {word}, {done.present} were registered already, {len(done.left)} lines not imported."
+        f"{report.agents} agents {outcome}, {report.present} were registered already, "
+        f"{len(report.left)} lines not imported."
     )
-    if done.left:
+    if report.left:
         print(
             "An agent keeps its id in its own key file, so an import cannot give it another one. "
             "Let the agents of these lines enroll again."
         )
-    return 1 if done.left else 0
+    return 1 if report.left else 0

@@ -1,4 +1,4 @@
-"""Names every file of a former manager's home that the import did not take."""
+"""Lists the files in a migrated Wazuh manager's home directory that were not imported, with the reason for each."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _PROGRAMS = "programs of the former manager: not needed"
 _STATE = "working files of the former manager: not needed"
 _STOCK = "stock files that are excluded, or that Garrison has itself"
 _CERTIFICATE = "the enrollment certificate: copy it with its key if agents verify it"
-REASONS = {
+NOT_IMPORTED_REASON_BY_PATH = {
     **dict.fromkeys("bin lib framework wodles api/scripts".split(), _PROGRAMS),
     **dict.fromkeys("queue var tmp stats".split(), _STATE),
     **dict.fromkeys(("ruleset/rules", "ruleset/decoders"), _STOCK),
@@ -31,31 +31,41 @@ REASONS = {
     "queue/rids": "message counters: they start again",
     "ruleset/sca": "assessment policies of the manager's own host: install an agent there",
 }
-"""Path -> its content and what to do. A reason also holds for the files below the path."""
+"""For each path in a Wazuh manager's home that is not imported: what it contains and what the operator should do.
+
+An entry also applies to the files below its path.
+"""
 UNKNOWN = "unknown to Garrison: keep it if it is yours"
 
 
-def find_files_not_imported(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
-    """Return the paths beside `taken` by their reason. A folder stands for all its files."""
-    mixed = {str(folder) for path in (*taken, *REASONS) for folder in PurePath(path).parents}
+def find_files_not_imported(source: Path, imported_paths: Collection[str]) -> dict[str, list[str]]:
+    """Return the paths in a manager's home that were not imported, grouped by the reason.
 
-    def walk(folder: PurePath, inherited: str) -> Iterator[tuple[str, str]]:
+    If a whole folder was not imported, only the folder is listed.
+    """
+    mixed = {
+        str(folder)
+        for path in (*imported_paths, *NOT_IMPORTED_REASON_BY_PATH)
+        for folder in PurePath(path).parents
+    }
+
+    def yield_paths_with_reasons(folder: PurePath, inherited_reason: str) -> Iterator[tuple[str, str]]:
         for name in sorted(os.listdir(source / folder)):
-            path, place = str(folder / name), source / folder / name
-            reason = REASONS.get(path, inherited)
-            if path in taken:
+            path, full_path = str(folder / name), source / folder / name
+            reason = NOT_IMPORTED_REASON_BY_PATH.get(path, inherited_reason)
+            if path in imported_paths:
                 continue
-            if not os.access(place, os.R_OK, effective_ids=True):
+            if not os.access(full_path, os.R_OK, effective_ids=True):
                 yield path, "it cannot be read: a broken link, or the import needs root"
-            elif not place.is_dir():
+            elif not full_path.is_dir():
                 is_generated = name in ("merged.mg", "ar.conf") or name.endswith(".cdb")
                 yield path, "generated files: not needed" if is_generated else reason
             elif path in mixed:
-                yield from walk(folder / name, reason)
-            elif path in REASONS or any(place.iterdir()):
+                yield from yield_paths_with_reasons(folder / name, reason)
+            elif path in NOT_IMPORTED_REASON_BY_PATH or any(full_path.iterdir()):
                 yield path, reason
 
     paths_by_reason: dict[str, list[str]] = {}
-    for path, reason in walk(PurePath(), UNKNOWN):
+    for path, reason in yield_paths_with_reasons(PurePath(), UNKNOWN):
         paths_by_reason.setdefault(reason, []).append(path)
     return paths_by_reason

@@ -1,4 +1,7 @@
-"""`garrison restore FILE`: adds the stores of a backup (see `cluster.recovery.stores`) to this cluster."""
+"""`garrison restore FILE`: adds the agents, shared files, API users and host states of a backup to this cluster.
+
+`cluster.recovery.stores` lists the data stores.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +21,20 @@ from garrison.cli.backup.archive_store import (
     Archive,
     read_archive,
 )
-from garrison.cli.backup.hosts_store import restore_hosts
+from garrison.cli.backup.hosts_store import restore_host_states
 from garrison.cli.backup.take_over import (
     TakeoverReport,
     import_agents,
-    import_files,
-    is_running,
-    require_master,
+    import_shared_files,
+    is_node_running,
+    require_master_node,
 )
-from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
+from garrison.cluster.control.client import (
+    NotRunning,
+    add_home_option,
+    call_control_socket,
+    find_home_directory,
+)
 from garrison.cluster.recovery import stores
 from garrison.cluster.rpc.recovery import ImportUsers
 from garrison.config.home import Home
@@ -34,7 +42,7 @@ from garrison.core.errors import Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.filesync.manifest import shared_file_kind
 from garrison.hosts.schema import store_path
-from garrison.registry.takeover_store import Takeover, decode_groups, keys_text
+from garrison.registry.takeover_store import Takeover, decode_groups_by_agent_id, key_file_to_text
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -52,13 +60,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Restore; return 0 when all is present, 1 when something was not restored. Repeating it changes nothing more."""
+    """Restore a backup file. Return exit status 0 if everything was restored, otherwise 1. The restore is idempotent."""
     try:
         archive = read_archive(Path(options.file))
-        groups = decode_groups(archive.parts.get(GROUPS, b"{}"), GROUPS)
-        takeover = Takeover(keys=keys_text(archive.parts.get(KEYS, b"")), groups=groups)
-        root = find_home(options.home)
-        require_master(root)
+        groups = decode_groups_by_agent_id(archive.parts.get(GROUPS, b"{}"), GROUPS)
+        takeover = Takeover(keys=key_file_to_text(archive.parts.get(KEYS, b"")), groups=groups)
+        root = find_home_directory(options.home)
+        require_master_node(root)
         restore = _Restore(root, options, archive, takeover, had_hosts=store_path(root).exists())
         for store in stores.STORES:
             if store.is_saved:
@@ -67,12 +75,16 @@ def run(options: argparse.Namespace) -> int:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     print(f"Backup of cluster '{archive.cluster}', made {archive.made_at} on {archive.node}")
-    return print_report(restore.report, is_tried=options.dry_run)
+    return print_import_report(restore.report, is_dry_run=options.dry_run)
 
 
 @dataclass(slots=True)
 class _Restore:
-    """One run of the command. `had_hosts` is read first, because restored agents connect at once."""
+    """The state of one `garrison restore` run.
+
+    `had_hosts` is True if the node had a host state database before the restore. It is checked first, because restored
+    agents may connect and create one immediately.
+    """
 
     root: Path
     options: argparse.Namespace
@@ -82,41 +94,43 @@ class _Restore:
     report: TakeoverReport = field(default_factory=TakeoverReport)
 
 
-def _restore_files(restore: _Restore) -> None:
+def _restore_shared_files(restore: _Restore) -> None:
     files = {path: data for path, data in restore.archive.parts.items() if shared_file_kind(path) is not None}
-    import_files(restore.root, restore.takeover, files, restore.report, is_tried=restore.options.dry_run)
+    import_shared_files(
+        restore.root, restore.takeover, files, restore.report, is_dry_run=restore.options.dry_run
+    )
 
 
 def _restore_agents(restore: _Restore) -> None:
-    import_agents(restore.root, restore.takeover, restore.report, is_tried=restore.options.dry_run)
+    import_agents(restore.root, restore.takeover, restore.report, is_dry_run=restore.options.dry_run)
 
 
 def _restore_users(restore: _Restore) -> None:
-    home, report, is_tried = Home(restore.root), restore.report, restore.options.dry_run
-    word = "would be" if is_tried else "are"
+    home, report, is_dry_run = Home(restore.root), restore.report, restore.options.dry_run
+    verb = "would be" if is_dry_run else "are"
     if USERS not in restore.archive.parts:
         report.notes.append(
             "The backup has no users and roles: it is from 0.3.0, or from a cluster without the API"
         )
     elif not home.api_yaml.is_file():
         report.left.append("users and roles: this node has no API")
-    elif not is_running(restore.root):
-        if not is_tried:
+    elif not is_node_running(restore.root):
+        if not is_dry_run:
             write_atomic(home.restored_users, restore.archive.parts[USERS], 0o600)
         report.notes.append(
-            f"Users and roles {word} restored at the first start, with the passwords of the backup"
+            f"Users and roles {verb} restored at the first start, with the passwords of the backup"
         )
     else:
         write_atomic(home.restored_users, restore.archive.parts[USERS], 0o600)
         try:
             imported = call_control_socket(
-                restore.root, ImportUsers(is_tried, restore.options.replace_users), timeout_s=60.0
+                restore.root, ImportUsers(is_dry_run, restore.options.replace_users), timeout_s=60.0
             )
         finally:
             home.restored_users.unlink(missing_ok=True)
         if imported.users:
             counts = f"{imported.users} users and {imported.roles} roles"
-            report.notes.append(f"{counts} {word} restored, with the passwords of the backup")
+            report.notes.append(f"{counts} {verb} restored, with the passwords of the backup")
         report.notes += [f"The user '{name}' was changed here and stays as it is" for name in imported.kept]
         if imported.differences:
             report.left.append(
@@ -125,19 +139,22 @@ def _restore_users(restore: _Restore) -> None:
             )
 
 
-def _restore_hosts(restore: _Restore) -> None:
+def _restore_host_states(restore: _Restore) -> None:
     path, report = Path(restore.options.file), restore.report
     reason = ""
     if restore.had_hosts:
         reason = "this cluster has host states of its own"
     elif report.agent_faults:
         reason = "the agents of this cluster differ from those of the backup"
-    if line := restore_hosts(restore.root, path, reason, is_tried=restore.options.dry_run):
+    if line := restore_host_states(restore.root, path, reason, is_dry_run=restore.options.dry_run):
         report.notes.append(line)
 
 
 def _report_skipped_pushed_config(restore: _Restore) -> None:
-    """The operator pushes it, because it may hold addresses and secrets of the former hosts."""
+    """Add a message to the restore report that explains how to restore the backup's cluster-wide configuration by hand.
+
+    That configuration is not restored automatically, because it may contain addresses and secrets of the former hosts.
+    """
     if PUSHED in restore.archive.parts:
         restore.report.notes.append(
             f"The backup also contains the pushed configuration: tar xf {restore.options.file} {PUSHED}, then "
@@ -145,7 +162,7 @@ def _report_skipped_pushed_config(restore: _Restore) -> None:
         )
 
 
-def _report_skipped_settings(restore: _Restore) -> None:
+def _report_skipped_node_config_files(restore: _Restore) -> None:
     if names := [name for name in NOT_RESTORED if name != PUSHED and name in restore.archive.parts]:
         restore.report.notes.append(f"This node keeps its own settings; the backup has {', '.join(names)}")
 
@@ -156,29 +173,33 @@ def _report_skipped_journal(restore: _Restore) -> None:
 
 
 RESTORERS: dict[stores.DataStore, Callable[[_Restore], None]] = {
-    stores.FILES: _restore_files,
+    stores.FILES: _restore_shared_files,
     stores.AGENTS: _restore_agents,
     stores.USERS: _restore_users,
     stores.PUSHED: _report_skipped_pushed_config,
-    stores.HOSTS: _restore_hosts,
-    stores.SETTINGS: _report_skipped_settings,
+    stores.HOSTS: _restore_host_states,
+    stores.SETTINGS: _report_skipped_node_config_files,
     stores.JOURNAL: _report_skipped_journal,
 }
 
 
-def print_report(done: TakeoverReport, *, is_tried: bool) -> int:
-    """Print the counts and the data that was not imported; return the exit status."""
-    for line in done.notes:
+def print_import_report(report: TakeoverReport, *, is_dry_run: bool) -> int:
+    """Print how many agents and files were imported, and list the data that was not.
+
+    Return exit status 1 if anything was not imported, otherwise 0.
+    """
+    for line in report.notes:
         print(line)
-    word = "would be imported" if is_tried else "imported"
-    if done.is_later:
-        later = "would be registered" if is_tried else "will be registered"
-        print(f"{done.agents} agents {later} at the first start of this node; {done.files} files {word}")
+    verb = "would be imported" if is_dry_run else "imported"
+    if report.is_later:
+        later = "would be registered" if is_dry_run else "will be registered"
+        print(f"{report.agents} agents {later} at the first start of this node; {report.files} files {verb}")
     else:
         print(
-            f"{done.agents} agents {word}, {done.present} were registered already, {done.groups} of them receive groups; "
-            f"{done.files} files {word}"
+            f"{report.agents} agents {verb}, {report.present} were registered already, "
+            f"{report.groups} of them receive groups; "
+            f"{report.files} files {verb}"
         )
-    for line in done.left:
+    for line in report.left:
         print(f"not imported: {line}", file=sys.stderr)
-    return 1 if done.left else 0
+    return 1 if report.left else 0

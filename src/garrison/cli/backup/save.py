@@ -1,4 +1,8 @@
-"""`garrison backup FILE`: saves the stores of `cluster.recovery.stores` in FILE, and the host states in FILE.hosts."""
+"""`garrison backup FILE`: saves the cluster's agents, shared files, API users and settings in FILE, and the host states
+in FILE.hosts.
+
+`cluster.recovery.stores` lists the data stores.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +15,13 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, PUSHED, USERS, write_archive
-from garrison.cli.backup.hosts_store import save_hosts
-from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
+from garrison.cli.backup.hosts_store import save_host_states
+from garrison.cluster.control.client import (
+    NotRunning,
+    add_home_option,
+    call_control_socket,
+    find_home_directory,
+)
 from garrison.cluster.recovery import stores
 from garrison.cluster.rpc.configuration import ListConfigVersions
 from garrison.cluster.rpc.failover import ListTerms
@@ -43,8 +52,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 when the complete file is on disk."""
-    path, root = Path(options.file), find_home(options.home)
+    """Write a backup of the cluster to a file. Return exit status 0 once the complete file is on disk, otherwise 1."""
+    path, root = Path(options.file), find_home_directory(options.home)
     if path.exists() and not options.force:
         print(f"ERROR: {path} exists already: give --force to overwrite it", file=sys.stderr)
         return 1
@@ -68,7 +77,7 @@ def run(options: argparse.Namespace) -> int:
 
 @dataclass(slots=True)
 class _Backup:
-    """A backup that is being made: its `parts` by name, and its `contents` in words."""
+    """A backup in progress: `parts` holds its files by name, and `contents` describes them for the operator."""
 
     home: Home
     path: Path
@@ -84,12 +93,12 @@ def _save_agents(backup: _Backup) -> None:
     backup.contents.append(f"{sum(' !' not in line for line in keys.splitlines())} agents")
 
 
-def _save_files(backup: _Backup) -> None:
+def _save_shared_files(backup: _Backup) -> None:
     disk = LocalStore(backup.home.root)
-    paths = sorted(disk.tree())
+    paths = sorted(disk.scan_files())
     backup.parts |= {path: disk.read(path) for path in paths}
     backup.contents.append(f"{len(paths)} shared files")
-    for path, reason in disk.left_out.items():
+    for path, reason in disk.excluded_files.items():
         print(f"WARNING: the backup lacks {printable(path)}: {reason}", file=sys.stderr)
 
 
@@ -109,22 +118,24 @@ def _save_pushed_config(backup: _Backup) -> None:
         backup.parts[PUSHED] = backup.home.pushed_conf.read_bytes()
 
 
-def _save_hosts(backup: _Backup) -> None:
-    backup.hosts = save_hosts(backup.home.root, backup.path)
+def _save_host_states(backup: _Backup) -> None:
+    backup.hosts = save_host_states(backup.home.root, backup.path)
 
 
-def _save_settings(backup: _Backup) -> None:
+def _save_node_config_files(backup: _Backup) -> None:
     for path in (backup.home.root / name for name in stores.SETTINGS.paths):
         if path.is_file():
             backup.parts[f"node/{path.name}"] = path.read_bytes()
 
 
 def _save_journal(backup: _Backup) -> None:
-    """An error is only a warning, because agents and files matter more."""
+    """Add the change journal, the pushed configuration versions and the history of master terms (which node was master
+    when) to the backup.
+
+    If they cannot be fetched, print a warning and continue, so that the agents and shared files are still backed up.
+    """
     try:
-        history = {
-            name: call_control_socket(backup.home.root, question) for name, question in _HISTORY.items()
-        }
+        history = {name: call_control_socket(backup.home.root, request) for name, request in _HISTORY.items()}
     except (Refused, NotRunning) as error:
         print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
     else:
@@ -133,10 +144,10 @@ def _save_journal(backup: _Backup) -> None:
 
 SAVERS: dict[stores.DataStore, Callable[[_Backup], None]] = {
     stores.AGENTS: _save_agents,
-    stores.FILES: _save_files,
+    stores.FILES: _save_shared_files,
     stores.USERS: _save_users,
     stores.PUSHED: _save_pushed_config,
-    stores.HOSTS: _save_hosts,
-    stores.SETTINGS: _save_settings,
+    stores.HOSTS: _save_host_states,
+    stores.SETTINGS: _save_node_config_files,
     stores.JOURNAL: _save_journal,
 }

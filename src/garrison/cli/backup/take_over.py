@@ -16,26 +16,28 @@ from garrison.cluster.rpc.groups import ListGroups
 from garrison.cluster.rpc.nodes import ShowRole
 from garrison.cluster.rpc.recovery import ImportAgents
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.errors import Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
-from garrison.enrollment.password_store import is_made_password
+from garrison.enrollment.password_store import is_generated_password
 from garrison.filesync.group_store import AR_CONF
 from garrison.filesync.manifest import is_feed_part, shared_file_kind
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE, is_group_name
 from garrison.registry.importing import plan_import
-from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
+from garrison.registry.takeover_store import Takeover, delete_staged_takeover, stage_takeover
 from garrison.vulnerabilities.folder_store import FEED
 
 IMPORT_TIMEOUT_S = 900.0
 GROUPS_TIMEOUT_S = 60.0
-"""Time for the node to see new group folders."""
-PASSWORD = "etc/authd.pass"
+"""How long to wait for the node to notice new group folders."""
+ENROLLMENT_PASSWORD_FILE = "etc/authd.pass"
 
 
 @dataclass
 class TakeoverReport:
-    """The counts of an import; `left` lists the data that was not imported, with the reason.
+    """The result of importing agents and files from another manager or a backup.
+
+    `left` lists the data that was not imported, with the reason.
 
     `groups` counts agents that were registered already and received their groups. `is_later` means that the agents are
     registered at the node's first start.
@@ -48,43 +50,52 @@ class TakeoverReport:
     is_later: bool = False
     left: list[str] = field(default_factory=list)
     agent_faults: int = 0
-    """Agents among `left`."""
+    """The number of agents that could not be imported."""
     notes: list[str] = field(default_factory=list)
-    """Further lines for the operator, which name no failure."""
+    """Informational messages for the operator that are not failures."""
 
 
 def import_files_and_agents(
-    root: Path, takeover: Takeover, files: Mapping[str, bytes], *, is_tried: bool = False
+    root: Path, takeover: Takeover, files: Mapping[str, bytes], *, is_dry_run: bool = False
 ) -> TakeoverReport:
-    """Import the files, then the agents with their groups. Only on the master's host. `is_tried` changes nothing."""
-    done = TakeoverReport()
-    require_master(root)
-    import_files(root, takeover, files, done, is_tried=is_tried)
-    import_agents(root, takeover, done, is_tried=is_tried)
-    return done
+    """Import the shared files, then the agents with their groups, and return a report.
+
+    This must run on the master's host.
+    """
+    report = TakeoverReport()
+    require_master_node(root)
+    import_shared_files(root, takeover, files, report, is_dry_run=is_dry_run)
+    import_agents(root, takeover, report, is_dry_run=is_dry_run)
+    return report
 
 
-def require_master(root: Path) -> None:
-    """Raise `Refused` unless the node of `root` is the master, or a candidate that never ran."""
-    if is_running(root):
+def require_master_node(root: Path) -> None:
+    """Raise `Refused` unless the node in the home directory `root` is the master.
+
+    A master candidate that has never run is accepted too.
+    """
+    if is_node_running(root):
         role = call_control_socket(root, ShowRole())
         if role.type != "master":
             raise Refused(f"Run this on the master's host: {role.master_address}", 3013)
 
 
-def import_files(
-    root: Path, takeover: Takeover, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool
+def import_shared_files(
+    root: Path, takeover: Takeover, files: Mapping[str, bytes], report: TakeoverReport, *, is_dry_run: bool
 ) -> None:
-    """Write the missing shared files, and the folders of the agents' groups."""
-    write_missing_files(root, files, done, is_tried=is_tried)
-    if not is_tried:
+    """Write the imported shared files that do not exist yet, and create a folder for each group of the imported
+    agents.
+    """
+    write_missing_shared_files(root, files, report, is_dry_run=is_dry_run)
+    if not is_dry_run:
         _create_group_folders(root, takeover)
 
 
-def is_running(root: Path) -> bool:
-    """Return True if the node of `root` answers, False if it never ran.
+def is_node_running(root: Path) -> bool:
+    """Return True if the node in the home directory `root` responds, and False if it has never run.
 
-    Raises `NotRunning` for a stopped node with a registry, because only a running node knows the master.
+    Raise `NotRunning` if the node has run before but is stopped now, because only a running node knows which node is
+    the master.
     """
     try:
         call_control_socket(root, ShowRole())
@@ -92,7 +103,7 @@ def is_running(root: Path) -> bool:
         home = Home(root)
         if not home.conf.is_file() or home.registry_view.exists():
             raise
-        cluster = load_manager(home).config.cluster
+        cluster = load_manager_config(home).config.cluster
         if cluster.node_type != "master" and not cluster.disabled:
             raise Refused(
                 "This node is a worker: run this in the home folder of a node of type master", 3013
@@ -101,13 +112,15 @@ def is_running(root: Path) -> bool:
     return True
 
 
-def write_missing_files(
-    root: Path, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool
+def write_missing_shared_files(
+    root: Path, files: Mapping[str, bytes], report: TakeoverReport, *, is_dry_run: bool
 ) -> None:
-    """Write the missing shared files; existing files with other content are kept and reported.
+    """Write the imported shared files that do not exist yet.
 
-    A present vulnerability feed stays and is no conflict, because a node may fetch one as soon as it starts. The
-    master writes `ar.conf` from its configuration.
+    An existing file with different content is left unchanged and reported as a conflict.
+
+    An existing vulnerability feed is not a conflict, because a node may download a feed as soon as it starts. `ar.conf`
+    is skipped, because the master generates it from its configuration.
     """
     has_feed = (root / FEED).exists()
     for path, content in sorted(files.items()):
@@ -116,28 +129,31 @@ def write_missing_files(
             continue
         target = root / path
         if target.is_symlink() or (target.exists() and not target.is_file()):
-            done.left.append(f"{path}: another kind of file has this name here")
+            report.left.append(f"{path}: another kind of file has this name here")
         elif target.exists() and target.read_bytes() == content:
             continue
-        elif not target.exists() or _is_made_by_init(root, path):
-            done.files += 1
-            if path == PASSWORD and target.exists():
-                word = "would replace" if is_tried else "replaces"
-                done.notes.append(
-                    f"The imported enrollment password {word} the random one of this new cluster"
+        elif not target.exists() or _is_untouched_default_file(root, path):
+            report.files += 1
+            if path == ENROLLMENT_PASSWORD_FILE and target.exists():
+                verb = "would replace" if is_dry_run else "replaces"
+                report.notes.append(
+                    f"The imported enrollment password {verb} the random one of this new cluster"
                 )
-            if not is_tried:
+            if not is_dry_run:
                 target.parent.mkdir(parents=True, exist_ok=True)
-                write_atomic(target, content, 0o640 if path == PASSWORD else 0o660)
+                write_atomic(target, content, 0o640 if path == ENROLLMENT_PASSWORD_FILE else 0o660)
         else:
-            done.left.append(f"{path}: a different file exists here; remove it to import this one")
+            report.left.append(f"{path}: a different file exists here; remove it to import this one")
 
 
-def _is_made_by_init(root: Path, path: str) -> bool:
-    """Return True for the untouched group configuration, and for the random password of a cluster without agents."""
+def _is_untouched_default_file(root: Path, path: str) -> bool:
+    """Return True if a file is an unchanged default from `garrison init`, which an import may overwrite.
+
+    Two files qualify: the default `agent.conf`, and the generated enrollment password of a cluster without agents.
+    """
     content, keys = (root / path).read_bytes(), Home(root).client_keys
-    if path == PASSWORD:
-        return is_made_password(content) and not (keys.exists() and keys.stat().st_size)
+    if path == ENROLLMENT_PASSWORD_FILE:
+        return is_generated_password(content) and not (keys.exists() and keys.stat().st_size)
     return path == "etc/shared/default/agent.conf" and content == AGENT_CONF_TEMPLATE
 
 
@@ -146,16 +162,19 @@ def _collect_group_names(takeover: Takeover) -> set[str]:
 
 
 def _create_group_folders(root: Path, takeover: Takeover) -> None:
-    """Create the groups' folders, also for groups without files; the master fills them."""
+    """Create a folder in `etc/shared` for each group of the imported agents.
+
+    The master later adds the default files to empty folders.
+    """
     for group in _collect_group_names(takeover):
         (root / "etc/shared" / group).mkdir(mode=0o770, parents=True, exist_ok=True)
 
 
-def _wait_for_groups(root: Path, takeover: Takeover) -> None:
+def _wait_until_node_sees_groups(root: Path, takeover: Takeover) -> None:
     """Wait until the node has seen the new group folders."""
-    wanted = _collect_group_names(takeover)
+    expected_groups = _collect_group_names(takeover)
     deadline = time.monotonic() + GROUPS_TIMEOUT_S
-    while wanted - {row.name for row in call_control_socket(root, ListGroups())}:
+    while expected_groups - {row.name for row in call_control_socket(root, ListGroups())}:
         if time.monotonic() > deadline:
             raise StoreError(
                 str(root / "etc/shared"), "the node does not see the groups' folders; see its log"
@@ -163,33 +182,39 @@ def _wait_for_groups(root: Path, takeover: Takeover) -> None:
         time.sleep(0.2)
 
 
-def import_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_tried: bool = False) -> None:
-    """Register the agents now, or at the first start of a node that never ran."""
+def import_agents(
+    root: Path, takeover: Takeover, summary: TakeoverReport, *, is_dry_run: bool = False
+) -> None:
+    """Register the imported agents now if the node is running, or stage them for the node's first start."""
     home = Home(root)
-    if not is_running(root):
+    if not is_node_running(root):
         plan = plan_import(takeover.keys, {}, time.time(), groups=takeover.groups)
-        done.agents, done.is_later = len(plan.live), True
-        done.left += _format_key_diagnostics(plan.faults, len(plan.faults))
-        done.agent_faults = len(plan.faults)
-        if not is_tried:
+        summary.agents, summary.is_later = len(plan.live_agents), True
+        summary.left += _format_client_keys_errors(plan.faults, len(plan.faults))
+        summary.agent_faults = len(plan.faults)
+        if not is_dry_run:
             stage_takeover(home, takeover)
         return
-    if not is_tried:
-        _wait_for_groups(root, takeover)
+    if not is_dry_run:
+        _wait_until_node_sees_groups(root, takeover)
     stage_takeover(home, takeover)
     try:
-        report = call_control_socket(root, ImportAgents(is_tried), timeout_s=IMPORT_TIMEOUT_S)
+        report = call_control_socket(root, ImportAgents(is_dry_run), timeout_s=IMPORT_TIMEOUT_S)
     except (NotRunning, Refused):
-        drop_takeover(home)
+        delete_staged_takeover(home)
         raise
-    done.agents, done.present, done.groups = report.added, report.present, report.regrouped
-    done.agent_faults = report.fault_count
-    done.left += _format_key_diagnostics(report.faults, report.fault_count)
+    summary.agents, summary.present, summary.groups = report.added, report.present, report.regrouped
+    summary.agent_faults = report.fault_count
+    summary.left += _format_client_keys_errors(report.faults, report.fault_count)
 
 
-def _format_key_diagnostics(faults: Iterable[Diagnostic], count: int) -> list[str]:
+def _format_client_keys_errors(diagnostics: Iterable[Diagnostic], total_count: int) -> list[str]:
     lines = [
         f"client.keys{':' * bool(diagnostic.line)}{diagnostic.line or ''}: {diagnostic.found}; {diagnostic.expected}"
-        for diagnostic in faults
+        for diagnostic in diagnostics
     ]
-    return [*lines, f"client.keys: {count - len(lines)} further faults"] if count > len(lines) else lines
+    return (
+        [*lines, f"client.keys: {total_count - len(lines)} further faults"]
+        if total_count > len(lines)
+        else lines
+    )

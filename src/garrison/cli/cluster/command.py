@@ -112,12 +112,12 @@ SUBCOMMANDS = {
     "identities": Subcommand(
         "list the issued identities",
         cluster_identities.add_list_arguments,
-        cluster_identities.run_list,
+        cluster_identities.run_list_identities,
     ),
     "revoke": Subcommand(
         "revoke a node's issued identities and disconnect it",
         cluster_identities.add_revoke_arguments,
-        cluster_identities.run_revoke,
+        cluster_identities.run_revoke_identities,
     ),
     "rotate-key": Subcommand(
         "replace the cluster key on every node while all of them run",

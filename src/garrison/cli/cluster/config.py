@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import (
@@ -20,10 +20,10 @@ from garrison.cluster.rpc.configuration import (
 from garrison.config.pushed import MAX_BYTES, SECTIONS
 from garrison.core.log import printable
 from garrison.core.rpc import Request
-from garrison.core.times import utc_text
+from garrison.core.times import format_utc_time
 
 PUSH_TIMEOUT_S = 90.0
-"""Every node checks the configuration before the answer."""
+"""Timeout for pushing a configuration, which every node validates before the response."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -71,33 +71,36 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 on success, 1 after a refusal or when no node answers."""
+    """Run a `garrison cluster config` subcommand.
+
+    Return exit status 0 on success, or 1 if it is refused or no node responds.
+    """
     kinds = {
         "push": _push_config,
         "remove": _remove_config,
-        "history": _print_history,
-        "show": _print_version,
-        "diff": _print_diff,
+        "history": _print_config_version_history,
+        "show": _print_config_version,
+        "diff": _print_config_version_diff,
     }
-    return {**kinds, "rollback": _rollback}[options.kind](options)
+    return {**kinds, "rollback": _roll_back_config}[options.kind](options)
 
 
 def _push_config(options: argparse.Namespace) -> int:
     try:
         text = _read_config_text(options.file)
     except (OSError, UnicodeDecodeError) as error:
-        fault = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-        print(f"ERROR: {options.file}: {fault}", file=sys.stderr)
+        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
+        print(f"ERROR: {options.file}: {reason}", file=sys.stderr)
         return 1
     if len(text.encode()) > MAX_BYTES:
         print(f"ERROR: {options.file}: longer than {MAX_BYTES} bytes", file=sys.stderr)
         return 1
-    question = PushConfig(text, options.nodes, options.message, dry_run=options.dry_run)
-    return _send_config_change(options, question, is_dry_run=options.dry_run)
+    request = PushConfig(text, options.nodes, options.message, dry_run=options.dry_run)
+    return _send_config_change(options, request, is_dry_run=options.dry_run)
 
 
-def _read_config_text(name: str) -> str:
-    with sys.stdin.buffer if name == "-" else Path(name).open("rb") as stream:
+def _read_config_text(file_name: str) -> str:
+    with sys.stdin.buffer if file_name == "-" else Path(file_name).open("rb") as stream:
         return stream.read(MAX_BYTES + 1).decode()
 
 
@@ -105,30 +108,30 @@ def _remove_config(options: argparse.Namespace) -> int:
     return _send_config_change(options, PushConfig(nodes=options.nodes, message=options.message, remove=True))
 
 
-def _rollback(options: argparse.Namespace) -> int:
+def _roll_back_config(options: argparse.Namespace) -> int:
     return _send_config_change(options, RollBackConfig(options.version, options.message))
 
 
 def _send_config_change(
     options: argparse.Namespace, request: Request[PushOutcome], *, is_dry_run: bool = False
 ) -> int:
-    answer = find_target(options).ask(request, timeout_s=PUSH_TIMEOUT_S)
-    if is_dry_run and answer.changed:
+    outcome = create_target_node_client(options).send_request(request, timeout_s=PUSH_TIMEOUT_S)
+    if is_dry_run and outcome.changed:
         print("Every node accepts it.")
-    elif answer.changed:
-        print(f"Version {answer.version} is on every node.")
-    elif answer.version:
-        print(f"Nothing to do: version {answer.version} is the same.")
+    elif outcome.changed:
+        print(f"Version {outcome.version} is on every node.")
+    elif outcome.version:
+        print(f"Nothing to do: version {outcome.version} is the same.")
     else:
         print("Nothing to do: no configuration is pushed.")
-    for node, sections in sorted(answer.needs_restart.items()):
+    for node, sections in sorted(outcome.needs_restart.items()):
         names = ", ".join(f"<{name}>" for name in sections)
         print(f"{node} needs a restart to apply the changes in {names}.")
     return 0
 
 
-def _print_history(options: argparse.Namespace) -> int:
-    versions = find_target(options).ask(ListConfigVersions())
+def _print_config_version_history(options: argparse.Namespace) -> int:
+    versions = create_target_node_client(options).send_request(ListConfigVersions())
     if options.json:
         print_json(versions)
         return 0
@@ -138,7 +141,7 @@ def _print_history(options: argparse.Namespace) -> int:
     rows = [
         [
             str(version.number),
-            utc_text(version.at),
+            format_utc_time(version.at),
             printable(version.who, 100),
             "all" + "".join(f", {name}" for name in version.nodes),
             printable(version.message, 200) or "-",
@@ -149,8 +152,8 @@ def _print_history(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print_version(options: argparse.Namespace) -> int:
-    version = find_target(options).ask(ShowConfig(options.version))
+def _print_config_version(options: argparse.Namespace) -> int:
+    version = create_target_node_client(options).send_request(ShowConfig(options.version))
     text = version.nodes.get(options.node, "") if options.node else version.text
     if not text:
         print(
@@ -162,7 +165,7 @@ def _print_version(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print_diff(options: argparse.Namespace) -> int:
-    answer = find_target(options).ask(CompareVersions(options.old, options.new))
-    print(answer.text or "The two versions are the same.")
+def _print_config_version_diff(options: argparse.Namespace) -> int:
+    comparison = create_target_node_client(options).send_request(CompareVersions(options.old, options.new))
+    print(comparison.text or "The two versions are the same.")
     return 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.rpc.members import DismissNode
 
 
@@ -15,7 +15,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Remove the node; `Refused` when it runs, is an engine member or is unknown."""
-    find_target(options).ask(DismissNode(options.node))
+    """Remove a dead node from the cluster.
+
+    Raise `Refused` if the node is running, is a member of the cluster engine, or is unknown.
+    """
+    create_target_node_client(options).send_request(DismissNode(options.node))
     print(f"{options.node} is removed from the cluster. If it starts again, it joins again.")
     return 0

@@ -1,4 +1,7 @@
-"""`garrison cluster doctor`: checks names, ports, keys, versions and clocks between all nodes, and names each remedy."""
+"""`garrison cluster doctor`: checks host names, ports, cluster keys, versions and clocks between all nodes.
+
+It prints a remedy for each problem.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +12,8 @@ from collections.abc import Sequence
 
 from garrison.cli.cluster.status_text import format_problems
 from garrison.cli.terminal.output import format_table
-from garrison.cluster.control.client import find_home, print_json
-from garrison.cluster.network.doctor_client import examine_cluster, probe_balancer
+from garrison.cluster.control.client import find_home_directory, print_json
+from garrison.cluster.network.doctor_client import collect_network_diagnostics, probe_balancer
 from garrison.cluster.network.findings import (
     BalancerProbe,
     Examination,
@@ -19,16 +22,16 @@ from garrison.cluster.network.findings import (
 )
 from garrison.cluster.network.placement import resolve_placement
 from garrison.cluster.rpc.status import ShownProblem
-from garrison.cluster.status.health import exit_status
+from garrison.cluster.status.health import compute_exit_status
 from garrison.config.home import Home
-from garrison.config.reader import load_manager
-from garrison.config.sections.checks import is_host
+from garrison.config.reader import load_manager_config
+from garrison.config.sections.checks import is_ip_or_host_name
 from garrison.coordination.nats.probe_client import Reach
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import GarrisonError
 
-BROKEN = 2
+EXIT_BROKEN = 2
 
 EPILOG = """\
 It runs on a node's host and reads etc/ossec.conf; the node and the cluster need not run.
@@ -50,48 +53,53 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _parse_balancer_address(text: str) -> tuple[str, int | None]:
-    if is_host(bare := text.strip("[]")):
+    if is_ip_or_host_name(bare := text.strip("[]")):
         return bare, None
     host, _, port = text.rpartition(":")
-    if not is_host(host.strip("[]")) or not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
+    if not is_ip_or_host_name(host.strip("[]")) or not (
+        port.isascii() and port.isdigit() and 0 < int(port) < 65536
+    ):
         raise argparse.ArgumentTypeError(f"{text!r} is not an address or a name, with or without :PORT")
     return host.strip("[]"), int(port)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the paths and the findings; return the severity of the worst one."""
+    """Probe the network paths between the nodes, and print them with the problems found.
+
+    Return exit status 2 for a critical problem, 1 for a warning, and otherwise 0.
+    """
     # nats-py causes a warning when a TLS connection ends.
     logging.getLogger("asyncio").setLevel(logging.ERROR)
-    home, entropy = Home(find_home(options.home)), SystemEntropy()
+    home, entropy = Home(find_home_directory(options.home)), SystemEntropy()
     try:
-        config = load_manager(home).config
+        config = load_manager_config(home).config
         if not config.cluster.present or config.cluster.disabled:
             print(f"This node runs alone: {home.conf} has no <cluster>, or it is disabled.", file=sys.stderr)
-            return BROKEN
+            return EXIT_BROKEN
         placement = resolve_placement(config, home, entropy)
-        examination = examine_cluster(config, placement, SystemClock(), entropy)
+        examination = collect_network_diagnostics(config, placement, SystemClock(), entropy)
     except GarrisonError as error:
         print(error, file=sys.stderr)
-        return BROKEN
+        return EXIT_BROKEN
     problems, probes = find_network_problems(examination), list[BalancerProbe]()
     if options.through is not None:
         (host, port), live = options.through, examination.live_nodes()
         probes = probe_balancer(host, port or config.agent_port, config.auth.port, placement.key, len(live))
         problems += find_balancer_problems(host, probes, live)
     problems.sort(key=lambda problem: -problem.severity)
-    shown = [ShownProblem.of(problem) for problem in problems]
+    shown = [ShownProblem.from_problem(problem) for problem in problems]
     if options.json:
         print_json({"findings": shown, "examination": examination, "balancer": probes})
     else:
         verdict = "\n".join(["Findings:", *format_problems(shown)]) if shown else "Nothing is wrong."
         parts = [
             _format_nodes_table(examination),
-            _format_paths_table(examination),
+            _format_network_paths_table(examination),
             _format_balancer_table(probes),
             verdict,
         ]
         print("\n\n".join(filter(None, parts)))
-    return exit_status(problems)
+    return compute_exit_status(problems)
 
 
 def _format_nodes_table(examination: Examination) -> str:
@@ -105,12 +113,12 @@ def _format_nodes_table(examination: Examination) -> str:
             if (offset_s := examination.offsets_s.get(survey.node)) is not None
             else "-",
         ]
-        for survey in examination.views()
+        for survey in examination.list_host_surveys()
     ]
     return format_table(["node", "address", "member", "version", "clock"], rows)
 
 
-def _format_paths_table(examination: Examination) -> str:
+def _format_network_paths_table(examination: Examination) -> str:
     rows = [
         [
             survey.node,
@@ -122,7 +130,7 @@ def _format_paths_table(examination: Examination) -> str:
             if path.probe.node and path.probe.reach is Reach.ANSWERS
             else path.probe.reach.value,
         ]
-        for survey in examination.views()
+        for survey in examination.list_host_surveys()
         for path in sorted(survey.paths, key=lambda path: (path.target, path.probe.address, path.probe.port))
     ]
     return format_table(["from", "to", "port", "for", "round-trip", "result"], rows) if rows else ""

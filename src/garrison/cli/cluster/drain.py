@@ -7,9 +7,9 @@ import sys
 import time
 
 from garrison.cli.target.client import CommandTarget
-from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.confirmation import add_yes_option, confirm
-from garrison.cli.terminal.time_options import duration_option
+from garrison.cli.target.options import add_target_options, create_target_node_client
+from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
+from garrison.cli.terminal.time_options import parse_duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
 from garrison.cluster.status.lost_agents import StrandedAgents
@@ -17,10 +17,13 @@ from garrison.core.errors import Refused
 from garrison.core.log import printable
 
 POLL_INTERVAL_S = 0.5
-WAIT_S = 900.0
-"""Default time to watch the drain, which goes on afterwards."""
-ARRIVALS_WITHIN_S = 5.0
-"""Time that the command waits for the last agents to arrive once the node is empty. It names those that take longer."""
+DEFAULT_WAIT_S = 900.0
+"""How long the command watches a drain by default. The drain continues afterwards."""
+ARRIVAL_TIMEOUT_S = 5.0
+"""Once the drained node is empty, how long to wait for its last agents to reach other nodes.
+
+Agents that have not arrived by then are listed by name.
+"""
 
 
 def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
@@ -28,10 +31,10 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("node", metavar="NODE", help="the node to empty")
     parser.add_argument(
         "--wait",
-        type=duration_option,
-        default=WAIT_S,
+        type=parse_duration_option,
+        default=DEFAULT_WAIT_S,
         metavar="DURATION",
-        help=f"wait at most this long until the node is empty: 90, 5m (default {WAIT_S:g}s); 0: do not wait",
+        help=f"wait at most this long until the node is empty: 90, 5m (default {DEFAULT_WAIT_S:g}s); 0: do not wait",
     )
     parser.add_argument(
         "--force",
@@ -44,14 +47,17 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_drain(options: argparse.Namespace) -> int:
-    """Print the progress; return 0 when the node can be stopped (or without waiting), 1 otherwise."""
-    target = find_target(options)
-    confirm(options, f"Move all agents off {options.node} (cluster of {target})?")
-    answer = target.ask(DrainNode(options.node, options.force), timeout_s=30.0)
+    """Move all agents off a node, and print the progress.
+
+    Return exit status 0 if the node can be stopped or `--wait` is 0, otherwise 1.
+    """
+    target = create_target_node_client(options)
+    require_operator_confirmation(options, f"Move all agents off {options.node} (cluster of {target})?")
+    response = target.send_request(DrainNode(options.node, options.force), timeout_s=30.0)
     report = _ProgressPrinter(quiet=options.json)
-    report(f"{options.node} {'is drained already' if answer.was_drained else 'takes no more agents'}")
+    report(f"{options.node} {'is drained already' if response.was_drained else 'takes no more agents'}")
     try:
-        progress = _follow_progress(target, options.node, options.wait, report)
+        progress = _follow_drain_progress(target, options.node, options.wait, report)
     except KeyboardInterrupt:
         print(f"\nThe drain of {options.node} goes on: run this again to watch", file=sys.stderr)
         return 1
@@ -60,7 +66,7 @@ def run_drain(options: argparse.Namespace) -> int:
     if options.json:
         print_json(progress)
     elif progress.state == "drained":
-        _print_result(progress)
+        _print_drain_result(progress)
     elif options.wait:
         print(
             f"{options.node} still has {progress.agents} agents after {options.wait:g} s. The drain goes on: "
@@ -71,7 +77,7 @@ def run_drain(options: argparse.Namespace) -> int:
 
 
 class _ProgressPrinter:
-    """Prints a line unless it is quiet or equals the previous line."""
+    """Prints progress lines and skips consecutive duplicates. In quiet mode it prints nothing."""
 
     def __init__(self, *, quiet: bool) -> None:
         self._quiet = quiet
@@ -83,45 +89,49 @@ class _ProgressPrinter:
             self._last = line
 
 
-def _follow_progress(
-    target: CommandTarget, node: str, wait_s: float, report: _ProgressPrinter
+def _follow_drain_progress(
+    target: CommandTarget, node: str, timeout_s: float, print_progress: _ProgressPrinter
 ) -> DrainProgress | None:
-    """Return the last progress within `wait_s`; None when the node did not answer, after printing the error."""
-    until = time.monotonic() + wait_s
+    """Poll and print a node's drain progress for at most `timeout_s`, and return the last progress.
+
+    If the last poll failed, print the error and return None.
+    """
+    deadline = time.monotonic() + timeout_s
     progress: DrainProgress | None = None
-    fault = ""
+    last_error = ""
     while True:
         try:
-            progress = target.ask(ShowDrain(node))
-            fault = ""
+            progress = target.send_request(ShowDrain(node))
+            last_error = ""
         except (Refused, NotRunning) as error:
-            fault = str(error)
-        if progress is not None and not fault:
-            report(
+            last_error = str(error)
+        if progress is not None and not last_error:
+            print_progress(
                 f"{node}: {progress.agents} agents remain, {progress.moved} moved to other nodes, "
                 f"{progress.under_way} on the way"
             )
             if progress.state == "drained":
                 if not progress.under_way:
                     return progress
-                until = min(until, time.monotonic() + ARRIVALS_WITHIN_S)
-        if time.monotonic() >= until:
+                deadline = min(deadline, time.monotonic() + ARRIVAL_TIMEOUT_S)
+        if time.monotonic() >= deadline:
             break
-        time.sleep(min(POLL_INTERVAL_S, max(0.0, until - time.monotonic())))
-    if fault:
-        print(f"ERROR: {fault}; the node stays marked as drained", file=sys.stderr)
+        time.sleep(min(POLL_INTERVAL_S, max(0.0, deadline - time.monotonic())))
+    if last_error:
+        print(f"ERROR: {last_error}; the node stays marked as drained", file=sys.stderr)
         return None
     return progress
 
 
-def _print_result(progress: DrainProgress) -> None:
+def _print_drain_result(progress: DrainProgress) -> None:
     node = progress.node
     stranded = progress.stranded
     if not stranded.count:  # a node of 0.3.0 names only the agents that it has given up
         stranded = StrandedAgents(count=progress.strayed_count, named=progress.strayed)
     if stranded.count:
         print(
-            f"{stranded.count} agents left {node} and have not reached another node: {printable(stranded.text, 4000)}. "
+            f"{stranded.count} agents left {node} and have not reached another node: "
+            f"{printable(stranded.summary_text, 4000)}. "
             "They count as disconnected and keep their log lines. An agent with several servers can need a minute; "
             "garrison cluster status names those that stay away"
         )
@@ -139,11 +149,11 @@ def add_undrain_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_undrain(options: argparse.Namespace) -> int:
-    """Print the new state. A node that was not drained is no error."""
-    answer = find_target(options).ask(UndrainNode(options.node), timeout_s=30.0)
-    if not answer.was_drained:
+    """Let a drained node accept agents again, and print its new state. It is not an error if the node was not drained."""
+    response = create_target_node_client(options).send_request(UndrainNode(options.node), timeout_s=30.0)
+    if not response.was_drained:
         print(f"{options.node} was not drained")
-    elif answer.is_live:
+    elif response.is_live:
         print(f"{options.node} takes agents again; garrison cluster rebalance moves some back to it")
     else:
         print(f"{options.node} takes agents again as soon as it runs")

@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Iterator
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.control.client import print_json
 from garrison.cluster.drift.compare import Drift, SettingDifference
 from garrison.cluster.rpc.configuration import ShowDrift
@@ -22,9 +22,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 without forbidden differences, 1 with some, 2 when no node answers here."""
+    """Print the configuration drift between nodes.
+
+    Return exit status 0 if all required settings agree, 1 if some differ, and 2 if no node responds.
+    """
     try:
-        drift = find_target(options).ask(ShowDrift())
+        drift = create_target_node_client(options).send_request(ShowDrift())
     except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 2
@@ -36,31 +39,31 @@ def run(options: argparse.Namespace) -> int:
 
 
 def format_drift(drift: Drift, *, shows_all: bool) -> Iterator[str]:
-    """Yield the lines of the report; problems that need an operator come first."""
-    both = [*drift.settings, *drift.files]
-    must = [difference for difference in drift.settings if not difference.may]
-    may = [difference for difference in both if difference.may]
+    """Yield the text lines of a configuration drift report. Problems that need an operator come first."""
+    all_differences = [*drift.settings, *drift.files]
+    forbidden = [difference for difference in drift.settings if not difference.may]
+    allowed = [difference for difference in all_differences if difference.may]
     files = [difference for difference in drift.files if not difference.may]
     if drift.clean:
         yield f"{len(drift.nodes)} nodes agree in everything that must be equal."
-    for node, why in sorted(drift.silent.items()):
-        yield f"{node}: no data: {printable(why)}"
-    if must:
+    for node, reason in sorted(drift.silent.items()):
+        yield f"{node}: no data: {printable(reason)}"
+    if forbidden:
         yield "Settings that must be equal but differ:"
-        yield from _format_differences(must)
+        yield from _format_differences(forbidden)
     for node, sections in sorted(drift.unapplied.items()):
         yield f"Saved on {node} but not yet in use:"
         yield from (f"  {printable(section, 400)}" for section in sections)
-    for node, why in sorted(drift.pushed.items()):
-        yield f"The pushed configuration on {node}: {printable(why, 1000)}"
+    for node, reason in sorted(drift.pushed.items()):
+        yield f"The pushed configuration on {node}: {printable(reason, 1000)}"
     if files:
         yield "Shared files that differ, by digest; (cluster) is the correct one:"
         yield from _format_differences(files)
-    if may and shows_all:
+    if allowed and shows_all:
         yield "Allowed differences:"
-        yield from _format_differences(may)
-    elif may:
-        yield f"{len(may)} settings differ, which is allowed (--all shows them)."
+        yield from _format_differences(allowed)
+    elif allowed:
+        yield f"{len(allowed)} settings differ, which is allowed (--all shows them)."
 
 
 def _format_differences(differences: list[SettingDifference]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""`garrison cluster issue`: creates an identity for a node that must not hold the cluster key."""
+"""`garrison cluster issue`: creates a credential file (an identity) for a node that must not hold the cluster key."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.rpc.members import IssueIdentity
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
@@ -32,23 +32,26 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Write the identity and print the next step; return 1 on failure."""
+    """Issue a credential (identity) that a node uses in place of the cluster key.
+
+    Write it to a file, and print how to install it. Return exit status 1 on failure.
+    """
     path = Path(options.out or f"{options.node}.identity")
     if path.exists():
         print(f"ERROR: {path} exists already: move it away, or give another --out", file=sys.stderr)
         return 1
-    answer = find_target(options).ask(
+    issued = create_target_node_client(options).send_request(
         IssueIdentity(options.node, options.role, options.address, options.replace)
     )
     try:
-        write_atomic(path, answer.bundle.encode(), 0o600)
+        write_atomic(path, issued.bundle.encode(), 0o600)
     except StoreError as error:
         print(
             f"ERROR: {error}; revoke the identity with: garrison cluster revoke {options.node}",
             file=sys.stderr,
         )
         return 1
-    print(f"Issued the identity {answer.id} to {options.node} ({options.role}): {path}")
+    print(f"Issued the identity {issued.id} to {options.node} ({options.role}): {path}")
     print(
         f"Copy it to the node and run there: garrison init manager --identity {path.name} --node-name {options.node} ..."
     )

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import sys
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table
-from garrison.cluster.audit.changes import MAX_KEPT
+from garrison.cluster.audit.changes import MAX_JOURNAL_ENTRIES
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.status import ListChanges
 from garrison.core.log import printable
-from garrison.core.times import utc_text
+from garrison.core.times import format_utc_time
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -21,11 +21,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the recorded changes, the newest first."""
-    changes = find_target(options).ask(ListChanges())
-    if len(changes) >= MAX_KEPT:
+    """Print the cluster's change journal, newest entry first."""
+    changes = create_target_node_client(options).send_request(ListChanges())
+    if len(changes) >= MAX_JOURNAL_ENTRIES:
         print(
-            f"The journal keeps the last {MAX_KEPT} changes; older ones are in the nodes' logs/ossec.log",
+            f"The journal keeps the last {MAX_JOURNAL_ENTRIES} changes; older ones are in the nodes' logs/ossec.log",
             file=sys.stderr,
         )
     if options.json:
@@ -36,7 +36,7 @@ def run(options: argparse.Namespace) -> int:
         return 0
     rows = [
         [
-            utc_text(change.at),
+            format_utc_time(change.at),
             printable(f"{change.who}@{change.node}"),
             change.kind,
             printable(change.about, 300),

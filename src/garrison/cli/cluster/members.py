@@ -8,15 +8,15 @@ import time
 from collections.abc import Sequence
 
 from garrison.cli.target.client import CommandTarget
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.control.client import NotRunning
 from garrison.cluster.members.plan import MemberPlan
 from garrison.cluster.rpc.members import ChangeMembers, PlanMembers, ShowMembers
 from garrison.core.errors import Refused
 
 POLL_INTERVAL_S = 0.5
-SETTLE_TIMEOUT_S = 180.0
-"""Time to watch the change, which goes on afterwards."""
+MEMBER_CHANGE_TIMEOUT_S = 180.0
+"""How long the command watches a membership change. The change continues afterwards."""
 
 _MEMBERS_TEXT = """\
 Members are the nodes under <nodes>. They store the cluster's tables, and changes need a majority of them. All other
@@ -34,7 +34,7 @@ def add_join_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--instead-of", nargs="+", default=[], metavar="NODE", help="members to replace: names or addresses"
     )
-    _add_common_options(parser)
+    _add_dry_run_and_target_options(parser)
 
 
 def add_leave_arguments(parser: argparse.ArgumentParser) -> None:
@@ -49,42 +49,58 @@ def add_leave_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NODE",
         help="a member's name, or the address of one that is down for good",
     )
-    _add_common_options(parser)
+    _add_dry_run_and_target_options(parser)
 
 
-def _add_common_options(parser: argparse.ArgumentParser) -> None:
+def _add_dry_run_and_target_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="show the plan and change nothing")
     add_target_options(parser)
 
 
 def run_join(options: argparse.Namespace) -> int:
-    """Return 0 when the engine works with the new members; otherwise print the reason and return 1."""
-    return _change_members(options, tuple(options.addresses), tuple(options.instead_of))
+    """Add or replace members of the cluster engine.
+
+    Return exit status 0 once the engine is ready with the new members. Otherwise print the reason and return 1.
+    """
+    return _change_cluster_engine_members(options, tuple(options.addresses), tuple(options.instead_of))
 
 
 def run_leave(options: argparse.Namespace) -> int:
-    """Return 0 when the engine works without the removed members; otherwise print the reason and return 1."""
-    return _change_members(options, (), tuple(options.nodes))
+    """Remove members from the cluster engine.
+
+    Return exit status 0 once the engine is ready with the remaining members. Otherwise print the reason and return 1.
+    """
+    return _change_cluster_engine_members(options, (), tuple(options.nodes))
 
 
-def _change_members(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, ...]) -> int:
-    plan = find_target(options).ask(PlanMembers(join, leave), timeout_s=30.0)
-    _print_plan(plan)
+def _change_cluster_engine_members(
+    options: argparse.Namespace, joining: tuple[str, ...], leaving: tuple[str, ...]
+) -> int:
+    plan = create_target_node_client(options).send_request(PlanMembers(joining, leaving), timeout_s=30.0)
+    _print_membership_change_plan(plan)
     if plan.missing:
-        _print_missing(plan)
+        _print_members_not_running_error(plan)
         return 1
     if options.dry_run:
         return 0
-    find_target(options).ask(ChangeMembers(join=join, leave=leave), timeout_s=30.0)
-    return _follow_progress(find_target(options), plan)
+    create_target_node_client(options).send_request(
+        ChangeMembers(join=joining, leave=leaving), timeout_s=30.0
+    )
+    return _follow_membership_change(create_target_node_client(options), plan)
 
 
-def _print_plan(plan: MemberPlan) -> None:
+def _print_membership_change_plan(plan: MemberPlan) -> None:
     if plan.after == plan.before:
-        print(f"The members are already: {_format_members(plan, plan.after)}. Nothing has to change.")
+        print(
+            f"The members are already: {_format_member_names_and_addresses(plan, plan.after)}. Nothing has to change."
+        )
         return
-    print(f"Members now:   {_format_members(plan, plan.before)}; {plan.survived} of them may fail")
-    print(f"Members after: {_format_members(plan, plan.after)}; {plan.survives} of them may fail")
+    print(
+        f"Members now:   {_format_member_names_and_addresses(plan, plan.before)}; {plan.survived} of them may fail"
+    )
+    print(
+        f"Members after: {_format_member_names_and_addresses(plan, plan.after)}; {plan.survives} of them may fail"
+    )
     if len(plan.after) % 2 == 0:
         count = len(plan.after)
         print(f"{count} members tolerate no more failures than {count - 1}: add one more, or remove one")
@@ -97,7 +113,7 @@ def _print_plan(plan: MemberPlan) -> None:
         )
 
 
-def _print_missing(plan: MemberPlan) -> None:
+def _print_members_not_running_error(plan: MemberPlan) -> None:
     print(f"Nothing was changed, because no member runs at: {', '.join(plan.missing)}", file=sys.stderr)
     gone = [address for address in plan.missing if address not in plan.joining]
     new = [address for address in plan.missing if address in plan.joining]
@@ -118,21 +134,24 @@ def _print_missing(plan: MemberPlan) -> None:
         )
 
 
-def _format_members(plan: MemberPlan, addresses: Sequence[str]) -> str:
+def _format_member_names_and_addresses(plan: MemberPlan, addresses: Sequence[str]) -> str:
     names = plan.names
     return ", ".join(
         f"{names[address]} ({address})" if address in names else address for address in addresses
     )
 
 
-def _follow_progress(target: CommandTarget, plan: MemberPlan) -> int:
-    """Print the engine's progress until it works with the new members."""
-    until, shown, fault = time.monotonic() + SETTLE_TIMEOUT_S, "", ""
-    while time.monotonic() < until:
+def _follow_membership_change(target: CommandTarget, plan: MemberPlan) -> int:
+    """Print the cluster engine's progress until it works with the new members.
+
+    Return exit status 0, or 1 on a timeout.
+    """
+    deadline, shown, last_error = time.monotonic() + MEMBER_CHANGE_TIMEOUT_S, "", ""
+    while time.monotonic() < deadline:
         try:
-            state, fault = target.ask(ShowMembers()), ""
+            state, last_error = target.send_request(ShowMembers()), ""
         except (Refused, NotRunning) as error:
-            state, fault = None, str(error)
+            state, last_error = None, str(error)
         if state is not None and set(state.members) == set(plan.after) and state.waits is not None:
             if not state.waits:
                 count = len(plan.after)
@@ -143,8 +162,9 @@ def _follow_progress(target: CommandTarget, plan: MemberPlan) -> int:
                 print(f"  {shown}", flush=True)
         time.sleep(POLL_INTERVAL_S)
     print(
-        f"The member list is changed, but the engine is not ready after {SETTLE_TIMEOUT_S:g} s: "
-        f"{fault or shown or 'no answer'}. The master continues: repeat this command to watch, and see garrison cluster "
+        f"The member list is changed, but the engine is not ready after {MEMBER_CHANGE_TIMEOUT_S:g} s: "
+        f"{last_error or shown or 'no answer'}. The master continues: repeat this command to "
+        "watch, and see garrison cluster "
         "status",
         file=sys.stderr,
     )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cli.target.options import add_target_options, create_target_node_client
+from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
 from garrison.cluster.rpc.failover import PromoteNode
 
 
@@ -17,12 +17,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the master; return 0 when it is the named node, 1 otherwise."""
-    target = find_target(options)
-    confirm(options, f"Make {options.node} the master (cluster of {target})?")
-    answer = target.ask(PromoteNode(options.node))
-    if answer.former == answer.master:
-        print(f"{answer.master} is the master already")
+    """Promote the named node to master, and print the outcome.
+
+    Return exit status 0 if that node is the master now, otherwise 1.
+    """
+    target = create_target_node_client(options)
+    require_operator_confirmation(options, f"Make {options.node} the master (cluster of {target})?")
+    response = target.send_request(PromoteNode(options.node))
+    if response.former == response.master:
+        print(f"{response.master} is the master already")
     else:
-        print(f"{answer.former} handed over; {answer.master} is the master now")
-    return 0 if answer.master == options.node else 1
+        print(f"{response.former} handed over; {response.master} is the master now")
+    return 0 if response.master == options.node else 1

@@ -7,17 +7,17 @@ import sys
 import time
 
 from garrison.cli.target.client import CommandTarget
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table
-from garrison.cli.terminal.time_options import duration_option
+from garrison.cli.terminal.time_options import parse_duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.core.errors import Refused
 from garrison.core.rpc import to_json_values
 
 POLL_INTERVAL_S = 1.0
-WAIT_S = 1800.0
-"""Default time to watch the moves, which go on afterwards."""
+DEFAULT_WAIT_S = 1800.0
+"""How long the command watches a rebalance by default. The agent moves continue afterwards."""
 
 
 def _parse_percent(text: str) -> int:
@@ -37,26 +37,31 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--wait",
-        type=duration_option,
-        default=WAIT_S,
+        type=parse_duration_option,
+        default=DEFAULT_WAIT_S,
         metavar="DURATION",
-        help=f"watch this long: 90, 5m (default {WAIT_S:g}s); the moves continue afterwards",
+        help=f"watch this long: 90, 5m (default {DEFAULT_WAIT_S:g}s); the moves continue afterwards",
     )
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the nodes' loads and the moves; return 0 when the nodes are balanced at the end."""
-    plan = find_target(options).ask(Rebalance(options.dry_run, options.tolerance))
+    """Rebalance agents across the nodes, and print the loads and the progress.
+
+    Return exit status 0 if the nodes end up balanced, or after a dry run.
+    """
+    plan = create_target_node_client(options).send_request(Rebalance(options.dry_run, options.tolerance))
     if not options.json:
-        _print_plan(plan)
+        _print_rebalance_plan(plan)
     if options.dry_run or plan.balanced:
         if options.json:
             print_json(plan)
         return 0
     try:
-        progress = _follow_progress(find_target(options), options.wait, quiet=options.json)
+        progress = _follow_rebalance_progress(
+            create_target_node_client(options), options.wait, quiet=options.json
+        )
     except KeyboardInterrupt:
         print("\nThe moves continue: run this again to watch", file=sys.stderr)
         return 1
@@ -65,11 +70,11 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json(to_json_values(plan) | to_json_values(progress))
     else:
-        _print_outcome(progress)
+        _print_rebalance_outcome(progress)
     return 0 if progress.outcome == "balanced" else 1
 
 
-def _print_plan(found: RebalancePreview) -> None:
+def _print_rebalance_plan(plan: RebalancePreview) -> None:
     rows = [
         [
             row.name,
@@ -78,25 +83,27 @@ def _print_plan(found: RebalancePreview) -> None:
             f"{row.load:g}",
             str(row.gives or "-"),
         ]
-        for row in found.nodes
+        for row in plan.nodes
     ]
     print(format_table(["node", "agents", "events/s", "load", "gives next"], rows))
-    tolerance = found.tolerance_percent
-    if found.balanced:
+    tolerance = plan.tolerance_percent
+    if plan.balanced:
         print(f"balanced: every node is within {tolerance} % of the mean, or no move would bring them closer")
-    elif found.why_not:
-        print(f"no agent is moved now: {found.why_not}")
-    elif not any(row.gives for row in found.nodes):
+    elif plan.why_not:
+        print(f"no agent is moved now: {plan.why_not}")
+    elif not any(row.gives for row in plan.nodes):
         print("no agent can be moved: the remaining ones were moved recently, or have no other address")
-    if found.pinned:
-        print(f"{found.pinned} agents are not moved for a day, because they came back after a move")
+    if plan.pinned:
+        print(f"{plan.pinned} agents are not moved for a day, because they came back after a move")
 
 
-def _follow_progress(target: CommandTarget, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
-    until, last = time.monotonic() + wait_s, ""
+def _follow_rebalance_progress(
+    target: CommandTarget, wait_s: float, *, quiet: bool
+) -> RebalanceProgress | None:
+    deadline, last = time.monotonic() + wait_s, ""
     while True:
         try:
-            progress = target.ask(ShowRebalance())
+            progress = target.send_request(ShowRebalance())
         except (Refused, NotRunning) as error:
             print(f"ERROR: {error}", file=sys.stderr)
             return None
@@ -104,12 +111,12 @@ def _follow_progress(target: CommandTarget, wait_s: float, *, quiet: bool) -> Re
         if line != last and not quiet:
             print(line, flush=True)
             last = line
-        if not progress.running or time.monotonic() >= until:
+        if not progress.running or time.monotonic() >= deadline:
             return progress
         time.sleep(POLL_INTERVAL_S)
 
 
-def _print_outcome(progress: RebalanceProgress) -> None:
+def _print_rebalance_outcome(progress: RebalanceProgress) -> None:
     if progress.running:
         print("the moves continue: run this again to watch")
     elif progress.outcome:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.rpc.members import RotateKey
 
 ROTATION_TIMEOUT_S = 180.0
-"""Every node stores the new key and connects with it before the answer."""
+"""Timeout for a key rotation: every node stores the new key and connects with it before the response."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -28,14 +28,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the nodes with the new key; return 1 when some lack it, with the next step."""
-    question = RotateKey(options.key or "", options.finish, options.force)
-    answer = find_target(options).ask(question, timeout_s=ROTATION_TIMEOUT_S)
-    print(f"The new key is in use on: {', '.join(sorted(answer.nodes))} (see <key> in their etc/ossec.conf)")
-    if answer.finished:
+    """Rotate the cluster key, and print the nodes that use the new key.
+
+    If some nodes still have identities signed with the former key, print the next steps.
+    """
+    request = RotateKey(options.key or "", options.finish, options.force)
+    response = create_target_node_client(options).send_request(request, timeout_s=ROTATION_TIMEOUT_S)
+    print(
+        f"The new key is in use on: {', '.join(sorted(response.nodes))} (see <key> in their etc/ossec.conf)"
+    )
+    if response.finished:
         print("The former key is no longer accepted.")
         return 0
-    print(f"These nodes use identities that were signed with the former key: {', '.join(answer.waiting)}")
+    print(f"These nodes use identities that were signed with the former key: {', '.join(response.waiting)}")
     print(
         "The former key is accepted for them until you issue new ones (garrison cluster issue NODE --replace)"
     )

@@ -8,12 +8,12 @@ import sys
 import time
 
 from garrison.cli.cluster.status_text import format_status
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.status import ShowClusterStatus
 from garrison.core.errors import GarrisonError
 
-NO_ANSWER = 3
+EXIT_NO_RESPONSE = 3
 POLL_INTERVAL_S = 2.0
 
 EPILOG = """\
@@ -36,13 +36,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the status, once or until Ctrl-C; return the exit status of the last one."""
+    """Print the cluster status once, or repeatedly with `--watch`.
+
+    Return the exit status for the last report: 0 if healthy, 1 if an operator must act, 2 if the cluster does not work,
+    3 if no node responds.
+    """
     if not options.watch:
-        return _print_status(options, is_live=False)
-    count, status = 0, NO_ANSWER
+        return _print_status(options, clears_screen=False)
+    count, status = 0, EXIT_NO_RESPONSE
     try:
         while True:
-            status = _print_status(options, is_live=sys.stdout.isatty())
+            status = _print_status(options, clears_screen=sys.stdout.isatty())
             count += 1
             if count == options.times:
                 return status
@@ -51,16 +55,16 @@ def run(options: argparse.Namespace) -> int:
         return status
 
 
-def _print_status(options: argparse.Namespace, *, is_live: bool) -> int:
+def _print_status(options: argparse.Namespace, *, clears_screen: bool) -> int:
     try:
-        answer = find_target(options).ask(ShowClusterStatus())
+        cluster_status = create_target_node_client(options).send_request(ShowClusterStatus())
     except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
-        return NO_ANSWER
+        return EXIT_NO_RESPONSE
     if options.json:
-        print_json(answer)
+        print_json(cluster_status)
     else:
         is_colored = sys.stdout.isatty() and "NO_COLOR" not in os.environ
-        clear = "\033[H\033[2J" if is_live else ""
-        print(clear + format_status(answer, is_colored=is_colored), flush=True)
-    return answer.exit_status
+        clear = "\033[H\033[2J" if clears_screen else ""
+        print(clear + format_status(cluster_status, is_colored=is_colored), flush=True)
+    return cluster_status.exit_status

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cli.target.options import add_target_options, create_target_node_client
+from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
 from garrison.cluster.rpc.failover import StepDown
 
 
@@ -16,9 +16,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the new master."""
-    target = find_target(options)
-    confirm(options, f"Hand the master role to another node (cluster of {target})?")
-    answer = target.ask(StepDown())
-    print(f"{answer.former} stepped down; {answer.master} is the master now")
+    """Make the master hand its role to another node, and print the new master."""
+    target = create_target_node_client(options)
+    require_operator_confirmation(options, f"Hand the master role to another node (cluster of {target})?")
+    response = target.send_request(StepDown())
+    print(f"{response.former} stepped down; {response.master} is the master now")
     return 0

@@ -1,4 +1,4 @@
-"""The tables that `cluster_control` prints, byte for byte as operators know them. Pure.
+"""The tables that `cluster_control` prints, byte for byte as Wazuh's tool prints them. Pure.
 
 Source: docs/protocol/manager-tools.md 2.1. Cells are aligned to the left. Each column, the last one too, is two wider
 than its longest cell.
@@ -37,7 +37,7 @@ USAGE = """
 
 
 def _format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Return header and rows as lines, each cell padded to its column's width."""
+    """Format the header and rows as text lines, with each cell padded to its column's width."""
     lines = [tuple(name.upper() for name in header), *(tuple(map(str, row)) for row in rows)]
     widths = [max(map(len, column)) + 2 for column in zip(*lines, strict=True)]
     layout = "".join(f"%-{width}s" for width in widths)
@@ -45,13 +45,13 @@ def _format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def format_node_table(nodes: Iterable[ListedNode]) -> str:
-    """Return the output of `-l`."""
+    """Format the table of cluster nodes for `cluster_control -l`."""
     rows = [[node.name, node.type, node.version, node.address] for node in nodes]
     return _format_table(["name", "type", "version", "address"], rows)
 
 
 def format_agent_table(agents: Iterable[ListedAgent]) -> str:
-    """Return the output of `-a`; missing values read `unknown`."""
+    """Format the table of agents for `cluster_control -a`. Missing values are shown as `unknown`."""
     rows = [
         [
             agent.id,
@@ -67,15 +67,18 @@ def format_agent_table(agents: Iterable[ListedAgent]) -> str:
 
 
 def format_brief_health(health: HealthReport) -> str:
-    """Return the output of `-i`: one line for each worker. With the printed newline it ends with an empty line."""
+    """Format the cluster health for `cluster_control -i`, with one line per worker.
+
+    The text ends in a newline, so printing it adds an empty line.
+    """
     workers = _select_workers(health)
     text = f"Cluster name: {health.cluster}\n\n"
     text += f"Last completed synchronization for connected nodes ({len(workers)}):\n"
     for node in sorted(workers, key=lambda node: node.name):
         text += (
             f"    {node.name} ({node.address}): "
-            f"Integrity check: {_format_period_end(node.integrity_check)} | "
-            f"Integrity sync: {_format_period_end(node.integrity_sync)} | "
+            f"Integrity check: {_format_sync_period_end(node.integrity_check)} | "
+            f"Integrity sync: {_format_sync_period_end(node.integrity_sync)} | "
             "Agents-info: n/a | "
             "Agent-groups: n/a | "
             "Agent-groups full: n/a | "
@@ -85,7 +88,10 @@ def format_brief_health(health: HealthReport) -> str:
 
 
 def format_full_health(health: HealthReport) -> str:
-    """Return the output of `-i more`: one block for each node by name; the master has no status part."""
+    """Format the cluster health for `cluster_control -i more`, with one block per node, sorted by name.
+
+    The master's block has no status section.
+    """
     text = f"Cluster name: {health.cluster}\n\nConnected nodes ({len(_select_workers(health))}):\n\n"
     for node in sorted(health.nodes, key=lambda node: node.name):
         text += _format_node_block(node) + "\n"
@@ -110,33 +116,36 @@ def _format_worker_status(node: NodeHealth) -> str:
         "            Last keep Alive:",
         f"                Last received: {node.last_keep_alive or 'n/a'}.",
         "            Integrity check:",
-        f"                Last integrity check: {_format_period(node.integrity_check)}.",
+        f"                Last integrity check: {_format_sync_period(node.integrity_check)}.",
         "                Permission to check integrity: True.",
         "            Integrity sync:",
-        f"                Last integrity synchronization: {_format_period(node.integrity_sync)}.",
+        f"                Last integrity synchronization: {_format_sync_period(node.integrity_sync)}.",
         f"                Synchronized files: Shared: {shared} | Missing: {missing} | Extra: {extra}.",
         "            Agents-info:",
-        f"                Last synchronization: {_format_period(None)}.",
+        f"                Last synchronization: {_format_sync_period(None)}.",
         "                Number of synchronized chunks: 0.",
         "                Permission to synchronize agent-info: True.",
     ]
     for title in ("Agents-groups", "Agents-groups full"):
         lines += [
             f"            {title}:",
-            f"                Last synchronization: {_format_period(None)}.",
+            f"                Last synchronization: {_format_sync_period(None)}.",
             "                Number of synchronized chunks: 0.",
         ]
     return "\n".join(lines) + "\n"
 
 
 def format_duration(seconds: float | None) -> str:
-    """Return seconds with up to three decimals, at least `0.001s`; `n/a` for None."""
+    """Format a duration in seconds with up to three decimals, such as `1.25s`.
+
+    The smallest value shown is `0.001s`. None becomes `n/a`.
+    """
     if seconds is None:
         return "n/a"
     return "0.001s" if seconds < 0.0005 else f"{round(seconds, 3)}s"
 
 
-def _format_period(period: SyncPeriod | None) -> str:
+def _format_sync_period(period: SyncPeriod | None) -> str:
     return (
         f"{format_duration(period.duration_s)} ({period.start} - {period.end})"
         if period
@@ -144,7 +153,7 @@ def _format_period(period: SyncPeriod | None) -> str:
     )
 
 
-def _format_period_end(period: SyncPeriod | None) -> str:
+def _format_sync_period_end(period: SyncPeriod | None) -> str:
     return period.end if period else "n/a"
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.failover import ListTerms
-from garrison.core.times import utc_text
+from garrison.core.times import format_utc_time
 
 REASONS = {
     "free": "the lease was free",
@@ -24,8 +24,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the last terms, the newest first."""
-    terms = find_target(options).ask(ListTerms())
+    """Print the recent master terms (which node was master, since when and why), newest first."""
+    terms = create_target_node_client(options).send_request(ListTerms())
     if options.json:
         print_json(terms)
         return 0
@@ -33,7 +33,7 @@ def run(options: argparse.Namespace) -> int:
         [
             str(term.number),
             term.node,
-            utc_text(term.since),
+            format_utc_time(term.since),
             REASONS[term.how],
             term.former or "-",
         ]

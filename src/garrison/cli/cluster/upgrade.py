@@ -8,15 +8,15 @@ import re
 from msgspec.structs import replace
 
 from garrison.cli.target.client import CommandTarget
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import ShowDrift
 from garrison.cluster.rpc.status import ShowClusterStatus
-from garrison.cluster.status.upgrade import UpgradePlan, parse_release, plan_upgrade
+from garrison.cluster.status.upgrade import UpgradePlan, parse_major_minor_version, plan_upgrade
 from garrison.core import version
 from garrison.core.errors import Refused
-from garrison.wire.package_versions import rpm_key
+from garrison.wire.package_versions import rpm_sort_key
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -36,32 +36,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _parse_version(text: str) -> str:
-    if parse_release(text) is None:
+    if parse_major_minor_version(text) is None:
         raise argparse.ArgumentTypeError(f"'{text}' is not a version such as 0.3.0")
     return text
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the plan; return 0 when the next node may be upgraded."""
-    target = find_target(options)
-    view = target.ask(ShowClusterStatus()).view
+    """Print the plan for a rolling upgrade. Return exit status 0 if it is safe to upgrade the next node, otherwise 1."""
+    target = create_target_node_client(options)
+    view = target.send_request(ShowClusterStatus()).view
     versions = {version.GARRISON, *(node.report.version for node in view.nodes if node.report)}
     # In the order of RPM, a tilde puts a pre-release before its release.
     newest = max(
-        filter(parse_release, versions), key=lambda text: rpm_key(re.sub(r"\.?(dev|a|b|rc)", r"~\1", text))
+        filter(parse_major_minor_version, versions),
+        key=lambda text: rpm_sort_key(re.sub(r"\.?(dev|a|b|rc)", r"~\1", text)),
     )
     plan = plan_upgrade(view, options.to or (newest if len(versions) > 1 else ""))
-    plan = replace(plan, notes=[*plan.notes, *_describe_unapplied_changes(target)])
+    plan = replace(plan, notes=[*plan.notes, *_describe_unapplied_config_changes(target)])
     if options.json:
         print_json(plan)
     else:
-        _print_plan(plan)
+        _print_rolling_upgrade_plan(plan)
     return 0 if plan.is_safe else 1
 
 
-def _describe_unapplied_changes(target: CommandTarget) -> list[str]:
+def _describe_unapplied_config_changes(target: CommandTarget) -> list[str]:
     try:
-        unapplied = target.ask(ShowDrift()).unapplied
+        unapplied = target.send_request(ShowDrift()).unapplied
     except Refused as error:
         return [f"the configurations were not compared: {error}"]
     return [
@@ -70,7 +71,7 @@ def _describe_unapplied_changes(target: CommandTarget) -> list[str]:
     ]
 
 
-def _print_plan(plan: UpgradePlan) -> None:
+def _print_rolling_upgrade_plan(plan: UpgradePlan) -> None:
     upgrade = f"A rolling upgrade to {plan.to or 'the next release'}"
     print(
         f"{upgrade} is {'safe' if plan.is_safe else 'NOT safe'} now."
@@ -83,7 +84,8 @@ def _print_plan(plan: UpgradePlan) -> None:
         return
     print()
     rows = (
-        [place, step.node, step.role, step.version, step.agents] for place, step in enumerate(plan.steps, 1)
+        [position, step.node, step.role, step.version, step.agents]
+        for position, step in enumerate(plan.steps, 1)
     )
     print_table(["order", "node", "role", "version", "agents"], rows)
     if plan.is_safe:

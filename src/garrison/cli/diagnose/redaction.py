@@ -1,7 +1,8 @@
 """Removes secrets from configurations and logs. Pure.
 
 A configuration keeps only values that are known to be harmless, so a new or misspelled option is hidden. Logs are free
-text: they lose the values that a configuration hides, the contents of secret files, and all that looks like a secret.
+text, so three things are masked in them: the hidden configuration values, the contents of secret files, and anything
+that looks like a secret.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ PLAIN_OPTIONS = frozenset(
     profile protocol queue_size rule_dir rule_exclude rule_id rule_include rules_group rules_id server
     smtp_server ssl_manager_cert ssl_manager_key topic trusted_proxies type white_list""".split()
 )
-"""Options whose values are names, addresses or paths."""
+"""The configuration options that are never masked, because their values are only names, addresses or paths."""
 
 _SECRET_WORD = "pass|pasw|pwd|secret|token|key|credential"
 _SWITCH = re.compile(r"yes|no|True|False|None|")
@@ -34,7 +35,7 @@ _LEAF = re.compile(
     r"<([\w.-]{1,80})(?:\s[^<>]{0,400})?>\s*(?:<!\[CDATA\[(.{0,4096}?)\]\]>|([^<]*))", re.DOTALL
 )
 _LONG_WORD = r"[A-Za-z0-9+]{32,}={0,2}"
-_SHAPES = (
+_SECRET_PATTERNS = (
     r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY.*?(?:-----END [A-Z ]*-----|\Z)",
     r"\beyJ[\w.-]{16,}|\bscrypt\$\S+",
     r"(?i)\b(?:Bearer|Basic) ([\w.+/=-]{8,})",
@@ -45,25 +46,31 @@ _SHAPES = (
     r"(?i)(?:OSSEC PASS|password|token|secret): (\S+)",
     _LONG_WORD,
 )
-"""The secret is the group of a pattern, or its whole match."""
+"""Regular expressions for text that looks like a secret.
+
+The secret is the capture group, or the whole match if there is none.
+"""
 
 
 def _is_secret_like_name(name: str) -> bool:
     return is_secret(name) or re.search(_SECRET_WORD, name.lower()) is not None
 
 
-def _is_safe_to_show(name: str, value: str) -> bool:
-    if name in PLAIN_OPTIONS or _SWITCH.fullmatch(value):
+def _is_option_value_harmless(option_name: str, value: str) -> bool:
+    if option_name in PLAIN_OPTIONS or _SWITCH.fullmatch(value):
         return True
-    return not _is_secret_like_name(name) and _QUANTITY.fullmatch(value) is not None
+    return not _is_secret_like_name(option_name) and _QUANTITY.fullmatch(value) is not None
 
 
 def find_secret_values(xml_text: str) -> set[str]:
-    """Return the values to remove from logs. The text may be broken XML, and its comments count too."""
+    """Return the values in an XML configuration that must be redacted from logs.
+
+    The XML may be malformed, and comments are searched too.
+    """
     secret_values: set[str] = set()
     for name, quoted, bare in _LEAF.findall(xml_text):
         text = (quoted or bare).strip()
-        for value in () if _is_safe_to_show(name, text) else (text, unescape(text)):
+        for value in () if _is_option_value_harmless(name, text) else (text, unescape(text)):
             if _is_secret_like_name(name):
                 secret_values |= collect_secrets([XmlElement("secret", 0, text=value)])
                 if name.endswith("credentials"):  # USER:PASSWORD
@@ -74,7 +81,7 @@ def find_secret_values(xml_text: str) -> set[str]:
 
 
 class Redactor:
-    """Returns texts and documents without the given secrets, and without anything of a secret's shape."""
+    """Masks the given secrets, and anything that looks like a secret, in texts and documents."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
         forms = {
@@ -84,43 +91,54 @@ class Redactor:
             and not re.fullmatch(_LONG_WORD, secret)  # the shape covers the keys of all agents at once
             for form in (secret, quote(secret, safe=""), json.dumps(secret)[1:-1], repr(secret)[1:-1])
         }
-        known = "|".join(map(re.escape, sorted(forms, key=len, reverse=True))) or "(?!)"
-        self._patterns = [re.compile(pattern) for pattern in (known, *_SHAPES)]
+        known_secrets_pattern = "|".join(map(re.escape, sorted(forms, key=len, reverse=True))) or "(?!)"
+        self._patterns = [re.compile(pattern) for pattern in (known_secrets_pattern, *_SECRET_PATTERNS)]
 
-    def text(self, text: str) -> str:
-        """Return free text. All patterns see the original, so that one mask cannot hide a secret from another."""
+    def redact_text(self, text: str) -> str:
+        """Return free text with its secrets masked.
+
+        All patterns match against the original text, so one mask cannot hide a secret from another pattern.
+        """
         spans = sorted(
             match.span(match.re.groups) for pattern in self._patterns for match in pattern.finditer(text)
         )
-        pieces, end = [], 0
+        chunks, end = [], 0
         for start, stop in spans:
             if start >= end:
-                pieces += [text[end:start], MASK]
+                chunks += [text[end:start], MASK]
             end = max(end, stop)
-        return "".join([*pieces, text[end:]])
+        return "".join([*chunks, text[end:]])
 
-    def values(self, values: Any) -> Any:
-        """Return JSON values whose texts are free text."""
+    def redact_json(self, values: Any) -> Any:
+        """Return a JSON value with the secrets masked in all its keys and strings."""
         if isinstance(values, dict):
-            return {self.text(name): self.values(member) for name, member in values.items()}
+            return {self.redact_text(name): self.redact_json(member) for name, member in values.items()}
         if isinstance(values, list):
-            return [self.values(member) for member in values]
-        return self.text(values) if isinstance(values, str) else values
+            return [self.redact_json(member) for member in values]
+        return self.redact_text(values) if isinstance(values, str) else values
 
-    def setting(self, name: str, value: Any) -> Any:
-        """Return the value of an option, which may hold further options, as far as it is known to be harmless."""
+    def redact_setting(self, name: str, value: Any) -> Any:
+        """Return a configuration option's value, masked unless it is known to be harmless.
+
+        Nested options are handled recursively.
+        """
         if isinstance(value, dict):
-            return {self.text(str(key)): self.setting(str(key), member) for key, member in value.items()}
+            return {
+                self.redact_text(str(key)): self.redact_setting(str(key), member)
+                for key, member in value.items()
+            }
         if isinstance(value, list):
-            return [self.setting(name, member) for member in value]
-        return self.values(value) if _is_safe_to_show(name, str(value)) else MASK
+            return [self.redact_setting(name, member) for member in value]
+        return self.redact_json(value) if _is_option_value_harmless(name, str(value)) else MASK
 
-    def element(self, element: XmlElement) -> XmlElement:
-        """Return a section of a configuration in the same way."""
+    def redact_xml_element(self, element: XmlElement) -> XmlElement:
+        """Return a copy of an XML configuration element in which every value is masked unless it is known to be
+        harmless.
+        """
         return replace(
             element,
             raw="",
-            text=self.setting(element.name, element.text),
-            attributes=self.setting("", element.attributes),
-            children=[self.element(child) for child in element.children],
+            text=self.redact_setting(element.name, element.text),
+            attributes=self.redact_setting("", element.attributes),
+            children=[self.redact_xml_element(child) for child in element.children],
         )

@@ -20,19 +20,19 @@ from garrison.cli.history.results import (
     print_warnings,
 )
 from garrison.cli.target.client import CommandTarget, QueryValues
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import MAX_CELL_CHARS, add_json_option
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import Refused
 from garrison.core.log import printable
-from garrison.core.rpc import Document, convert
-from garrison.core.times import time_text
+from garrison.core.rpc import Document, validate_and_convert
+from garrison.core.times import format_iso_time
 from garrison.history.rehearsal.period import DAY_S
 from garrison.history.search.messages import MAX_LINES
 
 POLL_INTERVAL_S = 2.0
 OVERLAP_S = 30
-"""Each search reaches this far into the one before."""
+"""Each poll for new alerts overlaps the previous poll's period by this many seconds."""
 REMEMBERED_PAGES = 2 * math.ceil(OVERLAP_S / POLL_INTERVAL_S)
 
 
@@ -52,10 +52,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0, or 1 when alerts are missing."""
+    """Run a `garrison alerts` subcommand. Return exit status 0, or 1 if the results are incomplete."""
     if options.action == "list":
         return search_client.run(options)
-    target = find_target(options)
+    target = create_target_node_client(options)
     if options.action == "show":
         return _show_alert(target, options.id)
     for alerts in poll_new_alerts(target, parse_filter_options(options)):
@@ -67,43 +67,47 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _fetch_alert_page(target: CommandTarget, query: QueryValues) -> RecordPage:
-    return convert(target.call("GET", "/x/v1/alerts", query), RecordPage)
+    return validate_and_convert(target.call_api("GET", "/x/v1/alerts", query), RecordPage)
 
 
-def _show_alert(target: CommandTarget, identity: str) -> int:
-    if not re.fullmatch(r"[0-9]{1,12}\.[0-9]{1,20}", identity):
-        raise Refused(f"'{identity}' is not the id of an alert; garrison alerts list --json shows the ids")
-    at_s = int(identity.partition(".")[0])  # an id begins with the time of its alert
-    since, until = (time_text((at_s + offset_s) * 1000) for offset_s in (-DAY_S, DAY_S))
-    page = _fetch_alert_page(target, {"q": f"id={identity}", "since": since, "until": until})
-    status = print_warnings(page.faults())
-    matches = [alert for alert in page.affected_items if alert.get("id") == identity]
+def _show_alert(target: CommandTarget, alert_id: str) -> int:
+    if not re.fullmatch(r"[0-9]{1,12}\.[0-9]{1,20}", alert_id):
+        raise Refused(f"'{alert_id}' is not the id of an alert; garrison alerts list --json shows the ids")
+    at_s = int(alert_id.partition(".")[0])  # an id begins with the time of its alert
+    since, until = (format_iso_time((at_s + offset_s) * 1000) for offset_s in (-DAY_S, DAY_S))
+    page = _fetch_alert_page(target, {"q": f"id={alert_id}", "since": since, "until": until})
+    status = print_warnings(page.list_node_errors())
+    matches = [alert for alert in page.affected_items if alert.get("id") == alert_id]
     if not matches:
-        raise Refused(f"no alert has the id {identity}")
+        raise Refused(f"no alert has the id {alert_id}")
     for alert in matches:  # two nodes may give the same id
         print_json(alert)
     return status
 
 
 def poll_new_alerts(target: CommandTarget, filters: QueryValues) -> Iterator[list[Document]]:
-    """Search at each step, and yield the alerts that are new, oldest first. Gaps are printed as warnings.
+    """Poll for recent alerts without end.
 
-    The periods are relative, so the clock of this host does not matter.
+    Each poll yields a list of the alerts that were not seen before, oldest first.
+
+    Unreachable nodes and skipped alerts are printed as warnings.
+
+    Each search uses a relative start time, such as `32s`, so this host's clock need not be correct.
     """
     seen: set[str] = set()
     recent: deque[set[str]] = deque(maxlen=REMEMBERED_PAGES)
-    faults: list[str] = []
-    asked_at = time.monotonic()
+    known_warnings: list[str] = []
+    polled_at = time.monotonic()
     while True:
-        former, asked_at = asked_at, time.monotonic()
-        since_s = math.floor(asked_at - former) + OVERLAP_S
+        previous_poll_at, polled_at = polled_at, time.monotonic()
+        since_s = math.floor(polled_at - previous_poll_at) + OVERLAP_S
         page = _fetch_alert_page(target, {**filters, "since": f"{since_s}s", "limit": MAX_LINES})
         alerts_by_key = {
             f"{alert.get('node')} {alert.get('id')}": alert for alert in reversed(page.affected_items)
         }
-        print_warnings(fault for fault in page.faults() if fault not in faults)
+        print_warnings(warning for warning in page.list_node_errors() if warning not in known_warnings)
         if page.total_affected_items > len(page.affected_items) and seen.isdisjoint(alerts_by_key):
             print_warnings(["alerts were skipped, because they come too fast: add a filter such as --level"])
         yield [alert for key, alert in alerts_by_key.items() if key not in seen]
         recent.append(set(alerts_by_key))
-        seen, faults = set().union(*recent), page.faults()
+        seen, known_warnings = set().union(*recent), page.list_node_errors()

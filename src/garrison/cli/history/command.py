@@ -1,5 +1,8 @@
-"""`garrison history`: shows the files of this node's history, and imports alerts and copies. The node may run
-meanwhile."""
+"""`garrison history`: shows this node's stored alert and event history, and imports alert files or history copies into
+it.
+
+The node may keep running.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,15 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from garrison.cli.terminal.output import add_json_option, format_table, print_error
-from garrison.cluster.control.client import add_home_option, find_home, print_json
+from garrison.cluster.control.client import add_home_option, find_home_directory, print_json
 from garrison.config.home import Home
 from garrison.config.model import HistoryConfig
-from garrison.config.reader import load_manager
+from garrison.config.reader import load_manager_config
 from garrison.core.errors import GarrisonError, Refused
-from garrison.core.times import time_text
-from garrison.history.folder_store import all_folders
+from garrison.core.times import format_iso_time
+from garrison.history.folder_store import list_segment_folders
 from garrison.history.import_store import find_importable_files, import_file
-from garrison.history.segments import Segment, current_segments
+from garrison.history.segments import Segment, select_active_segments
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -28,48 +31,51 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     status = actions.add_parser("status", help="show the sealed files of this node, and its copies")
     add_json_option(status)
     add_home_option(status)
-    taking = actions.add_parser(
+    import_parser = actions.add_parser(
         "import", help="add alerts.json files, or the copy of a history; nothing is added twice"
     )
-    taking.add_argument(
+    import_parser.add_argument(
         "paths",
         nargs="*",
         type=Path,
         metavar="PATH",
         help="a file, or a folder such as /var/ossec/logs/alerts",
     )
-    taking.add_argument(
+    import_parser.add_argument(
         "--from-bucket", metavar="NODE", help="add the history of NODE from the bucket in <history><s3>"
     )
-    add_home_option(taking)
+    add_home_option(import_parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 when all was done, 1 when some files were not imported, 2 after another error."""
-    home = Home(find_home(options.home))
+    """Run a `garrison history` subcommand.
+
+    Return exit status 0 on success, 1 if some files were not imported, and 2 on other errors.
+    """
+    home = Home(find_home_directory(options.home))
     try:
-        config = load_manager(home).config.history
+        config = load_manager_config(home).config.history
         return (
             _import_history(home.logs, config, options)
             if options.action == "import"
-            else _print_status(home.logs, as_json=options.json)
+            else _print_history_storage_status(home.logs, as_json=options.json)
         )
     except (GarrisonError, OSError) as error:
         print_error(error)
         return 2
 
 
-def _print_status(logs: Path, *, as_json: bool) -> int:
+def _print_history_storage_status(logs_folder: Path, *, as_json: bool) -> int:
     rows, items = [], []
-    for folder in all_folders(logs):
-        files = current_segments(folder.segments())
+    for folder in list_segment_folders(logs_folder):
+        files = select_active_segments(folder.list_segments())
         times = [
-            time_text(at)
+            format_iso_time(at)
             for segment in files
             if segment.records
             for at in (segment.first_ms, segment.last_ms)
         ]
-        records, size = sum(segment.records for segment in files), sum(map(folder.size_of, files))
+        records, size = sum(segment.records for segment in files), sum(map(folder.get_size_bytes, files))
         first, last = min(times, default=None), max(times, default=None)
         items.append(
             {
@@ -101,36 +107,48 @@ def _print_status(logs: Path, *, as_json: bool) -> int:
     return 0
 
 
-def _import_history(logs: Path, config: HistoryConfig, options: argparse.Namespace) -> int:
+def _import_history(logs_folder: Path, config: HistoryConfig, options: argparse.Namespace) -> int:
     if not (options.paths or options.from_bucket):
         raise Refused("name a file or a folder, or use --from-bucket")
-    if logs.stat().st_uid != os.geteuid():
-        raise Refused(f"run the import as the owner of {logs}, so that the node can read the new files")
+    if logs_folder.stat().st_uid != os.geteuid():
+        raise Refused(
+            f"run the import as the owner of {logs_folder}, so that the node can read the new files"
+        )
     sources = {
-        str(file): import_file(logs, file) for path in options.paths for file in find_importable_files(path)
+        str(file): import_file(logs_folder, file)
+        for path in options.paths
+        for file in find_importable_files(path)
     }
     if options.from_bucket:
         if config.bucket is None:
             raise Refused("--from-bucket needs <history><s3> in etc/ossec.conf")
-        from garrison.history.copies.bucket_client import download
+        from garrison.history.copies.bucket_client import download_segments
 
-        sources[config.bucket.url] = download(logs, config.bucket, options.from_bucket)
+        sources[config.bucket.url] = download_segments(logs_folder, config.bucket, options.from_bucket)
     horizon_ms = (time.time() - config.alerts.max_age_s) * 1000
-    return max(_import_and_report(name, segments, horizon_ms) for name, segments in sources.items())
+    return max(
+        _import_segments_and_print_counts(name, segments, horizon_ms) for name, segments in sources.items()
+    )
 
 
-def _import_and_report(name: str, importing: Iterable[Segment], horizon_ms: float) -> int:
-    """Import one source, print its result, and return its exit status."""
+def _import_segments_and_print_counts(
+    source_name: str, segments: Iterable[Segment], retention_cutoff_ms: float
+) -> int:
+    """Import the Parquet segments of one alert file or S3 bucket into the history, and print the record counts.
+
+    Return exit status 0 on success and 1 on an error.
+    """
     records = damaged = old = status = 0
     try:
-        for imported in importing:
+        for imported in segments:
             records, damaged = records + imported.records, damaged + imported.damaged
-            old += imported.records * (imported.last_ms < horizon_ms)
+            old += imported.records * (imported.last_ms < retention_cutoff_ms)
     except (GarrisonError, OSError, MemoryError) as error:
         print_error(error)
         status = 1
     print(
-        f"{name}: {records:,} new records" + (f", {damaged:,} damaged lines" if damaged else ""), flush=True
+        f"{source_name}: {records:,} new records" + (f", {damaged:,} damaged lines" if damaged else ""),
+        flush=True,
     )
     if old:
         print(

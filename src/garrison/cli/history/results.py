@@ -1,4 +1,4 @@
-"""The filters of a search as options, and its results in the form of the API, with their tables."""
+"""Command-line options for search filters, the types of the API's search results, and their table formatting."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from garrison.api.http.parameters import Parameter
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import Document
-from garrison.core.times import time_text
+from garrison.core.times import format_iso_time
 from garrison.history.search.cluster_client import NodeOutcome
-from garrison.history.search.values import texts_of
+from garrison.history.search.values import get_field_texts
 
 RECORD_COLUMNS = ("time", "node", "agent", "level", "rule", "source", "text")
 
 
 def add_filter_options(parser: argparse.ArgumentParser, parameters: Iterable[Parameter]) -> None:
-    """Add one option for each parameter of the API."""
+    """Add one command-line option for each of the given search parameters of the API."""
     for api_parameter in parameters:
         parser.add_argument(
             *(
@@ -41,30 +41,33 @@ def add_filter_options(parser: argparse.ArgumentParser, parameters: Iterable[Par
 
 
 def parse_filter_options(options: argparse.Namespace) -> dict[str, Any]:
-    """Return the given filters by their names in the API; `Refused` names a wrong one."""
+    """Return the search filters from the command line, keyed by their API parameter names.
+
+    Raise `Refused` for an invalid value.
+    """
     values = {}
     for parameter, text in options.filters or ():
         try:
-            values[parameter.name] = parameter.value(text)
+            values[parameter.name] = parameter.parse_value(text)
         except GarrisonError as error:
             raise Refused(f"{error} ({parameter.about})") from error
     return values
 
 
 class ClusterResult(Struct, frozen=True):
-    """A result of several nodes."""
+    """A search result merged from several nodes, with the outcome of each node."""
 
     nodes: dict[str, NodeOutcome]
 
-    def faults(self) -> list[str]:
-        """Return one sentence for each node of which records are missing."""
+    def list_node_errors(self) -> list[str]:
+        """Return one message for each node whose records are missing from the result."""
         return [
             f"{node}: {node_result.fault}" for node, node_result in self.nodes.items() if node_result.fault
         ]
 
 
 class RecordPage(ClusterResult, frozen=True):
-    """The newest records, each with the member `node`."""
+    """A page of the newest matching alerts or events, each with a `node` field."""
 
     affected_items: list[Document]
     total_affected_items: int
@@ -72,7 +75,7 @@ class RecordPage(ClusterResult, frozen=True):
 
 
 class CountRow(Struct, frozen=True):
-    """One combination of values, with the ISO times of its first and last record."""
+    """The number of records with one combination of field values, and the ISO times of the first and last such record."""
 
     values: tuple[str, ...]
     count: int
@@ -81,7 +84,7 @@ class CountRow(Struct, frozen=True):
 
 
 class CountTable(ClusterResult, frozen=True):
-    """The most frequent values of the fields `by`."""
+    """The result of a count query: the most frequent value combinations of the fields named in `by`."""
 
     by: tuple[str, ...]
     groups: list[CountRow]
@@ -90,18 +93,18 @@ class CountTable(ClusterResult, frozen=True):
     hints: tuple[str, ...] = ()
 
 
-def format_record_cells(record: Document, kind: str) -> list[str]:
-    """Return the cells of RECORD_COLUMNS for one of the `alerts` or `events`."""
-    text = "rule.description" if kind == "alerts" else "full_log"
+def format_record_cells(record: Document, record_type: str) -> list[str]:
+    """Return the table cells (`RECORD_COLUMNS`) of one alert or event. `record_type` is `alerts` or `events`."""
+    text = "rule.description" if record_type == "alerts" else "full_log"
     fields = ("timestamp", "node", "agent.name", "rule.level", "rule.id", "source.ip", text)
-    at, *cells = (",".join(texts_of(record, name)) for name in fields)
+    at, *cells = (",".join(get_field_texts(record, name)) for name in fields)
     with suppress(ValueError, OverflowError):
-        at = time_text(datetime.fromisoformat(at).timestamp() * 1000)
+        at = format_iso_time(datetime.fromisoformat(at).timestamp() * 1000)
     return [at, *cells]
 
 
-def print_warnings(faults: Iterable[str]) -> int:
-    """Print a warning for each fault; return the exit status, 1 if there is one."""
-    lines = [f"WARNING: {printable(fault, None)}\n" for fault in faults]
+def print_warnings(messages: Iterable[str]) -> int:
+    """Print each message as a warning on standard error. Return exit status 1 if there was any, otherwise 0."""
+    lines = [f"WARNING: {printable(message, None)}\n" for message in messages]
     sys.stderr.writelines(lines)
     return 1 if lines else 0

@@ -24,17 +24,17 @@ from garrison.cli.history.results import (
     print_warnings,
 )
 from garrison.cli.target.client import LocalTarget
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import call_control_socket, print_json
 from garrison.core.errors import CoordinationError, GarrisonError, Refused
 from garrison.core.log import printable
-from garrison.core.rpc import convert
-from garrison.core.times import time_text
+from garrison.core.rpc import validate_and_convert
+from garrison.core.times import format_iso_time
 from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.export_client import FORMATS, export_matches
 from garrison.history.search.lines import parse_alert_line
-from garrison.history.search.merge import empty_fields, top_values
+from garrison.history.search.merge import find_empty_fields, merge_top_value_counts
 from garrison.history.search.messages import (
     MAX_LINES,
     AlertFilter,
@@ -44,36 +44,36 @@ from garrison.history.search.messages import (
     SearchResult,
 )
 from garrison.history.search.rpc_server import (
-    REPLY_WITHIN_S,
+    REPLY_TIMEOUT_S,
     ListSearchedNodes,
+    build_search_node_request,
     decode_search_result,
-    search_on,
 )
 from garrison.history.search.service import EXPORT_IDLE_S
 
 if TYPE_CHECKING:
     from garrison.cli.target.https_client import RemoteTarget
 
-NO_ANSWER = (3018, 3021, 3023)
-"""The codes of the control socket for a node that does not answer."""
+NODE_UNREACHABLE_CODES = (3018, 3021, 3023)
+"""Error codes that the control socket returns when a node does not respond."""
 
 
-class _SocketPort:
-    """Reaches all nodes through the control socket of one."""
+class _ControlSocketSearchClient:
+    """Sends search requests to any node of the cluster through the local node's control socket."""
 
     def __init__(self, home: Path) -> None:
         self._home = home
         self.logs = home / "logs"
 
-    async def ask(self, node: str, request: SearchRequest) -> SearchResult:
-        question = search_on(node, request)
-        timeout_s = REPLY_WITHIN_S + (EXPORT_IDLE_S if question.is_export else 0)
+    async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
+        control_request = build_search_node_request(node, request)
+        timeout_s = REPLY_TIMEOUT_S + (EXPORT_IDLE_S if control_request.is_export else 0)
         try:
             return decode_search_result(
-                await asyncio.to_thread(call_control_socket, self._home, question, timeout_s=timeout_s)
+                await asyncio.to_thread(call_control_socket, self._home, control_request, timeout_s=timeout_s)
             )
         except Refused as error:
-            if error.code in NO_ANSWER:
+            if error.code in NODE_UNREACHABLE_CODES:
                 raise CoordinationError(error.message) from error
             raise
 
@@ -95,9 +95,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 for a complete result, 1 when records are missing, 2 after an error."""
+    """Run the search and return the exit status: 0 for a complete result, 1 if records are missing, 2 after an error."""
     try:
-        faults = _search(options)
+        warnings = _search_and_print(options)
     except BrokenPipeError:  # the reader, such as `head`, has enough
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
@@ -107,70 +107,88 @@ def run(options: argparse.Namespace) -> int:
     except (GarrisonError, OSError) as error:
         print_error(error)
         return 2
-    return print_warnings(faults)
+    return print_warnings(warnings)
 
 
-def _search(options: argparse.Namespace) -> list[str]:
-    given = ({"text": options.words} if options.words else {}) | parse_filter_options(options)
-    values = {parameter.name: parameter.default for parameter in (*TIMES, *FILTERS)} | {"text": ""} | given
-    wanted = build_filter(values, None, datetime.now(UTC), "events" if options.events else "alerts")
+def _search_and_print(options: argparse.Namespace) -> list[str]:
+    """Run the search locally or through the API, print the result, and return warnings about missing records."""
+    given_filters = ({"text": options.words} if options.words else {}) | parse_filter_options(options)
+    values = (
+        {parameter.name: parameter.default for parameter in (*TIMES, *FILTERS)} | {"text": ""} | given_filters
+    )
+    alert_filter = build_filter(values, None, datetime.now(UTC), "events" if options.events else "alerts")
     if not 1 <= options.limit <= MAX_LINES:
         raise Refused(f"--limit: write a number from 1 to {MAX_LINES}, or use --export for all matches")
-    if options.by is not None and not FIELDS.fits(options.by):
+    if options.by is not None and not FIELDS.matches(options.by):
         raise Refused("--by: write up to four fields with commas between them, such as user.name,source.ip")
     if options.export and sys.stdout.isatty():
         raise Refused(
             f"--export writes logs as they are: send them to a program or a file, as in > found.{options.export}"
         )
-    target = find_target(options)
+    target = create_target_node_client(options)
     if isinstance(target, LocalTarget):
-        result = asyncio.run(_search_through_socket(target.home, wanted, values["node"], options))
+        result = asyncio.run(
+            _search_through_control_socket(target.home, alert_filter, values["node"], options)
+        )
     else:
-        result = _search_through_api(target, f"/x/v1/{wanted.kind}", given, options)
+        result = _search_through_api(target, f"/x/v1/{alert_filter.kind}", given_filters, options)
     if options.json and not options.export:
         print_json(result)
     elif isinstance(result, CountTable):
-        _print_counts(result)
+        _print_value_count_table(result)
     elif isinstance(result, RecordPage):
         print_table(
-            RECORD_COLUMNS, (format_record_cells(record, wanted.kind) for record in result.affected_items)
+            RECORD_COLUMNS,
+            (format_record_cells(record, alert_filter.kind) for record in result.affected_items),
         )
-        shown = f"{len(result.affected_items)} of {result.total_affected_items} {wanted.kind}"
-        print(f"{shown} since {time_text(wanted.since * 1000)}", file=sys.stderr)
+        summary = f"{len(result.affected_items)} of {result.total_affected_items} {alert_filter.kind}"
+        print(f"{summary} since {format_iso_time(alert_filter.since * 1000)}", file=sys.stderr)
     sys.stdout.flush()
     for hint in result.hints if isinstance(result, CountTable | RecordPage) else ():
         print(f"HINT: {printable(hint, None)}", file=sys.stderr)
-    return result.faults()
+    return result.list_node_errors()
 
 
-async def _search_through_socket(
-    home: Path, wanted: AlertFilter, node: str, options: argparse.Namespace
+async def _search_through_control_socket(
+    home: Path, alert_filter: AlertFilter, node: str, options: argparse.Namespace
 ) -> ClusterResult:
-    """Return the result that the API would give; this way works on a node without an API too."""
+    """Search all nodes through the local control socket, which also works without the REST API.
+
+    The result has the API's format.
+    """
     nodes = call_control_socket(home, ListSearchedNodes())
-    search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, node, nodes.deletions)
+    search = ClusterSearch(_ControlSocketSearchClient(home), nodes.live, nodes.missing, node, nodes.deletions)
     if options.export:
         async with aclosing(
-            export_matches(search, wanted, options.export, is_partial=options.partial)
-        ) as pieces:
-            async for piece in pieces:
-                sys.stdout.buffer.write(piece)
+            export_matches(search, alert_filter, options.export, allow_partial=options.partial)
+        ) as chunks:
+            async for chunk in chunks:
+                sys.stdout.buffer.write(chunk)
         return ClusterResult(search.outcomes)
     if options.by:
-        request = CountValues(filter=wanted, by=tuple(options.by.split(",")))
-        top = top_values(list((await search.gather(request, CountedValues)).values()), options.limit)
+        request = CountValues(filter=alert_filter, by=tuple(options.by.split(",")))
+        top = merge_top_value_counts(
+            list((await search.search_all_nodes(request, CountedValues)).values()), options.limit
+        )
         rows = [
-            CountRow(group.values, group.count, time_text(group.first_ms), time_text(group.last_ms))
+            CountRow(
+                group.values, group.count, format_iso_time(group.first_ms), format_iso_time(group.last_ms)
+            )
             for group in top.groups
         ]
-        hints = await search.hints(wanted, empty_fields(request.by, top))
+        hints = await search.build_search_result_hints(alert_filter, find_empty_fields(request.by, top))
         return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact, tuple(hints))
-    page, total = await search.page(wanted, 0, options.limit)
+    page, total = await search.fetch_page(alert_filter, 0, options.limit)
     records = [
         {**(parse_alert_line(node_hit.hit.line or b"") or {"id": node_hit.hit.id}), "node": node_hit.node}
         for node_hit in page
     ]
-    return RecordPage(search.outcomes, records, total, tuple(await search.hints(wanted, records=records)))
+    return RecordPage(
+        search.outcomes,
+        records,
+        total,
+        tuple(await search.build_search_result_hints(alert_filter, records=records)),
+    )
 
 
 def _search_through_api(
@@ -181,17 +199,19 @@ def _search_through_api(
         sys.stdout.buffer.writelines(api.download(f"{path}/export", query))
         # A file does not name the missing nodes, but a search does.
         return (
-            convert(api.call("GET", path, filters | {"limit": 1}), ClusterResult)
+            validate_and_convert(api.call_api("GET", path, filters | {"limit": 1}), ClusterResult)
             if options.partial
             else ClusterResult({})
         )
     query = filters | {"limit": options.limit}
     if options.by:
-        return convert(api.call("GET", f"{path}/count", query | {"by": options.by}), CountTable)
-    return convert(api.call("GET", path, query), RecordPage)
+        return validate_and_convert(
+            api.call_api("GET", f"{path}/count", query | {"by": options.by}), CountTable
+        )
+    return validate_and_convert(api.call_api("GET", path, query), RecordPage)
 
 
-def _print_counts(counts: CountTable) -> None:
+def _print_value_count_table(counts: CountTable) -> None:
     groups = (group for group in counts.groups if len(group.values) == len(counts.by))
     print_table(
         ["count", *counts.by, "first", "last"],

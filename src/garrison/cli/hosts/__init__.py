@@ -1,1 +1,1 @@
-"""`garrison hosts`: searches in the states of all hosts, and their differences."""
+"""`garrison hosts`: searches the inventory of all hosts, and compares hosts."""

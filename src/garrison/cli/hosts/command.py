@@ -1,4 +1,6 @@
-"""`garrison hosts`: finds hosts by the things on them, and compares hosts, through the operations of the API."""
+"""`garrison hosts`: finds hosts by package, port, process, user, service or file, and compares hosts, through the REST
+API.
+"""
 
 from __future__ import annotations
 
@@ -10,28 +12,28 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct
 
-from garrison.cli.agents import agent_id_of
+from garrison.cli.agents import resolve_agent_id
 from garrison.cli.hosts.table_text import (
-    SHOWN,
+    COLUMNS_BY_KIND,
     CountedValue,
     DataGap,
     ListedChange,
     format_api_time,
-    format_before_and_after,
-    format_cell,
-    format_value_row,
+    format_before_and_after_cells,
+    format_inventory_field,
+    format_value_count_row,
 )
 from garrison.cli.target.client import QueryValues
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_table
-from garrison.cli.terminal.time_options import time_option
+from garrison.cli.terminal.time_options import validate_time_option
 from garrison.cluster.control.client import print_json, validate_response
 from garrison.core.errors import Refused
 from garrison.core.rpc import Document
 
 T = TypeVar("T")
 
-SEARCHES = (
+SEARCH_OPTIONS = (
     (
         "--package",
         "packages",
@@ -48,7 +50,7 @@ EPILOG = "A name may hold * for any text. A TIME is 2026-12-01, 2026-12-01T08:00
 
 
 class HostItems(Struct, Generic[T], frozen=True):
-    """One page of an answer."""
+    """One page of a response from `/x/v1/hosts`."""
 
     affected_items: list[T]
     total_affected_items: int
@@ -59,15 +61,19 @@ class HostItems(Struct, Generic[T], frozen=True):
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options and commands of `garrison hosts`."""
     parser.epilog = EPILOG
-    one = parser.add_mutually_exclusive_group()
-    for option, kind, metavar, about in SEARCHES:
-        one.add_argument(
-            option, dest="sought", type=_make_search_term_parser(kind), metavar=metavar, help=about
+    search_group = parser.add_mutually_exclusive_group()
+    for option, kind, metavar, help_text in SEARCH_OPTIONS:
+        search_group.add_argument(
+            option, dest="sought", type=_make_search_term_parser(kind), metavar=metavar, help=help_text
         )
     parser.add_argument("-q", "--query", help="a query of the API, such as architecture=amd64")
     parser.add_argument("--rare", action="store_true", help="count the hosts of each name, rarest first")
     parser.add_argument(
-        "--as-of", dest="to", type=time_option, metavar="TIME", help="the state at this time (default: now)"
+        "--as-of",
+        dest="to",
+        type=validate_time_option,
+        metavar="TIME",
+        help="the state at this time (default: now)",
     )
     actions = parser.add_subparsers(dest="action", metavar="[COMMAND]")
     inherited: dict[str, Any] = {"epilog": EPILOG, "argument_default": argparse.SUPPRESS}
@@ -76,9 +82,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     for subparser in (diff, changes):
         subparser.add_argument("host", metavar="HOST", help="the id or name of an agent")
         subparser.add_argument(
-            "--from", dest="start", type=time_option, metavar="TIME", help="default: the start of the history"
+            "--from",
+            dest="start",
+            type=validate_time_option,
+            metavar="TIME",
+            help="default: the start of the history",
         )
-        subparser.add_argument("--to", "--as-of", type=time_option, metavar="TIME", help="default: now")
+        subparser.add_argument(
+            "--to", "--as-of", type=validate_time_option, metavar="TIME", help="default: now"
+        )
         subparser.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
     diff.add_argument("other", nargs="?", default=None, metavar="OTHER", help="a second host")
     for subparser in (parser, diff, changes):
@@ -88,14 +100,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(start=None, kinds=None, other=None)
 
 
-def _make_search_term_parser(kind: str) -> Callable[[str], tuple[str, str]]:
-    return lambda text: (kind, text)
+def _make_search_term_parser(inventory_type: str) -> Callable[[str], tuple[str, str]]:
+    return lambda text: (inventory_type, text)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the answer and return 0, also when no host matches."""
+    """Run the host search or comparison and print the result. Return 0, even if no host matches."""
     if options.action is None:
-        _search(options)
+        _search_hosts(options)
     elif options.sought or options.query or options.rare:
         raise Refused(f"garrison hosts {options.action} takes no search; choose its rows with --kinds")
     else:
@@ -103,74 +115,87 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _search(options: argparse.Namespace) -> None:
+def _search_hosts(options: argparse.Namespace) -> None:
     kind, text = options.sought or ("os", None)
-    query, shown = {"kind": kind, "match": text, "q": options.query, "as_of": options.to}, SHOWN[kind]
+    query, columns = (
+        {"kind": kind, "match": text, "q": options.query, "as_of": options.to},
+        COLUMNS_BY_KIND[kind],
+    )
 
-    def row(item: Document) -> list[str]:
+    def format_row(item: Document) -> list[str]:
         return [
-            *(format_cell(item, name) for name in ("agent_id", "agent_name", *shown)),
+            *(format_inventory_field(item, name) for name in ("agent_id", "agent_name", *columns)),
             format_api_time(item.get("since")),
         ]
 
     if options.rare:
-        _fetch_and_print_page(
-            options, "/values", query, HostItems[CountedValue], ["name", "hosts", "on"], format_value_row
+        _fetch_and_print_inventory_page(
+            options,
+            "/values",
+            query,
+            HostItems[CountedValue],
+            ["name", "hosts", "on"],
+            format_value_count_row,
         )
     else:
-        header = ["agent", "host", *(name.rpartition(".")[2] for name in shown), "since (UTC)"]
-        _fetch_and_print_page(options, "", query, HostItems[Document], header, row)
+        header = ["agent", "host", *(name.rpartition(".")[2] for name in columns), "since (UTC)"]
+        _fetch_and_print_inventory_page(options, "", query, HostItems[Document], header, format_row)
 
 
 def _format_no_match_message(options: argparse.Namespace) -> str:
-    """Return the text for an empty search. Missing data or a missing `=` must not look like a clean fleet."""
+    """Return the message to print when a host search has no matches.
+
+    The message names the likely cause if no host has inventory data, or if the `=` before a package version is missing.
+    """
     kind, text = options.sought or ("os", "")
     if kind == "packages" and (words := re.fullmatch(r"([^<=> ]+) +([0-9][^<=> ]*)", text)):
         return f"No host has a package of this name. For a version, write {words[1]}={words[2]}"
-    systems = find_target(options).call("GET", "/x/v1/hosts", {"kind": "os", "as_of": options.to, "limit": 1})
+    systems = create_target_node_client(options).call_api(
+        "GET", "/x/v1/hosts", {"kind": "os", "as_of": options.to, "limit": 1}
+    )
     if validate_response(systems, HostItems[Document]).affected_items:
         return "No host matches."
     return f"No host matches, but no host's system is known {'for that time' if options.to else 'yet'}."
 
 
 def _compare_hosts(options: argparse.Namespace) -> None:
-    target = find_target(options)
-    path = f"/{agent_id_of(target, options.host)}/{options.action}"
+    target = create_target_node_client(options)
+    path = f"/{resolve_agent_id(target, options.host)}/{options.action}"
     query = {"from": options.start, "to": options.to, "kinds": options.kinds}
     header = ["time (UTC)"] * (options.action == "changes") + ["change", "kind", "name", "before", "after"]
     if options.other is not None:
         query["other"], header = (
-            agent_id_of(target, options.other),
+            resolve_agent_id(target, options.other),
             ["kind", "name", options.host, options.other],
         )
 
-    def row(each: ListedChange) -> list[str]:
+    def format_row(change: ListedChange) -> list[str]:
         return [
-            format_api_time(each.time),
-            each.change,
-            each.kind,
-            each.name,
-            *format_before_and_after(each),
+            format_api_time(change.time),
+            change.change,
+            change.kind,
+            change.name,
+            *format_before_and_after_cells(change),
         ][-len(header) :]
 
-    _fetch_and_print_page(options, path, query, HostItems[ListedChange], header, row)
+    _fetch_and_print_inventory_page(options, path, query, HostItems[ListedChange], header, format_row)
 
 
-def _fetch_and_print_page(
+def _fetch_and_print_inventory_page(
     options: argparse.Namespace,
     path: str,
     query: QueryValues,
-    kind: type[HostItems[T]],
+    page_type: type[HostItems[T]],
     header: Sequence[str],
-    row: Callable[[T], list[str]],
+    format_row: Callable[[T], list[str]],
 ) -> None:
     query = {**query, "limit": options.limit, "wait_for_complete": "true"}
-    data = find_target(options).call("GET", f"/x/v1/hosts{path}", query)
-    page = validate_response(data, kind)
+    data = create_target_node_client(options).call_api("GET", f"/x/v1/hosts{path}", query)
+    page = validate_response(data, page_type)
     if options.json:
         print_json(data["affected_items"])
     elif page.affected_items:
-        print_table(header, map(row, page.affected_items))
+        print_table(header, map(format_row, page.affected_items))
     elif not any(gap.reason == "no_data" for gap in page.gaps):
         print("No differences." if options.action else _format_no_match_message(options), file=sys.stderr)
     for gap in page.gaps:

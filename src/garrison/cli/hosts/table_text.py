@@ -1,4 +1,4 @@
-"""The answers of /x/v1/hosts as rows of a table. Pure."""
+"""Formats the responses of /x/v1/hosts as table rows. Pure."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from garrison.core.rpc import Document
 
-SHOWN = {
+COLUMNS_BY_KIND = {
     "os": ("os.name", "os.version", "release"),
     "packages": ("name", "version", "architecture"),
     "ports": ("local.port", "protocol", "local.ip", "process"),
@@ -20,9 +20,9 @@ SHOWN = {
     "files": ("file", "perm", "uname", "size", "sha256"),
     "checks": ("title", "result"),
 }
-"""The name of a thing, then the fields that describe it."""
+"""The fields to display for each kind of inventory item. The first field is the item's name."""
 
-SHORT_HASH = 12
+SHORT_HASH_CHARS = 12
 
 
 class ListedChange(Struct, frozen=True):
@@ -38,7 +38,7 @@ class ListedChange(Struct, frozen=True):
 
 
 class DataGap(Struct, frozen=True):
-    """A reason why an answer about a host is partial."""
+    """A reason why the inventory data of a host is incomplete in a response."""
 
     agent_name: str
     reason: str
@@ -55,7 +55,7 @@ class DataGap(Struct, frozen=True):
 
 
 class CountedValue(Struct, frozen=True):
-    """A value with the number of its hosts, and a few of them."""
+    """An inventory value, the number of hosts that have it, and a few of those hosts."""
 
     values: Document
     hosts: int
@@ -63,37 +63,45 @@ class CountedValue(Struct, frozen=True):
     agents: Sequence[dict[str, str]]
 
 
-def format_api_time(iso: object) -> str:
-    """Return `2026-12-01 08:00:00` for a time of the API, which is in UTC."""
-    return str(iso).removesuffix("+00:00").replace("T", " ")
+def format_api_time(iso_time: object) -> str:
+    """Format an ISO timestamp from the API (UTC) as `2026-12-01 08:00:00`."""
+    return str(iso_time).removesuffix("+00:00").replace("T", " ")
 
 
-def format_cell(item: Document, name: str) -> str:
-    """Return one field; hashes are cut short."""
-    text = str(item.get(name, "")).strip()
-    return text[:SHORT_HASH] if name in ("md5", "sha1", "sha256") else text
+def format_inventory_field(inventory_item: Document, field_name: str) -> str:
+    """Return one field of an inventory item as table text. Hashes are shortened."""
+    text = str(inventory_item.get(field_name, "")).strip()
+    return text[:SHORT_HASH_CHARS] if field_name in ("md5", "sha1", "sha256") else text
 
 
-def format_before_and_after(change: ListedChange) -> list[str]:
-    """Return the texts before and after: the main fields that differ, or a description of the only side."""
-    shown, both = SHOWN.get(change.kind, ())[1:], (change.before, change.after)
+def format_before_and_after_cells(change: ListedChange) -> list[str]:
+    """Return the "before" and "after" table cells of an inventory change.
+
+    For a modified item, the cells show the main changed fields. For an added or removed item, one cell describes the
+    item and the other is empty.
+    """
+    columns, sides = COLUMNS_BY_KIND.get(change.kind, ())[1:], (change.before, change.after)
     if change.kind == "ports":
-        shown = ("process",)  # the name of the change holds the others
+        columns = ("process",)  # the name of the change holds the others
     if not change.fields or ("version" in change.fields and change.kind == "packages"):
         return [
-            "" if item is None else " ".join(format_cell(item, name) for name in shown).strip() or "present"
-            for item in both
+            ""
+            if item is None
+            else " ".join(format_inventory_field(item, name) for name in columns).strip() or "present"
+            for item in sides
         ]
     is_noise = ("md5", "sha1", "mtime", "inode").__contains__
     names = [name for name in change.fields if not is_noise(name)] or change.fields
     return [
-        " ".join(f"{name.rpartition('.')[2]}={format_cell(item or {}, name)}" for name in names)
-        for item in both
+        " ".join(f"{name.rpartition('.')[2]}={format_inventory_field(item or {}, name)}" for name in names)
+        for item in sides
     ]
 
 
-def format_value_row(found: CountedValue) -> list[str]:
-    """Return the value, its number of hosts, and their names."""
-    names = [agent.get("name", "") for agent in found.agents] + ["..."] * (found.hosts > len(found.agents))
-    value = " ".join(map(str, found.values.values()))
-    return [value, f"{'' if found.is_exact else 'up to '}{found.hosts}", ", ".join(names)]
+def format_value_count_row(value_count: CountedValue) -> list[str]:
+    """Return a table row with an inventory value, the number of hosts that have it, and some host names."""
+    names = [agent.get("name", "") for agent in value_count.agents] + ["..."] * (
+        value_count.hosts > len(value_count.agents)
+    )
+    value = " ".join(map(str, value_count.values.values()))
+    return [value, f"{'' if value_count.is_exact else 'up to '}{value_count.hosts}", ", ".join(names)]

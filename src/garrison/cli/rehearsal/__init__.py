@@ -1,1 +1,3 @@
-"""`garrison rehearse`, `hunt`, `quiet` and `jobs`: long jobs over the history of all nodes."""
+"""`garrison rehearse` (rule backtest), `hunt`, `quiet` and `jobs`: long-running jobs over the event history of all
+nodes.
+"""

@@ -8,10 +8,15 @@ import sys
 from contextlib import nullcontext
 from pathlib import Path
 
-from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
-from garrison.cli.target.options import find_target
+from garrison.cli.rehearsal.job_client import (
+    add_job_options,
+    add_samples_option,
+    parse_time_period,
+    run_history_job_and_print_report,
+)
+from garrison.cli.target.options import create_target_node_client
 from garrison.core.errors import StoreError
-from garrison.history.rehearsal.indicators import read_indicators
+from garrison.history.rehearsal.indicators import parse_indicators
 from garrison.history.rehearsal.orders import HuntTask, JobRequest
 from garrison.history.rehearsal.rpc import MAX_ORDER_BYTES
 
@@ -27,13 +32,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the sightings; return 1 if there is one, and 2 without a complete result."""
+    """Search the event history for the indicators and print the matches.
 
-    def request() -> JobRequest:
-        task = HuntTask(indicators=read_indicators(_read_indicator_file(options.file), options.file))
-        return JobRequest(task=task, period=read_period(options.since, options.until), group=options.agents)
+    Return 1 if any matched, 2 if the result is incomplete, else 0.
+    """
 
-    return run_job(lambda: find_target(options), request, as_json=options.json, samples=options.samples)
+    def build_request() -> JobRequest:
+        task = HuntTask(indicators=parse_indicators(_read_indicator_file(options.file), options.file))
+        return JobRequest(
+            task=task, period=parse_time_period(options.since, options.until), group=options.agents
+        )
+
+    return run_history_job_and_print_report(
+        lambda: create_target_node_client(options),
+        build_request,
+        as_json=options.json,
+        max_sample_events=options.samples,
+    )
 
 
 def _read_indicator_file(name: str) -> str:

@@ -1,4 +1,6 @@
-"""`garrison jobs`: lists rehearsals, hunts and checks for silence, and shows or stops one of them."""
+"""`garrison jobs`: lists the history jobs (rule backtests, indicator hunts and silence checks), and shows or stops one
+job.
+"""
 
 from __future__ import annotations
 
@@ -7,23 +9,28 @@ import sys
 
 import msgspec
 
-from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow_job, print_status
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.rehearsal.job_client import (
+    NO_ANSWER,
+    add_samples_option,
+    poll_job_until_finished,
+    print_job_report,
+)
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import GarrisonError
-from garrison.core.times import utc_text
+from garrison.core.times import format_utc_time
 from garrison.history.rehearsal.orders import JobId
 from garrison.history.rehearsal.rpc import ListJobs
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison jobs`."""
-    one = parser.add_mutually_exclusive_group()
-    one.add_argument(
+    job_group = parser.add_mutually_exclusive_group()
+    job_group.add_argument(
         "job", nargs="?", type=_parse_job_id, metavar="JOB", help="wait for this job and print its report"
     )
-    one.add_argument(
+    job_group.add_argument(
         "--stop", type=_parse_job_id, metavar="JOB", help="stop this job and print its report so far"
     )
     parser.add_argument("--json", action="store_true", help="print JSON")
@@ -32,13 +39,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the list and return 0, or print one job and return the status of the command that started it."""
+    """Run `garrison jobs`. Without a job id, list the history jobs and return 0.
+
+    Given a job id, wait for or stop that job, print its report, and return its exit status.
+    """
     try:
-        target = find_target(options)
+        target = create_target_node_client(options)
         if job := options.job or options.stop:
-            status = follow_job(target, job, stop=bool(options.stop))
-            return print_status(status, as_json=options.json, samples=options.samples)
-        jobs = target.ask(ListJobs())
+            status = poll_job_until_finished(target, job, stop=bool(options.stop))
+            return print_job_report(status, as_json=options.json, max_sample_events=options.samples)
+        jobs = target.send_request(ListJobs())
     except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return NO_ANSWER
@@ -49,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
             [
                 job_header.id,
                 job_header.kind,
-                utc_text(job_header.started_at),
+                format_utc_time(job_header.started_at),
                 job_header.started_by,
                 job_header.about,
             ]

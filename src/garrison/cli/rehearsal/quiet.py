@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.rehearsal.job_client import add_job_options, read_period, run_job
-from garrison.cli.target.options import find_target
+from garrison.cli.rehearsal.job_client import (
+    add_job_options,
+    parse_time_period,
+    run_history_job_and_print_report,
+)
+from garrison.cli.target.options import create_target_node_client
 from garrison.history.rehearsal.orders import JobRequest, QuietTask
 
 
@@ -15,9 +19,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the findings; return 1 if a source or a decoder went silent, and 2 without a complete result."""
+    """Search the event history for log sources and decoders that have stopped producing events, and print them.
 
-    def request() -> JobRequest:
-        return JobRequest(task=QuietTask(), period=read_period(options.since, options.until))
+    Return 1 if there are any, 2 if the result is incomplete, else 0.
+    """
 
-    return run_job(lambda: find_target(options), request, as_json=options.json)
+    def build_request() -> JobRequest:
+        return JobRequest(task=QuietTask(), period=parse_time_period(options.since, options.until))
+
+    return run_history_job_and_print_report(
+        lambda: create_target_node_client(options), build_request, as_json=options.json
+    )

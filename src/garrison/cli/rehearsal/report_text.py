@@ -1,4 +1,4 @@
-"""The status of a job as text for a terminal. Pure."""
+"""Formats the status and result of a history job as text for a terminal. Pure."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from garrison.cli.terminal.output import format_table
-from garrison.core.times import duration_text, utc_text
+from garrison.core.times import format_duration, format_utc_time
 from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.period import ReplayPeriod, SampleEvent
 from garrison.history.rehearsal.rpc import JobStatus
 from garrison.history.rehearsal.silence import SilenceResult
 
-CHANGES = {
+CHANGE_LABELS = {
     "first": "first time",
     "more": "more",
     "less": "less",
@@ -22,7 +22,7 @@ CHANGES = {
     "silent": "no alert",
     "never": "never",
 }
-STATES = {
+STATE_MESSAGES = {
     "running": "The job is still running.",
     "partial": "INCOMPLETE: the result lacks some events; see the notes of the nodes.",
     "stopped": "STOPPED: the result covers only the events that were read until then.",
@@ -30,23 +30,32 @@ STATES = {
 }
 BARS = "·▁▂▃▄▅▆▇█"
 MAX_BARS = 31
-"""Width of a chart."""
+"""Maximum width of a bar chart, in characters."""
 MAX_UNUSED_ROWS = 30
-"""Rows of rules that never fire; more become one line."""
+"""Maximum number of table rows for rules that never fire.
+
+If there are more such rules, one summary line replaces their rows.
+"""
 MAX_LISTED = 6
-"""Ids or names in one cell."""
+"""Maximum number of ids or names to print in one list."""
 
 
-def format_job_status(status: JobStatus, samples: int) -> Iterator[str]:
-    """Yield the report, with at most `samples` events for each rule or indicator."""
+def format_job_status(status: JobStatus, max_sample_events: int) -> Iterator[str]:
+    """Yield the text lines of a history job's report.
+
+    At most `max_sample_events` events are shown for each rule or indicator.
+    """
     job = status.job
     senders = f" of group {job.group}" if job.group else ""
-    yield f"{status.events:,} events{senders} from {utc_text(job.period.since)} to {utc_text(job.period.until)}"
-    yield from _format_nodes(status)
+    yield (
+        f"{status.events:,} events{senders} from {format_utc_time(job.period.since)} to "
+        f"{format_utc_time(job.period.until)}"
+    )
+    yield from _format_node_statuses(status)
     yield ""
     match status.result:
         case RehearsalResult() as result:
-            yield from _format_rehearsal_result(result, samples)
+            yield from _format_rule_backtest_result(result, max_sample_events)
             for rule_result in (
                 rule_result for rule_result in result.rules if rule_result.rule.id in status.over_limit
             ):
@@ -55,19 +64,19 @@ def format_job_status(status: JobStatus, samples: int) -> Iterator[str]:
                     f"{job.max_alerts_per_day:,} are allowed."
                 )
         case HuntResult() as result:
-            yield from _format_hunt_result(result, job.period, samples)
+            yield from _format_indicator_hunt_result(result, job.period, max_sample_events)
         case SilenceResult() as result:
-            yield from _format_silence_result(result, job.period)
+            yield from _format_silent_sources_result(result, job.period)
         case None if status.state == "done":
             yield "The history has no events in this period. See --since, and <history> in ossec.conf."
-    if status.state in STATES:
-        yield STATES[status.state]
+    if status.state in STATE_MESSAGES:
+        yield STATE_MESSAGES[status.state]
 
 
-def _format_nodes(status: JobStatus) -> Iterator[str]:
+def _format_node_statuses(status: JobStatus) -> Iterator[str]:
     notes = defaultdict(list)
     for node, node_status in status.nodes.items():
-        since = f", the first at {utc_text(node_status.first_at)}" if node_status.first_at else ""
+        since = f", the first at {format_utc_time(node_status.first_at)}" if node_status.first_at else ""
         yield f"  {node}: {node_status.state}, {node_status.events:,} events{since}"
         for note in node_status.notes:
             notes[note].append(node)
@@ -75,14 +84,17 @@ def _format_nodes(status: JobStatus) -> Iterator[str]:
         yield note if len(nodes) == len(status.nodes) else f"{', '.join(nodes)}: {note}"
 
 
-def format_bar_chart(days: Sequence[int], top: int) -> str:
-    """Return one bar for each day, full at `top`. In long periods a bar shows the busiest of several days."""
-    step = -(-len(days) // MAX_BARS)
-    peaks = (max(days[at : at + step]) for at in range(0, len(days), step))
-    return "".join(BARS[-(-peak * (len(BARS) - 1) // max(top, 1))] for peak in peaks)
+def format_bar_chart(daily_counts: Sequence[int], max_count: int) -> str:
+    """Return a one-line bar chart of daily counts, scaled to `max_count`.
+
+    For long periods, each bar shows the busiest of several days.
+    """
+    step = -(-len(daily_counts) // MAX_BARS)
+    peaks = (max(daily_counts[start : start + step]) for start in range(0, len(daily_counts), step))
+    return "".join(BARS[-(-peak * (len(BARS) - 1) // max(max_count, 1))] for peak in peaks)
 
 
-def _format_rehearsal_result(result: RehearsalResult, samples: int) -> Iterator[str]:
+def _format_rule_backtest_result(result: RehearsalResult, max_sample_events: int) -> Iterator[str]:
     changed = [rule_result for rule_result in result.rules if rule_result.change != "same"]
     yield f"Alerts: {result.alerts_before:,} with the present ruleset, {result.alerts_after:,} with the changed one."
     yield f"Rules: {len(changed):,} with a change, {len(result.rules) - len(changed):,} with the same alerts."
@@ -99,55 +111,66 @@ def _format_rehearsal_result(result: RehearsalResult, samples: int) -> Iterator[
             map(_format_rule_row, changed),
         )
     for rule_result in changed:
-        for sample in rule_result.samples[:samples]:
-            yield from _format_sample(rule_result.rule.id, sample)
+        for sample in rule_result.samples[:max_sample_events]:
+            yield from _format_event_affected_by_rule_change(rule_result.rule.id, sample)
 
 
-def _format_rule_row(each: RuleChange) -> list[str]:
-    rule, top = each.rule, max(each.before + each.after)
+def _format_rule_row(rule_change: RuleChange) -> list[str]:
+    rule, top = rule_change.rule, max(rule_change.before + rule_change.after)
     levels = dict.fromkeys(str(level) for level in (rule.level_before, rule.level_after) if level is not None)
-    sums = f"{sum(each.before):,}", f"{sum(each.after):,}"
-    days = f"{format_bar_chart(each.before, top)} > {format_bar_chart(each.after, top)}"
-    return [str(rule.id), " > ".join(levels), CHANGES[each.change], *sums, days, rule.description]
+    sums = f"{sum(rule_change.before):,}", f"{sum(rule_change.after):,}"
+    days = f"{format_bar_chart(rule_change.before, top)} > {format_bar_chart(rule_change.after, top)}"
+    return [
+        str(rule.id),
+        " > ".join(levels),
+        CHANGE_LABELS[rule_change.change],
+        *sums,
+        days,
+        rule.description,
+    ]
 
 
-def _format_sample(rule: int, sample: ChangeSample) -> Iterator[str]:
+def _format_event_affected_by_rule_change(rule_id: int, sample: ChangeSample) -> Iterator[str]:
     verb = {"gained": "gains", "lost": "loses", "level": "gives another level to", "missed": "misses"}[
         sample.kind
     ]
     yield ""
-    yield f"Rule {rule} {verb} this event (before: {_format_truncated_list(sample.before) or 'no rule'}):"
+    yield f"Rule {rule_id} {verb} this event (before: {_format_truncated_list(sample.before) or 'no rule'}):"
     yield from _format_event(sample.event)
     yield from (f"    {reason}" for reason in sample.reasons)
 
 
 def _format_event(event: SampleEvent) -> tuple[str, str]:
-    return f"  {utc_text(event.at)}  {event.location}", f"  {event.log}"
+    return f"  {format_utc_time(event.at)}  {event.location}", f"  {event.log}"
 
 
-def _format_hunt_result(result: HuntResult, period: ReplayPeriod, samples: int) -> Iterator[str]:
+def _format_indicator_hunt_result(
+    result: HuntResult, period: ReplayPeriod, max_sample_events: int
+) -> Iterator[str]:
     yield f"Indicators found: {len(result.sightings):,}"
     for sighting in result.sightings:
         days = [sighting.days.get(day, 0) for day in period.days]
         yield ""
         yield f"{sighting.indicator}  {sighting.events:,} events  {format_bar_chart(days, max(days))}"
-        yield f"  first {utc_text(sighting.first_at)}, last {utc_text(sighting.last_at)}"
+        yield f"  first {format_utc_time(sighting.first_at)}, last {format_utc_time(sighting.last_at)}"
         yield "  from " + _format_truncated_list(
             [f"{sender}: {count:,}" for sender, count in sighting.senders.items()]
         )
-        yield from (f"  {line}" for sample in sighting.samples[:samples] for line in _format_event(sample))
+        yield from (
+            f"  {line}" for sample in sighting.samples[:max_sample_events] for line in _format_event(sample)
+        )
 
 
-def _format_silence_result(result: SilenceResult, period: ReplayPeriod) -> Iterator[str]:
+def _format_silent_sources_result(result: SilenceResult, period: ReplayPeriod) -> Iterator[str]:
     yield f"Silent sources: {len(result.sources):,} of {result.watched:,} with a habit"
     if result.sources:
         rows = (
             [
                 source.kind,
                 f"{source.agent_id} {source.agent_name} {source.location}".strip(),
-                utc_text(source.last_at),
-                duration_text(period.until - source.last_at),
-                duration_text(source.usual_pause_s),
+                format_utc_time(source.last_at),
+                format_duration(period.until - source.last_at),
+                format_duration(source.usual_pause_s),
             ]
             for source in result.sources
         )
@@ -159,8 +182,8 @@ def _format_silence_result(result: SilenceResult, period: ReplayPeriod) -> Itera
                 decoder.decoder,
                 decoder.program,
                 f"no {decoder.loss}",
-                utc_text(decoder.last_at),
-                utc_text(decoder.undecoded_at),
+                format_utc_time(decoder.last_at),
+                format_utc_time(decoder.undecoded_at),
             ]
             for decoder in result.decoders
         )

@@ -17,11 +17,17 @@ from garrison.analysis.rules.conditions import field_getter
 from garrison.analysis.run import Analyzer
 
 CASE_TIME = 1_795_608_000.0
-"""All logs of a case arrive at noon UTC on a Wednesday, so that a result does not depend on the clock."""
+"""The fixed arrival time of all logs in a test case (noon UTC on a Wednesday), so that results do not depend on the
+clock.
+"""
 
 
 class RuleCase(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Logs of one session. Alert and level may come from any log; rule, program and fields come from the last one."""
+    """A ruleset test case: logs that are analyzed in one session, and the expected result.
+
+    The expected alert and level are checked against all logs together. The expected rule, program and fields are
+    checked against the last log only.
+    """
 
     log: str | Annotated[list[str], msgspec.Meta(min_length=1)]
     queue: Annotated[str, msgspec.Meta(min_length=1, max_length=1)] = "1"
@@ -34,49 +40,57 @@ class RuleCase(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     expected_max_level: int = 16
 
 
-def read_case(value: Any) -> RuleCase:
-    """Return the case of a JSON value. Raises `ValueError`, also for a misspelled expectation; notes are ignored."""
-    case = msgspec.convert(value, RuleCase)
-    for name in value:
+def parse_rule_test_case(json_value: Any) -> RuleCase:
+    """Convert a decoded JSON value to a test case.
+
+    Raises `ValueError` if it is invalid or has an unknown `expect...` key; other unknown keys are ignored.
+    """
+    case = msgspec.convert(json_value, RuleCase)
+    for name in json_value:
         if name.startswith("expect") and name not in RuleCase.__struct_fields__:
             raise ValueError(f"unknown member {name!r}")
     return case
 
 
 def analyze_logs(
-    program: Program, logs: list[str], queue: str = "1", location: str = "stdin"
+    compiled_ruleset: Program, logs: list[str], queue: str = "1", location: str = "stdin"
 ) -> list[Verdict]:
-    """Return the verdicts of one new session, without those of logs that are no event."""
-    analyzer = Analyzer(program, host_name=b"manager")
+    """Run log lines through the decoders and rules in a new session, and return the analysis result of each.
+
+    Logs that are not valid events are skipped.
+    """
+    analyzer = Analyzer(compiled_ruleset, host_name=b"manager")
     verdicts = (analyzer.analyze(Arrival(queue, location.encode(), log.encode(), CASE_TIME)) for log in logs)
     return [verdict for verdict in verdicts if verdict is not None]
 
 
-def find_case_failures(program: Program, case: RuleCase) -> list[str]:
-    """Return one text for each expectation that fails."""
-    logs = [case.log] if isinstance(case.log, str) else case.log
-    verdicts = analyze_logs(program, logs, case.queue, case.location)
+def find_failed_test_expectations(compiled_ruleset: Program, test_case: RuleCase) -> list[str]:
+    """Run a test case against the compiled ruleset, and return one message for each failed expectation."""
+    logs = [test_case.log] if isinstance(test_case.log, str) else test_case.log
+    verdicts = analyze_logs(compiled_ruleset, logs, test_case.queue, test_case.location)
     if len(verdicts) < len(logs):
-        return [f"a log is no valid event of queue {case.queue!r}"]
+        return [f"a log is no valid event of queue {test_case.queue!r}"]
     last = verdicts[-1]
     compared: list[tuple[str, object, object]] = [
-        ("alert", case.expected_alert, any(verdict.is_alert for verdict in verdicts)),
-        ("rule", case.expected_rule, last.rule.id if last.rule else None),
-        ("program", case.expected_program, _read_event_field(last.event, "program_name")),
+        ("alert", test_case.expected_alert, any(verdict.is_alert for verdict in verdicts)),
+        ("rule", test_case.expected_rule, last.rule.id if last.rule else None),
+        ("program", test_case.expected_program, _read_event_field(last.event, "program_name")),
         *(
             (name, value, _read_event_field(last.event, name))
-            for name, value in (case.expected_fields or {}).items()
+            for name, value in (test_case.expected_fields or {}).items()
         ),
     ]
-    faults = [
+    failures = [
         f"{name} is {actual!r}, expected {expected!r}"
         for name, expected, actual in compared
         if expected is not None and actual != expected
     ]
     level = max(verdict.level for verdict in verdicts)
-    if not case.expected_min_level <= level <= case.expected_max_level:
-        faults.append(f"level is {level}, expected {case.expected_min_level} to {case.expected_max_level}")
-    return faults
+    if not test_case.expected_min_level <= level <= test_case.expected_max_level:
+        failures.append(
+            f"level is {level}, expected {test_case.expected_min_level} to {test_case.expected_max_level}"
+        )
+    return failures
 
 
 def _read_event_field(event: Event, name: str) -> str | None:

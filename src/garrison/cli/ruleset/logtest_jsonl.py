@@ -1,4 +1,4 @@
-"""Tests many logs with a ruleset: one JSON object per line, as for a corpus.
+"""Batch mode of logtest: reads test logs as JSON lines, and prints one JSON result for each line.
 
     {"id", "log", "location", "queue"}
         ->  {"id", "decoder", "rule_id", "level", "answers": [{"alert": true, "output": {...}}, ...]}
@@ -15,9 +15,9 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, log_test_object
+from garrison.alerts.record import Context, build_logtest_object
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.explain import explain_lines, header_lines
+from garrison.analysis.explain import explain_as_lines, explain_syslog_header_parsing
 from garrison.analysis.modules.dispatch import DECODERS
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
@@ -26,23 +26,33 @@ from garrison.analysis.trace import Trace, TracingAnalyzer
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
 HOST = b"manager"
 QUEUES = ("1", "2", *DECODERS)
-"""Log lines, syslog from the network, and the modules of agents; `f` is the Windows event channel."""
+"""The event queue codes that a request may name: log lines, network syslog and agent modules.
+
+`f` is the Windows event channel.
+"""
 
 
-def answer_lines(program: Program, lines: Iterable[bytes], *, explains: bool = False) -> int:
-    """Answer each line on standard output; return 1 after an invalid line, which is reported on standard error."""
+def process_jsonl_requests(
+    compiled_ruleset: Program, lines: Iterable[bytes], *, with_explanation: bool = False
+) -> int:
+    """Analyze the logs in each JSON request line, and print one JSON result per request.
+
+    Invalid request lines are reported on standard error. Return exit status 1 if any line was invalid, otherwise 0.
+    """
     status = 0
     for number, line in enumerate(lines, 1):
         if not line.strip():
             continue
         try:
-            identity, logs, location, queue = _parse_request(line)
+            request_id, logs, location, queue = _parse_request(line)
         except (ValueError, RecursionError) as error:
             print(f"line {number}: invalid request: {error}", file=sys.stderr)
             status = 1
             continue
-        answer = analyze_session_logs(program, logs, location, queue=queue, explains=explains)
-        sys.stdout.buffer.write(encode_json({"id": identity, **answer}) + b"\n")
+        response = analyze_logs_in_new_session(
+            compiled_ruleset, logs, location, queue=queue, with_explanation=with_explanation
+        )
+        sys.stdout.buffer.write(encode_json({"id": request_id, **response}) + b"\n")
     sys.stdout.buffer.flush()
     return status
 
@@ -68,13 +78,22 @@ def _parse_request(line: bytes) -> tuple[Any, list[str], str, str]:
     return request.get("id"), logs, location, queue
 
 
-def analyze_session_logs(
-    program: Program, logs: Sequence[str], location: str, *, queue: str = "1", explains: bool = False
+def analyze_logs_in_new_session(
+    compiled_ruleset: Program,
+    logs: Sequence[str],
+    location: str,
+    *,
+    queue: str = "1",
+    with_explanation: bool = False,
 ) -> dict[str, Any]:
-    """Return the answers to logs of one new session; decoder, rule and level are those of the last log."""
-    tracer = TracingAnalyzer(program, host_name=HOST, is_log_test=True) if explains else None
-    analyzer = tracer or Analyzer(program, host_name=HOST, is_log_test=True)
-    answers: list[dict[str, Any]] = []
+    """Analyze log lines in one new logtest session.
+
+    Return a JSON object with the logtest response for each line, and with the decoder, rule id and level of the last
+    line.
+    """
+    tracer = TracingAnalyzer(compiled_ruleset, host_name=HOST, is_log_test=True) if with_explanation else None
+    analyzer = tracer or Analyzer(compiled_ruleset, host_name=HOST, is_log_test=True)
+    responses: list[dict[str, Any]] = []
     verdict: Verdict | None = None
     for log in logs:
         arrival = Arrival(
@@ -88,30 +107,45 @@ def analyze_session_logs(
             verdict, trace = tracer.analyze_traced(arrival)
         else:
             verdict = analyzer.analyze(arrival)
-        answers.append(_build_response(verdict, int(arrival.at)))
+        responses.append(_build_response(verdict, int(arrival.at)))
         if tracer is not None and verdict is not None:
-            answers[-1]["explain"] = explain_lines(verdict, trace)
-    note = _explain_undecoded_log(verdict, queue) if logs else ""
-    return {**_summarize_verdict(verdict), **({"note": note} if note else {}), "answers": answers}
+            responses[-1]["explain"] = explain_as_lines(verdict, trace)
+    explanation = _explain_undecoded_log(verdict, queue) if logs else ""
+    return {
+        **_extract_decoder_rule_id_and_level(verdict),
+        **({"note": explanation} if explanation else {}),
+        "answers": responses,
+    }
 
 
 def _explain_undecoded_log(verdict: Verdict | None, queue: str) -> str:
-    """Return why the last log was not decoded; an empty text if it was."""
+    """Return a message that explains why no decoder matched a log. Return an empty string if a decoder matched."""
     if verdict is None:
         form = """ Its messages have the form {"Event": "<Event>...</Event>"}.""" if queue == "f" else ""
         return f"This log and its location give no event on queue {queue}.{form}"
-    return "" if verdict.event.decoder else " ".join(map(str.strip, header_lines(verdict.event)))
+    return (
+        ""
+        if verdict.event.decoder
+        else " ".join(map(str.strip, explain_syslog_header_parsing(verdict.event)))
+    )
 
 
-def _build_response(verdict: Verdict | None, at: int) -> dict[str, Any]:
-    """Return one answer. A message without an event (a location that never ends) has an empty output."""
+def _build_response(verdict: Verdict | None, timestamp: int) -> dict[str, Any]:
+    """Build the logtest response for one log.
+
+    Its `output` is empty if the log could not be parsed into an event, for example because its location is unterminated.
+    """
     if verdict is None:
         return {"alert": False, "output": {}}
-    answer = {"alert": verdict.is_alert, "output": log_test_object(verdict, CONTEXT, f"{at}.0")}
-    return answer if verdict.sigma is None else {**answer, "sigma": _build_response(verdict.sigma, at)}
+    response = {"alert": verdict.is_alert, "output": build_logtest_object(verdict, CONTEXT, f"{timestamp}.0")}
+    return (
+        response
+        if verdict.sigma is None
+        else {**response, "sigma": _build_response(verdict.sigma, timestamp)}
+    )
 
 
-def _summarize_verdict(verdict: Verdict | None) -> dict[str, Any]:
+def _extract_decoder_rule_id_and_level(verdict: Verdict | None) -> dict[str, Any]:
     if verdict is None:
         return {"decoder": None, "rule_id": None, "level": None}
     decoder, rule = verdict.event.decoder, verdict.rule

@@ -11,30 +11,33 @@ from dataclasses import dataclass
 import msgspec
 
 from garrison.analysis.event import Event, Verdict
-from garrison.analysis.explain import header_lines
+from garrison.analysis.explain import explain_syslog_header_parsing
 from garrison.analysis.program import Program
 from garrison.analysis.rules.options import RESERVED_FIELDS
 from garrison.cli.ruleset.cases import RuleCase, analyze_logs
-from garrison.cli.ruleset.line_template import LineTemplate, escape_pattern, find_template
+from garrison.cli.ruleset.line_template import LineTemplate, escape_pcre2_literal, infer_line_template
 from garrison.core.errors import GarrisonError
 
 MAX_FIELD_CONDITIONS = 8
-"""Conditions of a rule for JSON."""
-_USUAL_NAMES = {
+"""Maximum number of field conditions in a rule that is proposed for JSON logs."""
+_ALIAS_NAME_PATTERNS = {
     "srcip": re.compile(rb"(?i)(?:(?:client|remote|source|src)[._]?)?(?:ip|addr|ip_?address)"),
     "dstuser": re.compile(rb"(?i)user[._]?name|account|login"),
 }
 
 
 class UnusableSamples(GarrisonError):
-    """No rule follows from the sample lines; the message says why."""
+    """No rule can be derived from the sample lines; the message says why."""
 
 
 @dataclass(frozen=True, slots=True)
 class RuleProposal:
-    """The new files by their paths in a ruleset folder, and the cases in the test file.
+    """A rule generated from sample log lines.
 
-    `uncounted` has the ids of composite rules that count the samples today, and will miss them.
+    `files` holds the decoder, rule and test files by their path in a ruleset folder, and `cases` holds the test cases.
+
+    `uncounted` has the ids of the frequency rules that currently count the sample events and would stop counting them
+    once the new rule matches.
     """
 
     files: dict[str, bytes]
@@ -42,28 +45,36 @@ class RuleProposal:
     uncounted: list[int]
 
 
-def propose_rule(program: Program, lines: list[str], *, name: str, rule_id: int, level: int) -> RuleProposal:
-    """Return files that extend `program` by one rule for `lines`. Raises `UnusableSamples`."""
-    verdicts = [analyze_logs(program, [line])[0] for line in lines]
+def propose_rule(
+    compiled_ruleset: Program, sample_lines: list[str], *, name: str, rule_id: int, level: int
+) -> RuleProposal:
+    """Generate a rule that matches the sample lines, with test cases and, if needed, a decoder.
+
+    Raise `UnusableSamples` if no rule can be derived from the lines.
+    """
+    verdicts = [analyze_logs(compiled_ruleset, [line])[0] for line in sample_lines]
     events = [verdict.event for verdict in verdicts]
-    _require_same_event_kind(events)
+    _require_same_decoder_and_header(events)
     files: dict[str, bytes] = {}
     fields: dict[str, list[str]] = {}
     if events[0].decoder is None:
-        template = _require_template(events)
+        template = _infer_line_template_or_raise(events)
         fields, description = template.fields, template.description
         files[f"decoders/{name}.xml"] = _build_decoder_xml(name, events, template)
         conditions = [f"<decoded_as>{name}</decoded_as>"]
     elif events[0].log.lstrip().startswith(b"{"):
         conditions = (
-            _build_parent_conditions(verdicts)
+            _build_parent_rule_conditions(verdicts)
             + _build_constant_field_conditions(events)
-            + _propose_aliases(events)
+            + _propose_field_aliases(events)
         )
         description = "matching event"
     else:
-        template = _require_template(events)
-        conditions = [*_build_parent_conditions(verdicts), f'<regex type="pcre2">{template.pattern}</regex>']
+        template = _infer_line_template_or_raise(events)
+        conditions = [
+            *_build_parent_rule_conditions(verdicts),
+            f'<regex type="pcre2">{template.pattern}</regex>',
+        ]
         description = re.sub(r"\$\(\w+\)", "...", template.description)
     body = "".join(
         f"    {line}\n" for line in (*conditions, f"<description>{name}: {description}</description>")
@@ -75,30 +86,36 @@ def propose_rule(program: Program, lines: list[str], *, name: str, rule_id: int,
     cases = [
         RuleCase(
             log=line,
-            expected_alert=level >= max(1, program.log_alert_level),
+            expected_alert=level >= max(1, compiled_ruleset.log_alert_level),
             expected_rule=rule_id,
-            expected_fields={field: values[place] for field, values in fields.items()},
+            expected_fields={field: values[index] for field, values in fields.items()},
         )
-        for place, line in enumerate(lines)
+        for index, line in enumerate(sample_lines)
     ]
     files[f"tests/{name}.jsonl"] = msgspec.json.Encoder().encode_lines(cases)
-    return RuleProposal(files, cases, _find_counting_rules(program, verdicts))
+    return RuleProposal(files, cases, _find_frequency_rules_counting_samples(compiled_ruleset, verdicts))
 
 
-def _find_counting_rules(program: Program, verdicts: list[Verdict]) -> list[int]:
-    answering = {verdict.rule.id for verdict in verdicts if verdict.rule and verdict.is_recorded}
-    windows = {window for rule in program.rules if rule.info.id in answering for window in rule.feeds}
-    return [rule.info.id for rule in program.rules if rule.search and rule.search.window in windows]
+def _find_frequency_rules_counting_samples(compiled_ruleset: Program, verdicts: list[Verdict]) -> list[int]:
+    """Return the ids of the existing frequency rules whose thresholds the sample events count toward."""
+    matched_ids = {verdict.rule.id for verdict in verdicts if verdict.rule and verdict.is_recorded}
+    windows = {
+        window for rule in compiled_ruleset.rules if rule.info.id in matched_ids for window in rule.feeds
+    }
+    return [rule.info.id for rule in compiled_ruleset.rules if rule.search and rule.search.window in windows]
 
 
-def _propose_aliases(events: list[Event]) -> list[str]:
-    """Return an `<alias>` for each common name that a JSON member of all events seems to stand for."""
+def _propose_field_aliases(events: list[Event]) -> list[str]:
+    """Return `<alias>` elements that map JSON fields with typical names, such as `client_ip`, to `srcip` or `dstuser`.
+
+    The field must occur in all events.
+    """
     aliases = []
-    for common, usual in _USUAL_NAMES.items():
-        names = [name for name, _ in events[0].dynamic if usual.fullmatch(name)]
+    for standard_name, pattern in _ALIAS_NAME_PATTERNS.items():
+        names = [name for name, _ in events[0].dynamic if pattern.fullmatch(name)]
         names = [name for name in names if all(name.lower() in event.by_name for event in events)]
-        if names and common not in events[0].static:
-            aliases.append(f'<alias name="{common}">{_decode_text(names[0])}</alias>')
+        if names and standard_name not in events[0].static:
+            aliases.append(f'<alias name="{standard_name}">{_decode_text(names[0])}</alias>')
     return aliases
 
 
@@ -106,19 +123,25 @@ def _decode_text(value: bytes) -> str:
     return value.decode("utf-8", "replace")
 
 
-def _require_same_event_kind(events: list[Event]) -> None:
+def _require_same_decoder_and_header(events: list[Event]) -> None:
     kinds = [(event.program_name is None, event.decoder and event.decoder.name) for event in events]
-    for place, kind in enumerate(kinds):
+    for index, kind in enumerate(kinds):
         if kind != kinds[0]:
-            message = f"samples 1 and {place + 1} differ in their header or decoder; give lines of one kind"
+            message = f"samples 1 and {index + 1} differ in their header or decoder; give lines of one kind"
             raise UnusableSamples(
-                "\n".join([message, *header_lines(events[0]), *header_lines(events[place])])
+                "\n".join(
+                    [
+                        message,
+                        *explain_syslog_header_parsing(events[0]),
+                        *explain_syslog_header_parsing(events[index]),
+                    ]
+                )
             )
 
 
-def _require_template(events: list[Event]) -> LineTemplate:
+def _infer_line_template_or_raise(events: list[Event]) -> LineTemplate:
     try:
-        template = find_template([_decode_text(event.log) for event in events])
+        template = infer_line_template([_decode_text(event.log) for event in events])
     except ValueError as error:
         raise UnusableSamples(str(error)) from error
     if template is None:
@@ -127,13 +150,16 @@ def _require_template(events: list[Event]) -> LineTemplate:
 
 
 def _build_decoder_xml(name: str, events: list[Event], template: LineTemplate) -> bytes:
-    """The prematch is the whole pattern, so that other messages of the program stay free for later decoders."""
+    """Build the XML of a decoder for the sample events.
+
+    Its prematch is the whole pattern, so later decoders can still match the program's other messages.
+    """
     programs = sorted(
         {_decode_text(event.program_name) for event in events if event.program_name is not None}
     )
     lines = [f'<prematch type="pcre2">{template.pattern}</prematch>']
     if programs:
-        names = "|".join(f"^{escape_pattern(program)}$" for program in programs)
+        names = "|".join(f"^{escape_pcre2_literal(program)}$" for program in programs)
         lines.insert(0, f'<program_name type="pcre2">{names}</program_name>')
     if template.fields:
         lines += [
@@ -143,8 +169,12 @@ def _build_decoder_xml(name: str, events: list[Event], template: LineTemplate) -
     return (f'<decoder name="{name}">\n' + "".join(f"  {line}\n" for line in lines) + "</decoder>\n").encode()
 
 
-def _build_parent_conditions(verdicts: list[Verdict]) -> list[str]:
-    """Place the rule below the rules that answer today, so that it wins at any level; else below the root."""
+def _build_parent_rule_conditions(verdicts: list[Verdict]) -> list[str]:
+    """Return the XML conditions that place the new rule in the rule tree.
+
+    If every sample already matches a rule, those rules become the parents (`<if_sid>`). The new rule then takes
+    precedence whatever its level. Otherwise the new rule is a top-level rule.
+    """
     event = verdicts[0].event
     assert event.decoder is not None
     parents = [verdict.rule.id for verdict in verdicts if verdict.rule is not None]
@@ -157,19 +187,21 @@ def _build_parent_conditions(verdicts: list[Verdict]) -> list[str]:
 
 
 def _build_constant_field_conditions(events: list[Event]) -> list[str]:
-    """Return conditions for the fields that have the same text in all events. Times and numbers are left out."""
+    """Return XML rule conditions for the fields that have the same text in all events. Times and numbers are left out."""
     conditions = []
-    for word in ("action", "status"):
-        value = events[0].static.get(word)
-        if value and all(event.static.get(word) == value for event in events):
-            conditions.append(f'<{word} type="pcre2">^{escape_pattern(_decode_text(value))}$</{word}>')
+    for static_name in ("action", "status"):
+        value = events[0].static.get(static_name)
+        if value and all(event.static.get(static_name) == value for event in events):
+            conditions.append(
+                f'<{static_name} type="pcre2">^{escape_pcre2_literal(_decode_text(value))}$</{static_name}>'
+            )
     for name, value in events[0].dynamic:
         is_usable = (
             value[:1].isalpha() and re.fullmatch(rb"[\w.@-]+", name) and name.lower() not in RESERVED_FIELDS
         )
         if is_usable and all(event.by_name.get(name.lower()) == value for event in events):
             conditions.append(
-                f'<field name="{_decode_text(name)}" type="pcre2">^{escape_pattern(_decode_text(value))}$</field>'
+                f'<field name="{_decode_text(name)}" type="pcre2">^{escape_pcre2_literal(_decode_text(value))}$</field>'
             )
     if not conditions:
         raise UnusableSamples("the lines share no text field; give lines of one kind of event")

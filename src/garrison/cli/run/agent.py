@@ -15,8 +15,8 @@ import sys
 from pathlib import Path
 
 from garrison.agent.service import serve
-from garrison.cli.setup.launchers import repair_launchers
-from garrison.cluster.control.client import find_home
+from garrison.cli.setup.launchers import add_safe_path_flag_to_launchers
+from garrison.cluster.control.client import find_home_directory
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.log import OssecFormatter, add_stderr_handler
@@ -31,17 +31,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Run the agent until it is stopped; return the exit status."""
-    home = find_home(arguments.home)
+    home = find_home_directory(arguments.home)
     if not (home / "etc").is_dir():
         print(f"agent: {home} is not a home folder: it has no etc/", file=sys.stderr)
         return 1
     if "GARRISON_BACKGROUND" not in os.environ:
         add_stderr_handler(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
-    repair_launchers(home / "bin")
-    return asyncio.run(_serve(home))
+    add_safe_path_flag_to_launchers(home / "bin")
+    return asyncio.run(_run_agent(home))
 
 
-async def _serve(home: Path) -> int:
+async def _run_agent(home: Path) -> int:
     stop, reload = Stop(), asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -50,6 +50,7 @@ async def _serve(home: Path) -> int:
     # Children must not inherit the socket, because journalctl would report to it too.
     environment = {"NOTIFY_SOCKET": os.environ.pop("NOTIFY_SOCKET", "")}
     clock = SystemClock()
-    # `serve` checks the configuration before its first wait, so an agent with a fault never reports that it is ready.
+    # `serve` checks the configuration before its first wait, so an agent with a configuration error never reports that
+    # it is ready.
     async with reporting_to_systemd(clock, lambda: UnitState(True, "Running"), environment):
         return await serve(home, clock, SystemEntropy(), stop, reload=reload)

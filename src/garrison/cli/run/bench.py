@@ -21,10 +21,10 @@ import uvloop
 
 from garrison.bench import compare, table
 from garrison.bench import options as bench_options
-from garrison.bench.machine_limits import read_limits
+from garrison.bench.machine_limits import maximize_open_files_and_get_limits
 from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkOptions, BenchmarkTarget
 from garrison.bench.own_nodes import OwnNodes
-from garrison.bench.result import Result, read_result
+from garrison.bench.result import Result, parse_result
 from garrison.bench.run import BenchmarkRun
 from garrison.bench.scenarios import (
     connect,
@@ -38,13 +38,13 @@ from garrison.bench.scenarios import (
     throughput,
 )
 from garrison.cli.subcommand import Subcommand, add_subcommands
-from garrison.cli.terminal.time_options import duration_option
+from garrison.cli.terminal.time_options import parse_duration_option
 from garrison.core.errors import GarrisonError, Refused, format_error
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """One scenario: its help text, function and default options."""
+    """A benchmark scenario: its help text, the function that runs it, and its default options."""
 
     help: str
     play: Callable[[BenchmarkRun], Awaitable[None]]
@@ -56,136 +56,148 @@ class Scenario:
 
 
 SCENARIOS = {
-    "connect": Scenario(help="connect all agents at once", play=connect.play, agents=1000),
+    "connect": Scenario(help="connect all agents at once", play=connect.run_connect_benchmark, agents=1000),
     "steady": Scenario(
         help="keep agents connected and measure the answers to their keepalives",
-        play=steady.play,
+        play=steady.run_steady_state_benchmark,
         agents=1000,
         seconds=60.0,
     ),
     "throughput": Scenario(
         help="send events at increasing rates, until the manager is too slow",
-        play=throughput.play,
+        play=throughput.run_throughput_benchmark,
         agents=1000,
         seconds=10.0,
     ),
-    "enroll": Scenario(help="enroll many agents in parallel", play=enroll.play, agents=2000, nodes=3),
+    "enroll": Scenario(
+        help="enroll many agents in parallel", play=enroll.run_enrollment_benchmark, agents=2000, nodes=3
+    ),
     "keys": Scenario(
         help="measure the time until a new key works on every node",
-        play=keys.play,
+        play=keys.run_key_propagation_benchmark,
         agents=300,
         nodes=3,
         clients=4,
     ),
     "failover": Scenario(
         help="kill a node and measure the time until its agents are active elsewhere",
-        play=failover.play,
+        play=failover.run_failover_benchmark,
         agents=1500,
         nodes=3,
     ),
     "inventory": Scenario(
-        help="measure the store of host states", play=inventory.play, agents=1000, seconds=20.0
+        help="measure the store of host states",
+        play=inventory.run_inventory_benchmark,
+        agents=1000,
+        seconds=20.0,
     ),
-    "list": Scenario(help="measure the operator's lists of agents", play=listing.play, agents=10_000),
-    "pages": Scenario(help="measure the pages of the console", play=pages.play, agents=10_000, runs=30),
+    "list": Scenario(
+        help="measure the operator's lists of agents", play=listing.run_agent_listing_benchmark, agents=10_000
+    ),
+    "pages": Scenario(
+        help="measure the pages of the console",
+        play=pages.run_console_pages_benchmark,
+        agents=10_000,
+        runs=30,
+    ),
 }
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add one subcommand for each scenario."""
+    """Add one subcommand of `garrison bench` for each benchmark scenario."""
     parts = {
-        name: Subcommand(scenario.help, _make_argument_adder(scenario), lambda options: 0)
+        name: Subcommand(scenario.help, _make_scenario_argument_adder(scenario), lambda options: 0)
         for name, scenario in SCENARIOS.items()
     }
     add_subcommands(parser, parts, "scenario")
 
 
-def _make_argument_adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
-    def add(parser: argparse.ArgumentParser) -> None:
+def _make_scenario_argument_adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
+    def add_scenario_arguments(parser: argparse.ArgumentParser) -> None:
         measured = "Give --start to measure new nodes, or --manager for a running manager."
         parser.description = f"{scenario.help[:1].upper()}{scenario.help[1:]}. {measured}"
         _add_manager_options(parser, scenario)
-        _add_load_options(parser, scenario)
+        _add_load_generation_options(parser, scenario)
         outputs = parser.add_argument_group("outputs")
         outputs.add_argument("--json", type=Path, metavar="FILE", help="write all results to FILE")
         outputs.add_argument(
             "--compare", type=Path, metavar="FILE", help="compare with an earlier --json file"
         )
 
-    return add
+    return add_scenario_arguments
 
 
 def _add_manager_options(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
-    own = parser.add_argument_group("new nodes for this run")
-    own.add_argument("--start", action="store_true", help="start new nodes on loopback addresses")
-    own.add_argument(
+    new_nodes = parser.add_argument_group("new nodes for this run")
+    new_nodes.add_argument("--start", action="store_true", help="start new nodes on loopback addresses")
+    new_nodes.add_argument(
         "--nodes", type=int, default=scenario.nodes, metavar="N", help="number of them (default: %(default)s)"
     )
-    own.add_argument(
+    new_nodes.add_argument(
         "--ruleset",
         type=Path,
         metavar="DIR",
         help="their ruleset: a folder with decoders/, rules/ and lists/",
     )
-    own.add_argument("--logall", action="store_true", help="let them archive every event")
-    own.add_argument(
+    new_nodes.add_argument("--logall", action="store_true", help="let them archive every event")
+    new_nodes.add_argument(
         "--set",
         action="append",
         default=[],
         metavar="OPTION=N",
         help="set one of their internal options; repeatable",
     )
-    own.add_argument(
+    new_nodes.add_argument(
         "--folder", type=Path, metavar="DIR", help="folder for their home folders (default: a temporary one)"
     )
-    own.add_argument("--keep", action="store_true", help="keep their home folders after the run")
-    other = parser.add_argument_group("a running manager")
-    other.add_argument(
+    new_nodes.add_argument("--keep", action="store_true", help="keep their home folders after the run")
+    running_manager = parser.add_argument_group("a running manager")
+    running_manager.add_argument(
         "--manager",
         action="append",
         default=[],
         metavar="ADDRESS[:PORT]",
         help="its address for agents; repeatable",
     )
-    other.add_argument(
+    running_manager.add_argument(
         "--enroll-port",
         type=int,
         default=ENROLL_PORT,
         metavar="PORT",
         help="its enrollment port (default: %(default)s)",
     )
-    other.add_argument("--password", metavar="TEXT", help="its enrollment password")
-    other.add_argument(
+    running_manager.add_argument("--password", metavar="TEXT", help="its enrollment password")
+    running_manager.add_argument(
         "--keys",
         type=Path,
         metavar="FILE",
         help="a client.keys file with keys of its agents, instead of enrolling new ones",
     )
-    other.add_argument(
+    running_manager.add_argument(
         "--home", action="append", default=[], type=Path, metavar="DIR",
         help="its home folder, for alerts, tools and process ids; one for each --manager, in the same order",
     )  # fmt: skip
-    other.add_argument(
+    running_manager.add_argument(
         "--alerts", action="append", default=[], type=Path, metavar="FILE",
         help="its alerts.json file (default: the one in --home)",
     )  # fmt: skip
-    other.add_argument(
+    running_manager.add_argument(
         "--pid", action="append", default=[], type=int, metavar="PID",
         help="one of its process ids, measured with all children; repeatable (default: those of --home)",
     )  # fmt: skip
-    other.add_argument(
+    running_manager.add_argument(
         "--console",
         metavar="ADDRESS[:PORT]",
         help="for pages: address of its console (default: port 8443 of the manager)",
     )
-    other.add_argument(
+    running_manager.add_argument(
         "--login",
         metavar="USER:PASSWORD",
         help="for pages: login of the console (default: the first user, from --home)",
     )
 
 
-def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
+def _add_load_generation_options(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     load = parser.add_argument_group("load")
     load.add_argument(
         "--agents",
@@ -195,7 +207,7 @@ def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> No
         help="number of them (default: %(default)s)",
     )
     load.add_argument(
-        "--seconds", type=duration_option, default=scenario.seconds, metavar="S",
+        "--seconds", type=parse_duration_option, default=scenario.seconds, metavar="S",
         help="duration of the measurement, or of each rate (default: %(default)g)",
     )  # fmt: skip
     load.add_argument(
@@ -206,7 +218,7 @@ def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> No
     )
     load.add_argument(
         "--rates",
-        type=bench_options.parse_rates,
+        type=bench_options.parse_event_rates,
         default=(),
         metavar="N,N,...",
         help="for throughput: rates to measure, also after one that is too high",
@@ -217,7 +229,7 @@ def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> No
     )  # fmt: skip
     load.add_argument(
         "--keepalive",
-        type=duration_option,
+        type=parse_duration_option,
         default=10.0,
         metavar="S",
         help="seconds between keepalives of an agent (default: %(default)g)",
@@ -245,7 +257,7 @@ def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> No
     )
     load.add_argument(
         "--retry-interval",
-        type=duration_option,
+        type=parse_duration_option,
         default=1.0,
         metavar="S",
         help="seconds between failed attempts (default: %(default)g)",
@@ -293,16 +305,19 @@ def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> No
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 for a good run, 1 when events or connections were lost, 2 when the run was not possible."""
+    """Run a benchmark and print the result.
+
+    Return 0 on success, 1 if events or connections were lost, 2 if the benchmark could not run.
+    """
     # SIGTERM acts like Ctrl-C, so that the nodes of this run are stopped too. A shell ignores SIGINT for background jobs,
     # so its handler is set explicitly.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda number, frame: signal.raise_signal(signal.SIGINT))
     try:
-        earlier = _read_earlier_result(options.compare)
-        wanted = read_options(options)
-        bench_options.validate_options(wanted)
-        result = _run_benchmark(options, wanted)
+        baseline = _read_baseline_result(options.compare)
+        benchmark_options = build_benchmark_options(options)
+        bench_options.validate_options(benchmark_options)
+        result = _run_benchmark(options, benchmark_options)
     except (GarrisonError, OSError) as error:
         print(f"garrison bench: {format_error(error)}", file=sys.stderr)
         return 2
@@ -312,18 +327,21 @@ def run(options: argparse.Namespace) -> int:
     print(table.format_result(result))
     if options.json is not None:
         options.json.write_text(result.to_json())
-    if earlier is not None:
-        print("\n" + compare.format_comparison(earlier, result))
+    if baseline is not None:
+        print("\n" + compare.format_comparison(baseline, result))
     return 1 if result.problems else 0
 
 
-def _read_earlier_result(path: Path | None) -> Result | None:
-    """Return the earlier result. It is read first, so that a wrong file is reported before the run."""
-    return None if path is None else read_result(path.read_text("utf-8"), str(path))
+def _read_baseline_result(path: Path | None) -> Result | None:
+    """Read the earlier benchmark result that `--compare` names, if any.
+
+    This is called before the benchmark runs, so that an invalid file is reported early.
+    """
+    return None if path is None else parse_result(path.read_text("utf-8"), str(path))
 
 
-def read_options(options: argparse.Namespace) -> BenchmarkOptions:
-    """Return the options of the benchmark."""
+def build_benchmark_options(options: argparse.Namespace) -> BenchmarkOptions:
+    """Convert the parsed command-line arguments to `BenchmarkOptions`."""
     return BenchmarkOptions(
         scenario=options.scenario,
         agents=options.agents,
@@ -352,25 +370,28 @@ def read_options(options: argparse.Namespace) -> BenchmarkOptions:
     )
 
 
-def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
-    """Return the running managers; raises `Refused` for wrong addresses and missing folders or files."""
+def build_benchmark_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
+    """Return one benchmark target for each `--manager` option.
+
+    Raises `Refused` for an invalid address or a missing folder or file.
+    """
     if not options.manager:
         raise Refused("no manager: give --start for new nodes, or --manager ADDRESS")
     targets = []
-    for number, word in enumerate(options.manager):
+    for index, endpoint in enumerate(options.manager):
         try:
-            address, port = bench_options.parse_endpoint(word, AGENT_PORT)
+            address, port = bench_options.parse_endpoint(endpoint, AGENT_PORT)
         except ValueError:
-            raise Refused(f"--manager {word}: give ADDRESS or ADDRESS:PORT") from None
-        home = options.home[number] if number < len(options.home) else None
-        alerts = options.alerts[number] if number < len(options.alerts) else None
+            raise Refused(f"--manager {endpoint}: give ADDRESS or ADDRESS:PORT") from None
+        home = options.home[index] if index < len(options.home) else None
+        alerts = options.alerts[index] if index < len(options.alerts) else None
         if home is not None and not home.is_dir():
             raise Refused(f"--home {home}: no such folder")
         if alerts is None and home is not None:
             alerts = home / "logs/alerts/alerts.json"
         elif alerts is not None and not alerts.is_file():
             raise Refused(f"--alerts {alerts}: no such file")
-        pids = tuple(options.pid) if number == 0 else ()
+        pids = tuple(options.pid) if index == 0 else ()
         try:
             console = bench_options.parse_endpoint(options.console or address, CONSOLE_PORT)
         except ValueError:
@@ -389,50 +410,60 @@ def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
     return tuple(targets)
 
 
-def _run_benchmark(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
-    limits = read_limits()
+def _run_benchmark(options: argparse.Namespace, benchmark_options: BenchmarkOptions) -> Result:
+    limits = maximize_open_files_and_get_limits()
     if options.start and options.manager:
         raise Refused("--start and --manager exclude each other")
-    if options.start and wanted.keys is not None:
+    if options.start and benchmark_options.keys is not None:
         raise Refused("--start creates its own agents: do not give --keys")
-    if wrong := [word for word in options.set if not bench_options.is_internal_option(word)]:
-        raise Refused(f"--set {wrong[0]}: give an internal option, such as garrison.admission_rate=500")
+    if invalid_settings := [
+        setting for setting in options.set if not bench_options.is_internal_option(setting)
+    ]:
+        raise Refused(
+            f"--set {invalid_settings[0]}: give an internal option, such as garrison.admission_rate=500"
+        )
     folder = options.folder or Path(tempfile.mkdtemp(prefix="garrison-bench-"))
     folder.mkdir(parents=True, exist_ok=True)
-    own = None
+    own_nodes = None
     try:
         if options.start:
-            own = OwnNodes(
+            own_nodes = OwnNodes(
                 folder=folder.resolve(),
                 count=options.nodes,
                 ruleset=options.ruleset,
                 logall=options.logall,
                 settings=tuple(options.set),
             )
-            own.lay_out()
-        targets = () if own is not None else read_targets(options)
+            own_nodes.create_node_home_directories()
+        targets = () if own_nodes is not None else build_benchmark_targets(options)
         return uvloop.run(
-            _play_scenario(
+            _run_scenario(
                 options,
-                wanted,
-                BenchmarkRun(options=wanted, targets=targets, limits=limits, folder=folder, own=own),
+                benchmark_options,
+                BenchmarkRun(
+                    options=benchmark_options, targets=targets, limits=limits, folder=folder, own=own_nodes
+                ),
             )
         )
     finally:
-        if own is not None:
-            own.end(keep=True)
+        if own_nodes is not None:
+            own_nodes.stop(keep_folders=True)
         if not options.keep and options.folder is None:
             shutil.rmtree(folder, ignore_errors=True)
 
 
-async def _play_scenario(options: argparse.Namespace, wanted: BenchmarkOptions, made: BenchmarkRun) -> Result:
+async def _run_scenario(
+    options: argparse.Namespace, benchmark_options: BenchmarkOptions, benchmark: BenchmarkRun
+) -> Result:
     try:
-        if made.own is not None:
-            made.say(f"{made.own.count} node(s) start in {made.own.folder} ...")
-            made.result.note("start: nodes serve after", await made.own.start(), "s", "less")
-            made.use_targets(made.own.targets())
-        await SCENARIOS[wanted.scenario].play(made)
-        await made.worker_pool.all("end")
+        if benchmark.own is not None:
+            benchmark.say(f"{benchmark.own.count} node(s) start in {benchmark.own.folder} ...")
+            benchmark.result.record_measurement(
+                "start: nodes serve after", await benchmark.own.start(), "s", "less"
+            )
+            benchmark.set_target_managers(benchmark.own.list_benchmark_targets())
+        await SCENARIOS[benchmark_options.scenario].play(benchmark)
+        await benchmark.worker_pool.broadcast_command("end")
     finally:
-        await made.worker_pool.end()
-    return made.result
+        await benchmark.worker_pool.stop()
+    return benchmark.result

@@ -8,12 +8,12 @@ import sys
 
 import uvloop
 
-from garrison.cli.setup.launchers import repair_launchers
-from garrison.cluster.control.client import find_home
+from garrison.cli.setup.launchers import add_safe_path_flag_to_launchers
+from garrison.cluster.control.client import find_home_directory
 from garrison.config.home import Home
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.node.service import RESTART, serve
+from garrison.node.service import EXIT_RESTART, serve
 from garrison.processes.log_files import open_logs
 
 
@@ -23,14 +23,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Run the node until it is stopped; return 0 then, or 1 when it cannot start."""
-    home = Home(find_home(arguments.home))
+    """Run a manager node in the foreground until it is stopped.
+
+    Return exit status 0 after a normal stop, and 1 if the node cannot start.
+    """
+    home = Home(find_home_directory(arguments.home))
     if not home.conf.is_file():
         print(f"{home.conf}: no such file; create a home folder with: garrison init manager", file=sys.stderr)
         return 1
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
-    repair_launchers(home.bin)
+    add_safe_path_flag_to_launchers(home.bin)
     status = uvloop.run(serve(home, SystemClock(), SystemEntropy()))
-    if status == RESTART:  # the same process, so that a service manager sees no exit
+    if status == EXIT_RESTART:  # the same process, so that a service manager sees no exit
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
     return status

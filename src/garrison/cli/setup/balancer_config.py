@@ -7,7 +7,12 @@ import sys
 from pathlib import Path
 
 from garrison.cluster.balance.proxy_conf import BalancerOptions, render_haproxy_conf, render_nginx_conf
-from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
+from garrison.cluster.control.client import (
+    NotRunning,
+    add_home_option,
+    call_control_socket,
+    find_home_directory,
+)
 from garrison.cluster.rpc.nodes import ListBalancedNodes
 from garrison.core.errors import Refused
 
@@ -38,7 +43,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Print the configuration."""
+    """Print an nginx or HAProxy configuration for the cluster's nodes.
+
+    Return exit status 1 if the node list cannot be fetched or an option is unusable, otherwise 0.
+    """
     settings = BalancerOptions(
         bind=arguments.bind,
         agent_port=arguments.agent_port,
@@ -49,7 +57,7 @@ def run(arguments: argparse.Namespace) -> int:
         folder=Path(arguments.folder).absolute(),
     )
     try:
-        nodes = call_control_socket(find_home(arguments.home), ListBalancedNodes())
+        nodes = call_control_socket(find_home_directory(arguments.home), ListBalancedNodes())
         print(
             (render_nginx_conf if arguments.kind == "nginx" else render_haproxy_conf)(nodes, settings), end=""
         )

@@ -1,7 +1,7 @@
 """`garrison check-config`: prints every error of a configuration with file and line.
 
-Nodes and agents use the same parser, so they accept the files that this command accepts. A node also starts with
-an invalid query of an output that release 0.3.0 accepted.
+Nodes and agents use the same parser, so they accept the files that this command accepts. There is one exception: a node
+still starts if an alert output has an invalid query that release 0.3.0 accepted.
 """
 
 from __future__ import annotations
@@ -15,17 +15,22 @@ from typing import Any
 
 from garrison.api.http.settings_reader import (
     api_yaml_path,
-    load_command_rules,
+    load_remote_command_policy,
     load_settings,
     security_yaml_path,
 )
-from garrison.cluster.control.client import find_home
+from garrison.cluster.control.client import find_home_directory
 from garrison.cluster.network.placement import resolve_placement_locally
 from garrison.config import agent_conf
 from garrison.config.home import Home
 from garrison.config.model import AgentConfig, ManagerConfig
-from garrison.config.parse import detect_config_kind, parse_agent, parse_manager
-from garrison.config.reader import load_agent, load_kind, load_manager, load_text
+from garrison.config.parse import detect_config_kind, parse_agent_config, parse_manager_config
+from garrison.config.reader import (
+    load_agent_config,
+    load_config_kind,
+    load_manager_config,
+    read_config_file_text,
+)
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError, Diagnostic
@@ -33,14 +38,14 @@ from garrison.core.errors import ConfigError, Diagnostic
 
 @dataclass(slots=True)
 class CheckReport:
-    """The number of files and options that were read, and their errors and warnings."""
+    """The result of a configuration check: the numbers of files and options read, and the errors and warnings."""
 
     files: int = 0
     options: int = 0
     faults: list[Diagnostic] = field(default_factory=list)
 
-    def add(self, other: CheckReport) -> None:
-        """Add the counts and faults of `other`."""
+    def merge(self, other: CheckReport) -> None:
+        """Add the counts and diagnostics of another report to this one."""
         self.files += other.files
         self.options += other.options
         self.faults += other.faults
@@ -55,19 +60,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 1 after an error; warnings alone give 0."""
+    """Check the configuration and print its errors and warnings. Return 1 if there is an error, else 0."""
     report = CheckReport()
     if arguments.files:
         for name in arguments.files:
-            report.add(check_file(Path(name)))
+            report.merge(find_config_file_problems(Path(name)))
     else:
-        report = check_home(Home(find_home(arguments.home)))
-    report.faults = [fault for fault in report.faults if not fault.needs_repair] + find_new_tolerated_errors(
-        report.faults
-    )
-    for fault in report.faults:
-        print(fault, file=sys.stdout if fault.is_warning else sys.stderr)
-    errors = sum(not fault.is_warning for fault in report.faults)
+        report = find_home_config_problems(Home(find_home_directory(arguments.home)))
+    report.faults = [
+        diagnostic for diagnostic in report.faults if not diagnostic.needs_repair
+    ] + find_new_tolerated_errors(report.faults)
+    for diagnostic in report.faults:
+        print(diagnostic, file=sys.stdout if diagnostic.is_warning else sys.stderr)
+    errors = sum(not diagnostic.is_warning for diagnostic in report.faults)
     print(
         f"{_format_count(report.files, 'file')}, {_format_count(report.options, 'option')} read: "
         f"{_format_count(errors, 'error')}, {_format_count(len(report.faults) - errors, 'warning')}"
@@ -79,14 +84,17 @@ def _format_count(number: int, noun: str) -> str:
     return f"{number} {noun}{'s' * (number != 1)}"
 
 
-def check_home(home: Home) -> CheckReport:
-    """Check `etc/ossec.conf`, the internal options, every `agent.conf` and the API's files of a home folder."""
+def find_home_config_problems(home: Home) -> CheckReport:
+    """Validate all configuration files of a home folder, and return a report with their errors and warnings.
+
+    This covers `etc/ossec.conf`, the internal options, every `agent.conf` and the API's files.
+    """
     try:
-        loaded = load_agent(home) if load_kind(home) == "agent" else load_manager(home)
+        loaded = load_agent_config(home) if load_config_kind(home) == "agent" else load_manager_config(home)
         warnings = [
             *loaded.warnings,
             *_find_security_warnings(loaded.config, str(home.conf)),
-            *_check_cluster_placement(loaded.config, home),
+            *_find_cluster_address_problems(loaded.config, home),
         ]
         report = CheckReport(len(loaded.files), loaded.options, warnings)
     except ConfigError as error:
@@ -94,25 +102,28 @@ def check_home(home: Home) -> CheckReport:
         report = CheckReport(
             sum(path.is_file() for path in files), _count_options(home.conf), list(error.faults)
         )
-    commands = load_command_rules(home.root)
+    commands = load_remote_command_policy(home.root)
     for path in [home.agent_conf, *sorted(home.shared.glob("*/agent.conf"))]:
         if path.is_file():
-            report.add(check_file(path, commands))
-    report.add(_check_api(home))
+            report.merge(find_config_file_problems(path, commands))
+    report.merge(_find_api_config_problems(home))
     return report
 
 
 def _find_security_warnings(config: ManagerConfig | AgentConfig, path: str) -> list[Diagnostic]:
-    """Return warnings about valid settings that let strangers into the cluster."""
-    if not isinstance(config, ManagerConfig) or not config.auth.is_open:
+    """Return a warning if the manager's configuration lets anybody enroll an agent."""
+    if not isinstance(config, ManagerConfig) or not config.auth.is_enrollment_open:
         return []
     message = f"anybody who reaches port {config.auth.port} can enroll an agent"
     expected = "<use_password>yes</use_password> in <auth>, or a network that only your hosts reach"
     return [Diagnostic(path=path, line=0, found=message, expected=expected, is_warning=True)]
 
 
-def _check_cluster_placement(config: ManagerConfig | AgentConfig, home: Home) -> list[Diagnostic]:
-    """Return the faults of `<cluster>` that show on this host. No other node is asked."""
+def _find_cluster_address_problems(config: ManagerConfig | AgentConfig, home: Home) -> list[Diagnostic]:
+    """Check the `<cluster>` section against this host's addresses, and return the errors and warnings.
+
+    No other node is contacted.
+    """
     if not isinstance(config, ManagerConfig) or not config.cluster.present or config.cluster.disabled:
         return []
     try:
@@ -123,12 +134,12 @@ def _check_cluster_placement(config: ManagerConfig | AgentConfig, home: Home) ->
         return []
     message = f"no entry of <nodes> is an address of this host ({placement.address})"
     expected = "if this node is a member, correct its entry, or behind NAT name it in <advertised_addr>"
-    line = config.cluster.line_of("nodes")
+    line = config.cluster.get_line_number("nodes")
     return [Diagnostic(path=str(home.conf), line=line, found=message, expected=expected, is_warning=True)]
 
 
-def _check_api(home: Home) -> CheckReport:
-    """Check the API's two files, if they exist."""
+def _find_api_config_problems(home: Home) -> CheckReport:
+    """Validate the REST API's `api.yaml` and `security.yaml`, if they exist, and return a report with their errors."""
     files = sum(path.is_file() for path in (api_yaml_path(home.root), security_yaml_path(home.root)))
     try:
         load_settings(home.root)
@@ -137,17 +148,24 @@ def _check_api(home: Home) -> CheckReport:
     return CheckReport(files)
 
 
-def check_file(path: Path, commands: Mapping[str, Any] | None = None) -> CheckReport:
-    """Check one file; its content shows its kind. `commands` is as in `agent_conf.check`."""
+def find_config_file_problems(
+    path: Path, remote_command_policy: Mapping[str, Any] | None = None
+) -> CheckReport:
+    """Validate one configuration file, and return a report with its errors and warnings.
+
+    The file type (manager, agent or shared `agent.conf`) is detected automatically.
+
+    `remote_command_policy` is passed to `agent_conf.check`.
+    """
     report = CheckReport()
     try:
-        text = load_text(path)
+        text = read_config_file_text(path)
         report.files, report.options = 1, _count_options(path)
         kind = "agent_conf" if path.name == "agent.conf" else detect_config_kind(text, str(path))
         if kind == "agent_conf":
-            report.faults += agent_conf.check(text, str(path), commands)
+            report.faults += agent_conf.validate_agent_conf(text, str(path), remote_command_policy)
         else:
-            parsed = (parse_agent if kind == "agent" else parse_manager)(text, str(path))
+            parsed = (parse_agent_config if kind == "agent" else parse_manager_config)(text, str(path))
             report.faults += [*parsed.warnings, *_find_security_warnings(parsed.config, str(path))]
     except ConfigError as error:
         report.faults += error.faults
@@ -155,8 +173,11 @@ def check_file(path: Path, commands: Mapping[str, Any] | None = None) -> CheckRe
 
 
 def _count_options(path: Path) -> int:
-    """Return the number of options in a file; 0 for an unreadable one, which the caller reports."""
+    """Return the number of options in an XML configuration file.
+
+    Return 0 if the file cannot be read or parsed; the caller reports that error.
+    """
     try:
-        return sum(1 for _ in decode_xml(load_text(path), str(path)).leaves())
+        return sum(1 for _ in decode_xml(read_config_file_text(path), str(path)).iter_leaves())
     except ConfigError:
         return 0

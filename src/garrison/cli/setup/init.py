@@ -1,6 +1,6 @@
 """`garrison init`: creates the home folder of a manager node or an agent.
 
-The answers are checked by the parser of the configuration. All errors are printed at once, and then nothing is written.
+The configuration parser validates the option values. All errors are printed at once, and then nothing is written.
 """
 
 from __future__ import annotations
@@ -13,32 +13,36 @@ from contextlib import nullcontext
 from importlib import resources
 from pathlib import Path
 
-from garrison.agent.config_reader import detect_profile
+from garrison.agent.config_reader import detect_config_profile
 from garrison.cli.backup.former_config import FormerConfig, append_imported_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
-from garrison.cli.backup.import_home import print_closed_ports, print_not_imported, print_rule_count
-from garrison.cli.backup.restore import print_report
-from garrison.cli.backup.take_over import PASSWORD, import_files_and_agents
-from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
-from garrison.cli.terminal.time_options import duration_option
+from garrison.cli.backup.import_home import (
+    print_data_not_imported,
+    print_rule_count_and_disabled_rules,
+    warn_about_missing_listener_ports,
+)
+from garrison.cli.backup.restore import print_import_report
+from garrison.cli.backup.take_over import ENROLLMENT_PASSWORD_FILE, import_files_and_agents
+from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launcher_scripts
+from garrison.cli.terminal.time_options import parse_duration_option
 from garrison.cluster.control.client import NotRunning
-from garrison.cluster.network.host_addresses import outward_address
+from garrison.cluster.network.host_addresses import find_outbound_source_address
 from garrison.config import template
 from garrison.config.home import AGENT_FOLDERS, NODE_FOLDERS, Home
-from garrison.config.model import EVERYWHERE, ManagerConfig
-from garrison.config.parse import parse_agent, parse_manager
-from garrison.config.reader import load_kind
-from garrison.config.sections.default_logs import JOURNALD, default_logs
+from garrison.config.model import WILDCARD_ADDRESSES, ManagerConfig
+from garrison.config.parse import parse_agent_config, parse_manager_config
+from garrison.config.reader import load_config_kind
+from garrison.config.sections.default_logs import JOURNALD, choose_default_logs
 from garrison.core import version
 from garrison.core.errors import ConfigError, Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import generate_password
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE
 from garrison.ruleset import FORMER_NAMES
-from garrison.wire.response_order import encode_table
+from garrison.wire.response_order import format_ar_conf
 
 MAX_SECRET_LINE = 2048
-"""Characters of a key or password in a file. A longer line is refused."""
+"""Limit on the length, in characters, of a key or password that is read from a file."""
 
 
 API_YAML = """\
@@ -71,7 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     node.add_argument(
         "--bind", default="0.0.0.0", metavar="ADDRESS", help="address to listen on (default: all)"
     )
-    parser.add_argument(
+    node.add_argument(
         "--advertise",
         metavar="ADDRESS",
         help="address at which other hosts reach this node, such as behind NAT",
@@ -81,7 +85,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--key",
         help="cluster key, the same on all nodes: 32 letters and digits, such as from: openssl rand -hex 16",
     )
-    _add_secret_file(proof, "key")
+    _add_secret_file_option(proof, "key")
     proof.add_argument(
         "--identity", metavar="FILE", help="identity from `garrison cluster issue`, instead of the key"
     )
@@ -110,7 +114,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     secret = node.add_mutually_exclusive_group()
     secret.add_argument("--password", help="password for the enrollment of agents (default: a new one)")
-    _add_secret_file(secret, "password")
+    _add_secret_file_option(secret, "password")
     secret.add_argument(
         "--no-password", action="store_true", help="let anybody who reaches the enrollment port enroll agents"
     )
@@ -160,7 +164,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     agent.add_argument("--enroll-port", default="1515", help="its enrollment port (default: %(default)s)")
     secret = agent.add_mutually_exclusive_group()
     secret.add_argument("--password", help="enrollment password, stored in etc/authd.pass")
-    _add_secret_file(secret, "password")
+    _add_secret_file_option(secret, "password")
     agent.add_argument(
         "--manager-ca",
         metavar="FILE",
@@ -172,14 +176,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     agent.add_argument(
         "--retry-interval",
-        type=duration_option,
+        type=parse_duration_option,
         default="10",
         metavar="DURATION",
         help="time between attempts (default: %(default)s)",
     )
     agent.add_argument(
         "--notify-time",
-        type=duration_option,
+        type=parse_duration_option,
         default="20",
         metavar="DURATION",
         help="time between keepalives (default: %(default)s)",
@@ -193,37 +197,44 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     refresh.add_argument("--home", required=True, help="the home folder of a node or an agent")
 
 
-def _add_secret_file(group: argparse._MutuallyExclusiveGroup, secret: str) -> None:
+def _add_secret_file_option(group: argparse._MutuallyExclusiveGroup, secret_name: str) -> None:
     group.add_argument(
-        f"--{secret}-file",
-        dest=secret,
-        type=_read_secret,
+        f"--{secret_name}-file",
+        dest=secret_name,
+        type=_read_secret_from_file,
         metavar="FILE",
-        help=f"read the {secret} from the first line of FILE, so that the list of processes does not show it; "
+        help=f"read the {secret_name} from the first line of FILE, so that the list of processes does not show it; "
         "- is the next line of standard input",
     )
 
 
-def _read_secret(name: str) -> str:
+def _read_secret_from_file(file_name: str) -> str:
     try:
-        with nullcontext(sys.stdin) if name == "-" else Path(name).open(encoding="utf-8") as file:
+        with nullcontext(sys.stdin) if file_name == "-" else Path(file_name).open(encoding="utf-8") as file:
             line = file.readline(MAX_SECRET_LINE).rstrip("\r\n")
     except OSError as error:
-        raise argparse.ArgumentTypeError(f"{name}: {error.strerror}") from error
+        raise argparse.ArgumentTypeError(f"{file_name}: {error.strerror}") from error
     except UnicodeDecodeError as error:
-        raise argparse.ArgumentTypeError(f"{name}: not a text in UTF-8") from error
+        raise argparse.ArgumentTypeError(f"{file_name}: not a text in UTF-8") from error
     if len(line) >= MAX_SECRET_LINE:
-        raise argparse.ArgumentTypeError(f"{name}: its first line has {MAX_SECRET_LINE} characters or more")
+        raise argparse.ArgumentTypeError(
+            f"{file_name}: its first line has {MAX_SECRET_LINE} characters or more"
+        )
     if not line:
-        raise argparse.ArgumentTypeError(f"{'standard input' if name == '-' else name}: the line is empty")
+        raise argparse.ArgumentTypeError(
+            f"{'standard input' if file_name == '-' else file_name}: the line is empty"
+        )
     return line
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Create the folder; return 0 on success, or print every error, write nothing and return 1."""
+    """Create or refresh a home folder and return 0.
+
+    For invalid options, print every error, write nothing and return 1.
+    """
     home = Home(Path(arguments.home).resolve())
     if arguments.kind == "refresh":
-        return _refresh_home(home)
+        return _update_launchers_and_starter_ruleset(home)
     former = None
     if arguments.kind == "manager" and arguments.from_home:
         try:
@@ -231,7 +242,9 @@ def run(arguments: argparse.Namespace) -> int:
         except (StoreError, OSError) as failure:
             print(f"ERROR: {failure}", file=sys.stderr)
             return 1
-        password = former.files.get(PASSWORD, b"").decode("utf-8", "replace").partition("\n")[0]
+        password = (
+            former.files.get(ENROLLMENT_PASSWORD_FILE, b"").decode("utf-8", "replace").partition("\n")[0]
+        )
         arguments.password = arguments.password or password or None
     text = (
         _render_manager_config(arguments, former.config if former else FormerConfig())
@@ -240,37 +253,40 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if former is not None:
         text = append_imported_sections(text, former.config, has_stock_rules=former.has_stock_rules)
-    parse = parse_manager if arguments.kind == "manager" else parse_agent
-    faults = _validate_arguments(home, arguments)
+    parse = parse_manager_config if arguments.kind == "manager" else parse_agent_config
+    errors = _find_argument_errors(home, arguments)
     try:
         config = parse(text, "the configuration that would be written").config
     except ConfigError as error:
-        faults += error.faults
-    if faults:
-        for diagnostic in faults:
+        errors += error.faults
+    if errors:
+        for diagnostic in errors:
             print(diagnostic, file=sys.stderr)
         return 1
-    about_password = (
+    password_lines = (
         _set_up_enrollment_password(home, arguments, config) if isinstance(config, ManagerConfig) else []
     )
     try:
-        _write_home(home, text, arguments)
+        _write_home_directory(home, text, arguments)
     except (StoreError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
         return 1
-    for line in [*_format_summary(home, arguments), *about_password]:
+    for line in [*_format_new_home_summary(home, arguments), *password_lines]:
         print(line)
     return 0 if former is None else _import_former_manager(home, former, Path(arguments.from_home))
 
 
-def _refresh_home(home: Home) -> int:
-    """Write the files that belong to this version; return the exit status."""
+def _update_launchers_and_starter_ruleset(home: Home) -> int:
+    """Update a home folder's launcher scripts and starter ruleset to the installed Garrison version.
+
+    Return the exit status.
+    """
     try:
-        if load_kind(home.root) == "agent":
+        if load_config_kind(home.root) == "agent":
             _create_folders_and_launchers(home, AGENT_FOLDERS, AGENT_TOOLS)
         else:
             _create_folders_and_launchers(home, NODE_FOLDERS, NODE_TOOLS)
-            _copy_ruleset(home)
+            _install_starter_ruleset(home)
     except (ConfigError, StoreError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
         return 1
@@ -279,39 +295,42 @@ def _refresh_home(home: Home) -> int:
 
 
 def _import_former_manager(home: Home, former: FormerManager, source: Path) -> int:
-    """Import files and agents of the former manager; the agents are registered at the node's first start."""
+    """Import the files and agents of the existing manager that `--from-home` names.
+
+    The agents are registered when the node first starts.
+    """
     try:
-        done = import_files_and_agents(home.root, former.takeover, former.files)
+        report = import_files_and_agents(home.root, former.takeover, former.files)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
         return 1
-    done.left += former.left
-    status = print_report(done, is_tried=False)
-    print_not_imported(source, former, is_without_ruleset=False)
-    print_closed_ports(home, former.config)
-    print_rule_count(home)
+    report.left += former.left
+    status = print_import_report(report, is_dry_run=False)
+    print_data_not_imported(source, former, is_without_ruleset=False)
+    warn_about_missing_listener_ports(home, former.config)
+    print_rule_count_and_disabled_rules(home)
     return status
 
 
-def _validate_arguments(home: Home, arguments: argparse.Namespace) -> list[Diagnostic]:
-    """Return the errors of arguments that are not part of the configuration."""
-    faults = []
+def _find_argument_errors(home: Home, arguments: argparse.Namespace) -> list[Diagnostic]:
+    """Return the errors in the command-line options that the configuration parser does not check."""
+    errors = []
     if os.path.lexists(home.conf) and not arguments.force:
         message, expected = "exists already", "--force to overwrite it"
-        faults.append(Diagnostic(path=str(home.conf), line=0, found=message, expected=expected))
+        errors.append(Diagnostic(path=str(home.conf), line=0, found=message, expected=expected))
     if arguments.kind == "manager" and arguments.identity and not Path(arguments.identity).is_file():
         expected = "a file that garrison cluster issue made"
-        faults.append(Diagnostic(path=arguments.identity, line=0, found="no such file", expected=expected))
+        errors.append(Diagnostic(path=arguments.identity, line=0, found="no such file", expected=expected))
     if arguments.kind == "manager":
-        for option, given in (("--api-port", arguments.api_port), ("--console-port", arguments.console_port)):
-            if not _is_port_or_off(given):
+        for option, port in (("--api-port", arguments.api_port), ("--console-port", arguments.console_port)):
+            if not _is_port_or_off(port):
                 expected = "a port from 1 to 65535, or off"
-                faults.append(Diagnostic(path=option, line=0, found=repr(given), expected=expected))
+                errors.append(Diagnostic(path=option, line=0, found=repr(port), expected=expected))
     password = arguments.password
     if password is not None and not _is_valid_password(password):
         expected = "one line of 2 to 2000 characters"
-        faults.append(Diagnostic(path="--password", line=0, found="not a password", expected=expected))
-    return faults
+        errors.append(Diagnostic(path="--password", line=0, found="not a password", expected=expected))
+    return errors
 
 
 def _is_port_or_off(text: str) -> bool:
@@ -322,12 +341,18 @@ def _is_valid_password(text: str) -> bool:
     return bool(text.strip()) and text.isprintable() and 2 <= len(text) <= 2000
 
 
-def _get_member_addresses(arguments: argparse.Namespace) -> tuple[str, ...]:
-    """Return the addresses of the engine members for the configuration."""
+def _get_engine_member_addresses(arguments: argparse.Namespace) -> tuple[str, ...]:
+    """Return the addresses of the cluster engine (NATS JetStream) members for `<nodes>`.
+
+    Without `--nodes`, a master uses its own address.
+    """
     nodes = tuple(node.strip() for node in arguments.nodes.split(",") if node.strip())
     if nodes or arguments.node_type != "master":
         return nodes
-    return (arguments.advertise or (outward_address() if arguments.bind in EVERYWHERE else arguments.bind),)
+    return (
+        arguments.advertise
+        or (find_outbound_source_address() if arguments.bind in WILDCARD_ADDRESSES else arguments.bind),
+    )
 
 
 def _render_manager_config(arguments: argparse.Namespace, former: FormerConfig) -> str:
@@ -339,11 +364,11 @@ def _render_manager_config(arguments: argparse.Namespace, former: FormerConfig) 
             bind=arguments.bind,
             advertised=arguments.advertise,
             cluster_name=arguments.cluster_name,
-            nodes=_get_member_addresses(arguments),
+            nodes=_get_engine_member_addresses(arguments),
             port=arguments.port,
             engine_port=arguments.engine_port,
-            agent_port=arguments.agent_port or former.agent_option("port", "1514"),
-            agent_protocol=former.agent_option("protocol", "tcp"),
+            agent_port=arguments.agent_port or former.get_agent_listener_option("port", "1514"),
+            agent_protocol=former.get_agent_listener_option("protocol", "tcp"),
             enroll_port=arguments.enroll_port or former.enroll_port(),
             use_password=not arguments.no_password,
             hidden=arguments.hidden,
@@ -355,7 +380,7 @@ def _render_manager_config(arguments: argparse.Namespace, former: FormerConfig) 
 def _render_agent_config(arguments: argparse.Namespace) -> str:
     return template.render_agent_conf(
         template.AgentAnswers(
-            servers=tuple(_parse_server_address(word) for word in arguments.manager),
+            servers=tuple(_parse_server_address(endpoint) for endpoint in arguments.manager),
             name=arguments.name,
             logs=_choose_agent_logs(arguments),
             groups=arguments.group,
@@ -366,55 +391,63 @@ def _render_agent_config(arguments: argparse.Namespace) -> str:
             max_retries=arguments.max_retries,
             retry_interval_s=str(arguments.retry_interval),
             notify_time_s=str(arguments.notify_time),
-            profile=detect_profile(),
+            profile=detect_config_profile(),
             scans=not (arguments.log or arguments.no_log) if arguments.scan is None else arguments.scan,
         )
     )
 
 
 def _choose_agent_logs(arguments: argparse.Namespace) -> tuple[str, ...]:
-    """Return the logs that the agent reads: the given ones, or the usual ones of this host."""
+    """Return the log sources for a new agent: those given with `--log`, or else the usual log files of this host.
+
+    Return an empty tuple with `--no-log`.
+    """
     if arguments.no_log:
         return ()
     named = tuple(log if log == JOURNALD else str(Path(log).absolute()) for log in arguments.log)
-    return named or default_logs(os.path.exists)
+    return named or choose_default_logs(os.path.exists)
 
 
-def _parse_server_address(word: str) -> template.ServerAnswer:
-    """Read `ADDRESS`, `ADDRESS:PORT`, or `[ADDRESS]:PORT` for IPv6. The parser of the configuration checks the values."""
-    if word.startswith("[") and "]" in word:
-        address, _, rest = word[1:].partition("]")
+def _parse_server_address(endpoint: str) -> template.ServerAnswer:
+    """Split `ADDRESS`, `ADDRESS:PORT` or `[IPV6]:PORT` into address and port.
+
+    The configuration parser validates the values later.
+    """
+    if endpoint.startswith("[") and "]" in endpoint:
+        address, _, rest = endpoint[1:].partition("]")
         return template.ServerAnswer(address=address, port=rest.removeprefix(":") if rest else 1514)
-    address, colon, port = word.rpartition(":")
+    address, colon, port = endpoint.rpartition(":")
     if colon and ":" not in address:
         return template.ServerAnswer(address=address, port=port)
-    return template.ServerAnswer(address=word)
+    return template.ServerAnswer(address=endpoint)
 
 
-def _write_home(home: Home, text: str, arguments: argparse.Namespace) -> None:
+def _write_home_directory(home: Home, config_text: str, arguments: argparse.Namespace) -> None:
     is_node = arguments.kind == "manager"
     _create_folders_and_launchers(
         home, NODE_FOLDERS if is_node else AGENT_FOLDERS, NODE_TOOLS if is_node else AGENT_TOOLS
     )
     if is_node:
         _write_if_missing(home.shared / "default/agent.conf", AGENT_CONF_TEMPLATE.decode(), 0o660)
-        _write_if_missing(home.ar_conf, encode_table(), 0o660)
-        _copy_ruleset(home)
+        _write_if_missing(home.ar_conf, format_ar_conf(), 0o660)
+        _install_starter_ruleset(home)
         if arguments.api_port != "off":
             _write_api_config(home, arguments)
         if arguments.identity:
             write_atomic(home.root / template.IDENTITY, Path(arguments.identity).read_bytes(), 0o600)
     if arguments.password is not None:
         write_atomic(home.authd_pass, f"{arguments.password}\n".encode(), 0o640)
-    write_atomic(home.conf, text.encode(), 0o640)
+    write_atomic(home.conf, config_text.encode(), 0o640)
 
 
 def _set_up_enrollment_password(
     home: Home, arguments: argparse.Namespace, config: ManagerConfig
 ) -> list[str]:
-    """Return lines about the enrollment password. Creates one for a cluster with a single master, if none was given.
+    """Generate an enrollment password if this node is the only master, requires a password and does not have one yet.
 
-    Other nodes get the password from the master, so a password made here would be wrong there.
+    Return the lines that explain agent enrollment to the operator.
+
+    No password is generated on other nodes, because they receive the cluster's password from the master.
     """
     if not config.auth.use_password:
         return [f"Anybody who reaches port {config.auth.port} can enroll an agent."]
@@ -424,17 +457,17 @@ def _set_up_enrollment_password(
         return [f"Agents need the password in {home.authd_pass} to enroll."]
     if arguments.node_type == "master" and arguments.nodes in ("", arguments.bind):
         arguments.password = generate_password()
-        kept = f"shown once, stored in {home.authd_pass}"
-        return [f"Agents need this password to enroll: {arguments.password}   ({kept})"]
+        remark = f"shown once, stored in {home.authd_pass}"
+        return [f"Agents need this password to enroll: {arguments.password}   ({remark})"]
     return [
         f"Agents need the cluster's password to enroll: the master creates it and sends it to {home.authd_pass}"
     ]
 
 
 def _write_api_config(home: Home, arguments: argparse.Namespace) -> None:
-    """Write the API's configuration unless it exists."""
+    """Write the API's `api.yaml` unless that file already exists."""
     _make_folder(home.root / "api/configuration")
-    hosts = list(EVERYWHERE) if arguments.bind in EVERYWHERE else [arguments.bind]
+    hosts = list(WILDCARD_ADDRESSES) if arguments.bind in WILDCARD_ADDRESSES else [arguments.bind]
     has_console = arguments.console_port != "off"
     text = API_YAML.format(
         hosts=json.dumps(hosts),
@@ -445,8 +478,8 @@ def _write_api_config(home: Home, arguments: argparse.Namespace) -> None:
     _write_if_missing(home.root / "api/configuration/api.yaml", text, 0o640)
 
 
-def _format_summary(home: Home, arguments: argparse.Namespace) -> list[str]:
-    """Return a summary and the next commands."""
+def _format_new_home_summary(home: Home, arguments: argparse.Namespace) -> list[str]:
+    """Return the lines that describe the new home folder and the commands to run next."""
     start = f"Start it with: {home.bin}/garrison-control start"
     if arguments.kind == "agent":
         address = arguments.enroll_manager or _parse_server_address(arguments.manager[0]).address
@@ -476,7 +509,7 @@ FIRST_PASSWORDS = "api/configuration/security/first-passwords.txt"
 def _format_api_summary(home: Home, arguments: argparse.Namespace) -> list[str]:
     if arguments.api_port == "off":
         return []
-    host = arguments.advertise or ("localhost" if arguments.bind in EVERYWHERE else arguments.bind)
+    host = arguments.advertise or ("localhost" if arguments.bind in WILDCARD_ADDRESSES else arguments.bind)
     host = f"[{host}]" if ":" in host else host
     users = "with the users of the cluster"
     if arguments.node_type == "master":
@@ -492,7 +525,7 @@ def _create_folders_and_launchers(home: Home, folders: list[str], tools: dict[st
     _make_folder(home.root)
     for folder in folders:
         _make_folder(home.root / folder)
-    write_launchers(home.bin, tools)
+    write_launcher_scripts(home.bin, tools)
 
 
 def _make_folder(folder: Path) -> None:
@@ -504,13 +537,20 @@ def _make_folder(folder: Path) -> None:
 
 
 def _write_if_missing(path: Path, text: str, mode: int) -> None:
-    """Write a file unless it exists, because operators change it later. --force does not overwrite it."""
+    """Write a default file only if it does not exist yet.
+
+    An existing file may hold the operator's edits, so even `--force` does not overwrite it.
+    """
     if not path.exists():
         write_atomic(path, text.encode(), mode)
 
 
-def _copy_ruleset(home: Home) -> None:
-    """Copy the starter ruleset. Replaces its earlier files, deletes those with former names and keeps all others."""
+def _install_starter_ruleset(home: Home) -> None:
+    """Copy Garrison's built-in starter rules and decoders into the home folder's `ruleset/`.
+
+    Starter files of an earlier release are overwritten, or deleted if this release no longer has them. Other files are
+    not touched.
+    """
     for name in FORMER_NAMES:
         (home.ruleset / name).unlink(missing_ok=True)
     with resources.as_file(resources.files("garrison") / "ruleset") as source:

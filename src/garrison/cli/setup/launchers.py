@@ -1,4 +1,4 @@
-"""The shell scripts in a home's `bin/`, which start the tools under their known names."""
+"""Writes the launcher scripts in a home folder's `bin/`, which start Garrison's tools under the familiar Wazuh names."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ exec {python} -P -m garrison.cli.{module} "$@"
 """
 
 _UNSAFE_COMMAND = re.compile(rb'(?<! -P)(?= -m garrison\.cli\.\w+ "\$@"$)', re.MULTILINE)
-"""The place of the missing `-P` in a launcher of 0.3.0 or earlier."""
+"""Matches the position where Python's `-P` flag is missing in a launcher script of release 0.3.0 or earlier."""
 
 
-def write_launchers(folder: Path, tools: dict[str, str]) -> None:
+def write_launcher_scripts(folder: Path, tools: dict[str, str]) -> None:
     """Write one launcher for each tool. `tools` maps the tool's name to its module in `garrison.cli`."""
     python = os.environ.get("GARRISON_LAUNCHER", sys.executable)  # see deploy/debian/launcher
     for tool, module in tools.items():
@@ -46,11 +46,12 @@ def write_launchers(folder: Path, tools: dict[str, str]) -> None:
         write_atomic(folder / tool, launcher.encode(), 0o750)
 
 
-def repair_launchers(folder: Path) -> None:
-    """Add `-P` to the launchers of earlier releases, which import modules from the caller's current folder.
+def add_safe_path_flag_to_launchers(folder: Path) -> None:
+    """Add Python's `-P` flag to launcher scripts of earlier releases, so they no longer import modules from the
+    caller's current folder.
 
-    An upgrade with pip runs no `garrison init refresh`, so each start of a service calls this. A launcher keeps its
-    interpreter, owner and mode. A launcher that cannot be written is logged as an error.
+    Nodes and agents call this at every start, because an upgrade with pip does not run `garrison init refresh`. A
+    launcher keeps its interpreter, owner and mode. A launcher that cannot be written is logged as an error.
     """
     for tool in sorted(NODE_TOOLS | AGENT_TOOLS):
         path = folder / tool
@@ -58,9 +59,9 @@ def repair_launchers(folder: Path) -> None:
             status = path.lstat()
             if not stat.S_ISREG(status.st_mode):
                 continue
-            mended, changes = _UNSAFE_COMMAND.subn(b" -P", path.read_bytes())
+            repaired, changes = _UNSAFE_COMMAND.subn(b" -P", path.read_bytes())
             if changes:
-                write_atomic(path, mended, status.st_mode & 0o777)
+                write_atomic(path, repaired, status.st_mode & 0o777)
                 if os.geteuid() == 0:
                     os.chown(path, status.st_uid, status.st_gid, follow_symlinks=False)
                 log.info("%s no longer imports modules from the current folder", path)

@@ -1,4 +1,4 @@
-"""`garrison sigma`: converts Sigma rules, replaces a set of them, and undoes that."""
+"""`garrison sigma`: converts Sigma rules, replaces a named set of Sigma rules, or undoes the last replacement."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from garrison.analysis.sigma.model import LAST_ID
-from garrison.cli.rehearsal.job_client import read_period
-from garrison.cli.sigma.cluster_set import undo_set_change
+from garrison.cli.rehearsal.job_client import parse_time_period
+from garrison.cli.sigma.cluster_set import undo_last_sigma_set_change
 from garrison.cli.terminal.output import print_error
 from garrison.core.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     guard = update.add_mutually_exclusive_group()
     guard.add_argument(
         "--max-alerts-per-day",
-        type=_parse_count,
+        type=_parse_non_negative_int,
         metavar="N",
         help="change no file if a rule gains alerts and raises more than N on one day",
     )
@@ -89,13 +89,13 @@ def _parse_set_name(text: str) -> str:
 
 def _parse_time_argument(text: str) -> str:
     try:
-        read_period(text)
+        parse_time_period(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
     return text
 
 
-def _parse_count(text: str) -> int:
+def _parse_non_negative_int(text: str) -> int:
     if not text.isdecimal():
         raise argparse.ArgumentTypeError("expected a number from 0 on")
     return int(text)
@@ -108,13 +108,17 @@ def _parse_rule_id(text: str) -> int:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return the status of the subcommand; 2 if it could not do its work."""
+    """Run `garrison sigma convert`, `update` or `undo`, and return its exit status; 2 after an error."""
     try:
         if options.kind == "undo":
-            return undo_set_change(options)
+            return undo_last_sigma_set_change(options)
         from garrison.cli.sigma import convert  # pySigma is an extra
 
-        return convert.add_rules_to_set(options) if options.kind == "convert" else convert.update(options)
+        return (
+            convert.add_rules_to_set(options)
+            if options.kind == "convert"
+            else convert.replace_rule_set(options)
+        )
     except ModuleNotFoundError as error:
         print(
             f"ERROR: The conversion needs the library pySigma: docs/install.md says how to add it ({error})",

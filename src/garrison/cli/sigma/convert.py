@@ -1,4 +1,7 @@
-"""`garrison sigma convert` and `update`: convert files of Sigma rules, and add them to a set or replace it."""
+"""`garrison sigma convert` and `garrison sigma update`: convert Sigma rule files.
+
+`convert` adds the rules to a named rule set, and `update` replaces that set.
+"""
 
 from __future__ import annotations
 
@@ -9,88 +12,103 @@ from pathlib import Path
 
 import msgspec
 
-from garrison.analysis.sigma.model import encode_set
+from garrison.analysis.sigma.model import encode_rule_set
 from garrison.analysis.source import SourceFile
-from garrison.cli.rehearsal.rehearse import rehearse_files
-from garrison.cli.sigma.cluster_set import format_set_changes, locate_set_files, require_master
-from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
-from garrison.cluster.control.client import find_home
+from garrison.cli.rehearsal.rehearse import backtest_ruleset_files
+from garrison.cli.sigma.cluster_set import (
+    format_sigma_set_changes,
+    locate_sigma_set_files,
+    require_master_node,
+)
+from garrison.cli.sigma.set_files import SigmaSetFiles, read_rule_set
+from garrison.cluster.control.client import find_home_directory
 from garrison.config.home import Home
 from garrison.core.errors import PeerError, RuleError, StoreError
 from garrison.core.log import printable
-from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, convert
-from garrison.sigma.rule_ids import RuleNumbers
+from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, convert_sigma_files
+from garrison.sigma.rule_ids import RuleIdMap
 
 MAX_FILES = 20_000
-"""Files of one run, so that a wrong folder such as / ends soon."""
+"""Maximum number of Sigma files per run, so that a wrong folder such as / fails early."""
 SUFFIXES = (".yml", ".yaml")
 
 
 def add_rules_to_set(options: argparse.Namespace) -> int:
-    """Add the rules to the set; return 1 if some were refused."""
+    """Convert Sigma rule files and add the rules to the named set.
+
+    Return 1 if any rule could not be converted, else 0.
+    """
     files = SigmaSetFiles(options.out, options.name)
     if options.check:
-        return int(bool(_convert_files(options, files.numbers(options.first_id)).refused))
+        return int(bool(_convert_sigma_files(options, files.load_rule_id_map(options.first_id)).refused))
     folder = options.out.resolve()
     if (home := Home(folder.parent.parent)).rules == folder:
-        require_master(home.root, is_quiet=True)
+        require_master_node(home.root, is_quiet=True)
     options.out.mkdir(parents=True, exist_ok=True)
-    with files.locked():
-        present, faults = read_rules(files.path)
-        if faults:
-            raise RuleError(faults)
-        numbers = files.numbers(options.first_id)
-        conversion = _convert_files(options, numbers)
+    with files.lock_folder():
+        existing_rules, diagnostics = read_rule_set(files.path)
+        if diagnostics:
+            raise RuleError(diagnostics)
+        rule_numbers = files.load_rule_id_map(options.first_id)
+        conversion = _convert_sigma_files(options, rule_numbers)
         if options.strict and conversion.refused:
             return 1
-        files.replace(encode_set((present | conversion.rules).values()), numbers)
+        files.replace_content(encode_rule_set((existing_rules | conversion.rules).values()), rule_numbers)
     for uuid, rule in () if options.quiet else conversion.rules.items():
         print(f"{conversion.paths[uuid]}: {rule.title} -> {files.path.name}, rule {rule.id}")
     return int(bool(conversion.refused))
 
 
-def update(options: argparse.Namespace) -> int:
-    """Replace the set; return 1 if `--strict` or the limit of alerts kept it, and 2 without a complete rehearsal."""
-    home = find_home(options.home)
-    files = locate_set_files(home, options.name)
+def replace_rule_set(options: argparse.Namespace) -> int:
+    """Convert Sigma rules, backtest them, and replace the cluster's rule set.
+
+    Return exit status 1 if `--strict` or `--max-alerts-per-day` blocked the change. Return 2 if the backtest was
+    incomplete, and otherwise 0.
+    """
+    home = find_home_directory(options.home)
+    files = locate_sigma_set_files(home, options.name)
     if not options.check:
-        require_master(home, is_quiet=True)
-    with files.locked():
-        numbers = files.numbers(options.first_id)
-        conversion = _convert_files(options, numbers)
+        require_master_node(home, is_quiet=True)
+    with files.lock_folder():
+        rule_numbers = files.load_rule_id_map(options.first_id)
+        conversion = _convert_sigma_files(options, rule_numbers)
         if not conversion.rules:
             raise PeerError("no rule was converted, so the set stays as it is")
         if options.strict and conversion.refused:
-            return _report_set_unchanged(1, "--strict allows no refused rule")
-        text = encode_set(conversion.rules.values())
-        if text == files.text():
-            return _report_set_unchanged(0, "it already has these rules")
-        print(*format_set_changes(read_rules(files.path)[0], conversion.rules), sep="\n", flush=True)
+            return _print_why_rule_set_is_unchanged(1, "--strict allows no refused rule")
+        text = encode_rule_set(conversion.rules.values())
+        if text == files.read_content():
+            return _print_why_rule_set_is_unchanged(0, "it already has these rules")
+        print(*format_sigma_set_changes(read_rule_set(files.path)[0], conversion.rules), sep="\n", flush=True)
         if not options.no_rehearsal:
             changed, limit = {str(files.path.relative_to(home)): text}, options.max_alerts_per_day
-            status = rehearse_files(home, changed, since=options.since, max_alerts_per_day=limit)
+            status = backtest_ruleset_files(home, changed, since=options.since, max_alerts_per_day=limit)
             if status == 1:
-                return _report_set_unchanged(1, "a rule raises too many alerts")
+                return _print_why_rule_set_is_unchanged(1, "a rule raises too many alerts")
             if status:
-                return _report_set_unchanged(2, "the rehearsal is not complete; --no-rehearsal skips it")
+                return _print_why_rule_set_is_unchanged(
+                    2, "the rehearsal is not complete; --no-rehearsal skips it"
+                )
         if options.check:
-            return _report_set_unchanged(0, "--check was given")
-        require_master(home)  # again, because the master can change during a long rehearsal
-        files.replace(text, numbers)
+            return _print_why_rule_set_is_unchanged(0, "--check was given")
+        require_master_node(home)  # again, because the master can change during a long rehearsal
+        files.replace_content(text, rule_numbers)
     print(f"The set is replaced. To go back: garrison sigma undo --name {options.name}")
     return 0
 
 
-def _report_set_unchanged(status: int, reason: str) -> int:
-    print(f"The set stays as it is: {reason}.", file=sys.stderr if status else sys.stdout)
-    return status
+def _print_why_rule_set_is_unchanged(exit_status: int, reason: str) -> int:
+    print(f"The set stays as it is: {reason}.", file=sys.stderr if exit_status else sys.stdout)
+    return exit_status
 
 
-def _convert_files(options: argparse.Namespace, numbers: RuleNumbers) -> Conversion:
-    """Return the conversion of the command's files, and print its refusals and counts."""
-    source_options = SourceOptions(decoder=options.decoder, names=_read_name_mapping(options.fields))
-    conversion = convert(
-        map(_read_source_file, _find_rule_files(options.files)), source_options, numbers.number_of
+def _convert_sigma_files(options: argparse.Namespace, rule_id_map: RuleIdMap) -> Conversion:
+    """Convert the Sigma files named on the command line, print the rejected rules and the totals, and return the
+    result.
+    """
+    source_options = SourceOptions(decoder=options.decoder, names=_read_field_name_mapping(options.fields))
+    conversion = convert_sigma_files(
+        map(_read_source_file, _find_rule_files(options.files)), source_options, rule_id_map.get_or_assign_id
     )
     for refusal in conversion.refused:
         print(
@@ -102,10 +120,13 @@ def _convert_files(options: argparse.Namespace, numbers: RuleNumbers) -> Convers
     return conversion
 
 
-def _find_rule_files(given: Iterable[Path]) -> list[Path]:
-    """Return the files, with those of all subfolders that are not hidden, sorted by name."""
+def _find_rule_files(paths: Iterable[Path]) -> list[Path]:
+    """Expand files and folders to a list of Sigma rule files.
+
+    Folders are searched recursively in name order, and hidden entries are skipped.
+    """
     files: list[Path] = []
-    for path in given:
+    for path in paths:
         if path.is_dir():
             inside = (file for file in path.rglob("*") if file.suffix in SUFFIXES and file.is_file())
             files += sorted(file for file in inside if "/." not in f"/{file.relative_to(path)}")
@@ -125,7 +146,7 @@ def _read_source_file(path: Path) -> SourceFile:
         return SourceFile(path=printable(str(path), None), text=file.read(MAX_FILE_BYTES + 1))
 
 
-def _read_name_mapping(path: Path | None) -> dict[str, str]:
+def _read_field_name_mapping(path: Path | None) -> dict[str, str]:
     try:
         return {} if path is None else msgspec.json.decode(path.read_bytes(), type=dict[str, str])
     except (msgspec.DecodeError, UnicodeDecodeError) as error:

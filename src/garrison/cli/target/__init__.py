@@ -1,1 +1,4 @@
-"""The node that a command talks to: on this host, or over HTTPS. Contexts and the log-in."""
+"""Selects and connects to the node that a CLI command addresses, locally or over HTTPS.
+
+Includes saved contexts and login.
+"""

@@ -1,4 +1,4 @@
-"""The two things that a command does with a node: ask a typed question, and call an operation of the API."""
+"""The interface between CLI commands and a node: send a typed request, or call a REST API endpoint."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ from garrison.cluster.control.client import (
     CallApi,
     ToolRefusal,
     call_control_socket,
-    exchange,
+    send_raw_command,
     validate_response,
 )
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Document, Request, T, to_json_values
+from garrison.core.rpc import RPC_METHODS, A, Document, Request, T, to_json_values
 
-CALL_WITHIN_S = 60.0
-"""Time for one call of the API. A search may first wait for its turn."""
+API_CALL_TIMEOUT_S = 60.0
+"""Timeout for one REST API call. It is long enough for a search that must first wait in a queue."""
 
 QueryValues = Mapping[str, object]
 
 
 class ApiProblem(Struct, frozen=True):
-    """The body of an answer with an error status."""
+    """The JSON body of an API response with an error status."""
 
     detail: str = "the node gave no reason"
     error: int = 0
 
 
 class FailedItems(Struct, frozen=True):
-    """Items that failed for one reason."""
+    """The ids of the items for which an API operation failed with the same error."""
 
     error: ToolRefusal
     id: list[str | int]
 
 
 class ItemPage(Struct, Generic[T], frozen=True):
-    """The `data` of an operation on a list."""
+    """The `data` object of an API response that lists items."""
 
     affected_items: list[T]
     total_affected_items: int
@@ -49,50 +49,62 @@ class ItemPage(Struct, Generic[T], frozen=True):
 
 
 def build_request_target(path: str, query: QueryValues | None) -> str:
-    """Return path and query as a request line has them. Values that are None are left out."""
-    given = {
+    """Return the URL-encoded path and query string for an HTTP request. Query values that are None are omitted."""
+    parameters = {
         name: str(value).lower() if isinstance(value, bool) else value
         for name, value in (query or {}).items()
         if value is not None
     }
-    return quote(path, errors="replace") + (f"?{urlencode(given, errors='replace')}" if given else "")
+    return quote(path, errors="replace") + (
+        f"?{urlencode(parameters, errors='replace')}" if parameters else ""
+    )
 
 
-def parse_error_response(answer: object) -> Refused:
-    """Return the error in the body of an answer."""
-    problem = validate_response(answer, ApiProblem)
+def parse_error_response(response_body: object) -> Refused:
+    """Convert the JSON body of an API error response to a `Refused` exception."""
+    problem = validate_response(response_body, ApiProblem)
     return Refused(problem.detail, problem.error)
 
 
 class CommandTarget(ABC):
-    """A node. All methods raise `Refused` for its errors, and `NotRunning` when it cannot be reached."""
+    """The local or remote node that a CLI command addresses.
+
+    Methods raise `Refused` if the node returns an error, and `NotRunning` if it is unreachable.
+    """
 
     @abstractmethod
-    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
-        """Return the node's answer."""
+    def send_request(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
+        """Send a typed request to the node and return its response."""
 
     @abstractmethod
-    def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
-        """Return the status and the JSON body of the API's answer."""
+    def _send_api_request(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
+        """Send one REST API request, and return the HTTP status and the decoded JSON body."""
 
-    def call(
+    def call_api(
         self,
         method: str,
         path: str,
         query: QueryValues | None = None,
         body: Document | None = None,
         *,
-        kind: Any = None,
+        response_type: Any = None,
     ) -> Any:
-        """Return `data` of the API's answer: as `kind` and without terminal codes, or else exactly as it came."""
-        status, answer = self._send(method, build_request_target(path, query), body)
-        if status >= 300 or not isinstance(answer, dict):
-            raise parse_error_response(answer)
-        return answer.get("data") if kind is None else validate_response(answer.get("data"), kind)
+        """Call a REST API endpoint and return the response's `data`.
+
+        If `response_type` is given, validate the data against that type and strip terminal escape codes.
+        """
+        status, response = self._send_api_request(method, build_request_target(path, query), body)
+        if status >= 300 or not isinstance(response, dict):
+            raise parse_error_response(response)
+        return (
+            response.get("data")
+            if response_type is None
+            else validate_response(response.get("data"), response_type)
+        )
 
 
 class LocalTarget(CommandTarget):
-    """The node of a home folder, through its control socket."""
+    """A node on this host, reached through the control socket in its home folder."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -100,16 +112,16 @@ class LocalTarget(CommandTarget):
     def __str__(self) -> str:
         return str(self.home)
 
-    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
+    def send_request(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
         return call_control_socket(self.home, request, timeout_s=timeout_s)
 
-    def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
+    def _send_api_request(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
         try:
-            status, answer = exchange(
+            status, response_body = send_raw_command(
                 self.home,
-                TABLE[CallApi].name,
+                RPC_METHODS[CallApi].name,
                 to_json_values(CallApi(method, target, body)),
-                timeout_s=CALL_WITHIN_S,
+                timeout_s=API_CALL_TIMEOUT_S,
             )
         except Refused as error:
             if error.message.startswith("unknown command"):
@@ -117,4 +129,4 @@ class LocalTarget(CommandTarget):
                     f"the node of {self.home} serves no API, or runs an older release: ask another node with --cluster"
                 ) from error
             raise
-        return status, answer
+        return status, response_body

@@ -1,4 +1,4 @@
-"""`garrison context`: names the nodes that commands talk to, and chooses the current one."""
+"""`garrison context`: manages contexts (saved, named connections to a node), and chooses the current one."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
     add_json_option(actions.add_parser("list", help="list the contexts; * marks the current one"))
     add = actions.add_parser("add", help="add a context; the first one becomes the current one")
-    place = add.add_mutually_exclusive_group(required=True)
-    place.add_argument("--home", metavar="FOLDER", help="home folder of a node on this host")
-    place.add_argument("--cluster", metavar="URL", help="a node's API: https://HOST:55000")
+    location_group = add.add_mutually_exclusive_group(required=True)
+    location_group.add_argument("--home", metavar="FOLDER", help="home folder of a node on this host")
+    location_group.add_argument("--cluster", metavar="URL", help="a node's API: https://HOST:55000")
     add.add_argument("--ca-file", metavar="FILE", help="the API's certificate, or its CA")
     use = actions.add_parser("use", help="choose the current context")
     remove = actions.add_parser("remove", help="remove a context and its token")
@@ -30,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """List or change the contexts."""
+    """List, add, select or remove saved node connections (contexts), and return 0."""
     stored = load_contexts()
     if options.action == "list":
         _print_contexts(stored, as_json=options.json)
@@ -42,9 +42,9 @@ def run(options: argparse.Namespace) -> int:
                 f"the name '{name}' is empty or taken: choose another, or remove that context first"
             )
         stored.current = stored.current if stored.contexts else name
-        stored.contexts[name] = _build_context(options)
+        stored.contexts[name] = _build_context_from_options(options)
     else:
-        stored.named(name)
+        stored.require_context(name)
         if options.action == "use":
             stored.current = name
         else:
@@ -58,7 +58,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _build_context(options: argparse.Namespace) -> ToolContext:
+def _build_context_from_options(options: argparse.Namespace) -> ToolContext:
     if options.cluster is not None:
         ca_file = str(Path(options.ca_file).resolve(strict=True)) if options.ca_file else ""
         return ToolContext(cluster=normalize_cluster_url(options.cluster), ca_file=ca_file)
@@ -68,15 +68,15 @@ def _build_context(options: argparse.Namespace) -> ToolContext:
     return ToolContext(home=str(home))
 
 
-def _print_contexts(stored: ContextFile, *, as_json: bool) -> None:
+def _print_contexts(context_file: ContextFile, *, as_json: bool) -> None:
     rows = [
         {
             "name": name,
-            "current": name == stored.current,
+            "current": name == context_file.current,
             "node": context.cluster or context.home,
             "user": context.user,
         }
-        for name, context in stored.contexts.items()
+        for name, context in context_file.contexts.items()
     ]
     if as_json:
         print_json(rows)

@@ -1,4 +1,7 @@
-"""Makes a blocking httpx2 client try all addresses of a name side by side. The asynchronous client does this itself."""
+"""Makes a blocking httpx2 client try all IP addresses of a host name concurrently.
+
+The asynchronous client already does this.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from httpcore2._backends.sync import SyncStream
 from garrison.core.connect import open_blocking_socket
 
 
-class _AllAddresses(httpcore2.SyncBackend):
+class _ConcurrentConnectBackend(httpcore2.SyncBackend):
     def connect_tcp(
         self, host: str, port: int, timeout: float | None = None, *_: Any, **__: Any
     ) -> SyncStream:
@@ -24,9 +27,12 @@ class _AllAddresses(httpcore2.SyncBackend):
 
 
 def create_http_client(**options: Any) -> httpx2.Client:
-    """An `httpx2.Client` with these options. httpx2 has no option for its network backend."""
+    """Create an `httpx2.Client` that tries all IP addresses of a host concurrently.
+
+    The backend is patched in, because httpx2 has no option for it.
+    """
     client = httpx2.Client(**options)
     for transport in (client._transport, *client._mounts.values()):
         if isinstance(transport, httpx2.HTTPTransport):
-            transport._pool._network_backend = _AllAddresses()
+            transport._pool._network_backend = _ConcurrentConnectBackend()
     return client

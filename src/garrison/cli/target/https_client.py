@@ -1,4 +1,4 @@
-"""A node on another host, through its API. The certificate is always verified, and no redirect is followed."""
+"""The HTTPS client for the REST API of a remote node. It always verifies the certificate and never follows redirects."""
 
 from __future__ import annotations
 
@@ -16,31 +16,35 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from garrison.cli.target.client import (
-    CALL_WITHIN_S,
+    API_CALL_TIMEOUT_S,
     CommandTarget,
     QueryValues,
     build_request_target,
     parse_error_response,
 )
 from garrison.cli.target.http_connect_client import create_http_client
-from garrison.cli.target.operations import answer_through_api
-from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, validate_response
+from garrison.cli.target.operations import send_request_through_api
+from garrison.cluster.control.client import MAX_RESPONSE_BYTES, NotRunning, validate_response
 from garrison.cluster.control.context_store import load_contexts, save_contexts
 from garrison.core.errors import PeerError, Refused, StoreError
-from garrison.core.rpc import A, Document, Request, answer_type, encode, parse
+from garrison.core.rpc import A, Document, Request, encode, get_response_type, parse_json
 
-CONNECT_WITHIN_S = 10.0
+CONNECT_TIMEOUT_S = 10.0
 LOG_IN, RENEW = "/security/user/authenticate", "/x/v1/token"
 
 
 class IssuedToken(Struct, frozen=True):
-    """The answer to a log-in."""
+    """The API's response to a login or token renewal."""
 
     token: str
 
 
 class RemoteTarget(CommandTarget):
-    """The API at `url`. It renews the token after half of its life, and stores it in the context of that name."""
+    """A remote node, reached through its REST API at `url`.
+
+    The API token is renewed after half its lifetime. If `context` names a saved connection, the new token is stored
+    there.
+    """
 
     def __init__(self, url: str, ca_file: str, token: str = "", context: str = "") -> None:
         try:
@@ -54,19 +58,19 @@ class RemoteTarget(CommandTarget):
     def __str__(self) -> str:
         return self._url
 
-    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
-        return validate_response(answer_through_api(self, request), answer_type(request))
+    def send_request(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
+        return validate_response(send_request_through_api(self, request), get_response_type(request))
 
     def log_in(self, user: str, password: str) -> str:
-        """Return a new token."""
+        """Authenticate with user name and password, and return the new token. Later requests use this token."""
         self._authorization = "Basic " + b64encode(f"{user}:{password}".encode(errors="replace")).decode()
-        token: str = self.call("POST", LOG_IN, kind=IssuedToken).token
+        token: str = self.call_api("POST", LOG_IN, response_type=IssuedToken).token
         self._set_token(token)
         return token
 
     def download(self, path: str, query: QueryValues) -> Iterator[bytes]:
-        """Yield an answer of any length in pieces; `NotRunning` when it breaks off."""
-        with self._request("GET", build_request_target(path, query), None) as response:
+        """Stream the body of a GET response in chunks. Raises `NotRunning` if the connection breaks."""
+        with self._open_response_stream("GET", build_request_target(path, query), None) as response:
             if response.status_code != 200:
                 raise parse_error_response(self._read_json_body(response))
             yield from response.iter_raw()
@@ -79,14 +83,14 @@ class RemoteTarget(CommandTarget):
             claims = jwt.decode(token, options={"verify_signature": False})
             self._renew_at = float(claims["nbf"] + claims["exp"]) / 2
         except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
-            self._renew_at = float("inf")  # the node judges such a token
+            self._renew_at = float("inf")  # the node decides whether such a token is valid
 
     def _renew_token(self) -> None:
         self._renew_at = float("inf")
         try:
-            token = self.call("POST", RENEW, kind=IssuedToken).token
+            token = self.call_api("POST", RENEW, response_type=IssuedToken).token
         except Refused:
-            return  # the session has reached its greatest age; the present token is valid until its own end
+            return  # the session has reached its maximum age; the current token stays valid until it expires
         self._set_token(token)
         if self._context:
             stored = load_contexts()
@@ -98,12 +102,14 @@ class RemoteTarget(CommandTarget):
                 stored.contexts[self._context] = replace(context, token=token)
                 save_contexts(stored)
 
-    def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
-        with self._request(method, target, body) as response:
+    def _send_api_request(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
+        with self._open_response_stream(method, target, body) as response:
             return response.status_code, self._read_json_body(response)
 
     @contextmanager
-    def _request(self, method: str, target: str, body: Document | None) -> Iterator[httpx2.Response]:
+    def _open_response_stream(
+        self, method: str, target: str, body: Document | None
+    ) -> Iterator[httpx2.Response]:
         if time.time() >= self._renew_at:
             self._renew_token()
         try:
@@ -118,7 +124,7 @@ class RemoteTarget(CommandTarget):
                         "Content-Type": "application/json",
                         "Accept-Encoding": "identity",
                     },
-                    timeout=httpx2.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
+                    timeout=httpx2.Timeout(API_CALL_TIMEOUT_S, connect=CONNECT_TIMEOUT_S),
                 ) as response,
             ):
                 if response.status_code == 401 and (method, target) != ("POST", LOG_IN):
@@ -131,12 +137,12 @@ class RemoteTarget(CommandTarget):
 
     def _read_json_body(self, response: httpx2.Response) -> Any:
         content = bytearray()
-        for piece in response.iter_raw():
-            content += piece
-            if len(content) > MAX_ANSWER_BYTES:
-                raise Refused(f"{self._url} sent more than {MAX_ANSWER_BYTES:,} bytes")
+        for chunk in response.iter_raw():
+            content += chunk
+            if len(content) > MAX_RESPONSE_BYTES:
+                raise Refused(f"{self._url} sent more than {MAX_RESPONSE_BYTES:,} bytes")
         try:
-            return parse(bytes(content))
+            return parse_json(bytes(content))
         except PeerError as error:
             raise Refused(
                 f"{self._url} answers with status {response.status_code} and no JSON: is this the port of the API?"

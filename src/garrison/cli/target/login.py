@@ -1,4 +1,4 @@
-"""`garrison login`: gets a token of the API and stores it in a context. The password is never stored."""
+"""`garrison login`: obtains a REST API token and saves it in a CLI context. The password is never stored."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from garrison.cli.target.https_client import RemoteTarget
-from garrison.cli.target.options import add_target_options, chosen_ca_file, resolve_context
+from garrison.cli.target.options import add_target_options, resolve_ca_file, resolve_connection_context
 from garrison.cluster.control.context_store import ToolContext, load_contexts, save_contexts
 from garrison.core.errors import Refused
 
@@ -23,11 +23,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Log in. A cluster without a context gets one, named after its address."""
-    name, context = resolve_context(options)
+    """Log in to a remote cluster and save the token in its context.
+
+    If the cluster has no context, create one named after its address.
+    """
+    name, context = resolve_connection_context(options)
     if not context.cluster:
         raise Refused("name a cluster with --cluster or --context; a node on this host needs no log-in")
-    user, ca_file = options.user or context.user or "wazuh", chosen_ca_file(options, context)
+    user, ca_file = options.user or context.user or "wazuh", resolve_ca_file(options, context)
     target = RemoteTarget(context.cluster, ca_file)
     token = target.log_in(user, _prompt_for_password(f"Password of {user} at {target}: "))
     name, stored = name or context.cluster.removeprefix("https://"), load_contexts()

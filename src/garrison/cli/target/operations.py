@@ -1,7 +1,7 @@
-"""The operation of the API that answers each question of a command.
+"""Maps each typed request of a CLI command to the REST API endpoint that serves it.
 
-A remote command uses published operations only, so it has exactly the rights of its token. Questions without an
-operation, such as those on keys and members, need an account on a node.
+A remote command uses only public API endpoints, so it has exactly the permissions of its token. Requests without an
+endpoint, such as those for keys and engine members, must be run on a node's host.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 from msgspec import Struct
 
 from garrison.cli.target.client import CommandTarget, ItemPage
-from garrison.cluster.audit.changes import MAX_KEPT
+from garrison.cluster.audit.changes import MAX_JOURNAL_ENTRIES
 from garrison.cluster.rpc.configuration import ListConfigVersions, ShowDrift
 from garrison.cluster.rpc.failover import (
     DrainNode,
@@ -37,44 +37,55 @@ class _JobList(Struct, frozen=True):
     jobs: list[Any]
 
 
-def answer_through_api(api: CommandTarget, request: Request[Any]) -> Any:
-    """Return the plain values of the question's answer; `Refused` when the API has no operation for it."""
+def send_request_through_api(api: CommandTarget, request: Request[Any]) -> Any:
+    """Execute a typed request through the matching REST API endpoint, and return the response as JSON values.
+
+    Raises `Refused` if no endpoint matches.
+    """
     match request:
         case ShowClusterStatus():
-            return api.call("GET", "/x/v1/topology")
+            return api.call_api("GET", "/x/v1/topology")
         case ShowDrift():
-            return api.call("GET", "/x/v1/drift", {"all": True})
+            return api.call_api("GET", "/x/v1/drift", {"all": True})
         case ListChanges():
-            return api.call("GET", "/x/v1/journal", {"limit": MAX_KEPT}, kind=ItemPage).affected_items
+            return api.call_api(
+                "GET", "/x/v1/journal", {"limit": MAX_JOURNAL_ENTRIES}, response_type=ItemPage
+            ).affected_items
         case ListConfigVersions():
-            return api.call("GET", "/x/v1/config/versions", kind=ItemPage).affected_items
+            return api.call_api("GET", "/x/v1/config/versions", response_type=ItemPage).affected_items
         case ListTerms() | ShowDrain() | ShowRebalance():
             return to_json_values(
-                _extract_report_part(api.call("GET", "/x/v1/failover", kind=FailoverReport), request)
+                _select_requested_failover_report_part(
+                    api.call_api("GET", "/x/v1/failover", response_type=FailoverReport), request
+                )
             )
         case DrainNode(node, force):
-            return api.call("PUT", f"/x/v1/nodes/{node}/drain", {"force": force})
+            return api.call_api("PUT", f"/x/v1/nodes/{node}/drain", {"force": force})
         case UndrainNode(node):
-            return api.call("PUT", f"/x/v1/nodes/{node}/undrain")
+            return api.call_api("PUT", f"/x/v1/nodes/{node}/undrain")
         case PromoteNode(node):
-            return api.call("PUT", f"/x/v1/nodes/{node}/promote")
+            return api.call_api("PUT", f"/x/v1/nodes/{node}/promote")
         case StepDown():
-            return api.call("PUT", "/x/v1/step-down")
+            return api.call_api("PUT", "/x/v1/step-down")
         case Rebalance(dry_run, tolerance):
-            return api.call("PUT", "/x/v1/rebalance", {"dry_run": dry_run, "tolerance": tolerance})
+            return api.call_api("PUT", "/x/v1/rebalance", {"dry_run": dry_run, "tolerance": tolerance})
         case SendTestAlert(output, node) | ResendDeadLetters(output, node):
             if not node:
                 raise Refused("name the node that sends with --node")
             action = "test-output" if isinstance(request, SendTestAlert) else "resend-dead-letters"
-            return api.call("PUT", f"/x/v1/nodes/{node}/{action}", {"output": output})
+            return api.call_api("PUT", f"/x/v1/nodes/{node}/{action}", {"output": output})
         case ListJobs():
-            return api.call("GET", "/x/v1/jobs", kind=_JobList).jobs
+            return api.call_api("GET", "/x/v1/jobs", response_type=_JobList).jobs
         case ShowJob(job, stop):
-            return api.call("PUT", f"/x/v1/jobs/{job}/stop") if stop else api.call("GET", f"/x/v1/jobs/{job}")
+            return (
+                api.call_api("PUT", f"/x/v1/jobs/{job}/stop")
+                if stop
+                else api.call_api("GET", f"/x/v1/jobs/{job}")
+            )
     raise Refused("the API does not offer this command: run it on a node, with --home")
 
 
-def _extract_report_part(report: FailoverReport, request: Request[Any]) -> object:
+def _select_requested_failover_report_part(report: FailoverReport, request: Request[Any]) -> object:
     part: object = report.terms
     if isinstance(request, ShowRebalance):
         part = report.balance and report.balance.progress
@@ -85,11 +96,14 @@ def _extract_report_part(report: FailoverReport, request: Request[Any]) -> objec
     return part
 
 
-def start_job(api: CommandTarget, request: JobRequest) -> JobHeader:
-    """Start a rehearsal, a hunt or a check for silence."""
+def start_history_job_through_api(api: CommandTarget, request: JobRequest) -> JobHeader:
+    """Start a history job (a rule backtest, an indicator hunt or a check for silent log sources) through the REST API.
+
+    Return the job's metadata, such as its id and nodes.
+    """
     since, until = (
-        datetime.fromtimestamp(max(0, at), UTC).isoformat()
-        for at in (request.period.since, request.period.until)
+        datetime.fromtimestamp(max(0, timestamp), UTC).isoformat()
+        for timestamp in (request.period.since, request.period.until)
     )
     body: Document = {
         "since": since,
@@ -108,6 +122,6 @@ def start_job(api: CommandTarget, request: JobRequest) -> JobHeader:
             }
         case _:
             path = "/x/v1/silence-checks"
-    given = {name: value for name, value in body.items() if value is not None}
-    job: JobHeader = api.call("POST", path, body=given, kind=JobHeader)
+    body_fields = {name: value for name, value in body.items() if value is not None}
+    job: JobHeader = api.call_api("POST", path, body=body_fields, response_type=JobHeader)
     return job

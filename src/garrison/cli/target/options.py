@@ -1,4 +1,7 @@
-"""The options that choose a node. The first of these wins: an option, the environment, the current context."""
+"""The command-line options that select the target node.
+
+An option overrides the environment, which overrides the current context.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from garrison.cli.target.client import LocalTarget
-from garrison.cluster.control.client import find_home
+from garrison.cluster.control.client import find_home_directory
 from garrison.cluster.control.context_store import ToolContext, load_contexts
 from garrison.core.errors import Refused
 
@@ -19,16 +22,19 @@ API_PORT = 55000
 
 
 def add_target_options(parser: argparse.ArgumentParser, prefix: str = "") -> None:
-    """Add `--home`, `--cluster`, `--context` and `--ca-file`. Their values are stored under names with `prefix`."""
+    """Add the options that select the target node: `--home`, `--cluster`, `--context` and `--ca-file`.
+
+    `prefix` is prepended to the attribute names in the parsed arguments.
+    """
     group = parser.add_argument_group("the node to ask (default: GARRISON_HOME, or the current context)")
-    one = group.add_mutually_exclusive_group()
-    one.add_argument(
+    exclusive_group = group.add_mutually_exclusive_group()
+    exclusive_group.add_argument(
         "--home", dest=f"{prefix}home", metavar="FOLDER", help="home folder of a node on this host"
     )
-    one.add_argument(
+    exclusive_group.add_argument(
         "--cluster", dest=f"{prefix}cluster", metavar="URL", help=f"a node's API: https://HOST:{API_PORT}"
     )
-    one.add_argument(
+    exclusive_group.add_argument(
         "--context", dest=f"{prefix}context", metavar="NAME", help="a name from garrison context list"
     )
     group.add_argument(
@@ -36,8 +42,11 @@ def add_target_options(parser: argparse.ArgumentParser, prefix: str = "") -> Non
     )
 
 
-def take_outer_options(options: argparse.Namespace) -> None:
-    """Pass the options before the command's name on to the command. `Refused` when it cannot honor them."""
+def apply_global_target_options(options: argparse.Namespace) -> None:
+    """Copy target options given before the subcommand name, such as `--home`, to the subcommand's options.
+
+    Raise `Refused` if the node is named twice, or if the subcommand does not support such a target.
+    """
     home, cluster, context = options.outer_home, options.outer_cluster, options.outer_context
     is_remote_capable = "context" in options
     if is_remote_capable:
@@ -51,13 +60,13 @@ def take_outer_options(options: argparse.Namespace) -> None:
     if is_remote_capable:
         options.home, options.cluster, options.context = home, cluster, context
         return
-    options.home = load_contexts().named(context).home if context else home
+    options.home = load_contexts().require_context(context).home if context else home
     if not options.home:
         raise Refused(f"garrison {options.command} works on the files of a node: run it there, with --home")
 
 
 def normalize_cluster_url(text: str) -> str:
-    """Return `https://HOST:PORT` for a URL, a host, or a host with its port. `Refused` for anything else."""
+    """Normalize a URL, `HOST` or `HOST:PORT` to `https://HOST:PORT`. Raises `Refused` for any other text."""
     try:
         parts = urlsplit(text if "://" in text else f"https://{text}")
         port = parts.port or (443 if "://" in text else API_PORT)
@@ -71,43 +80,57 @@ def normalize_cluster_url(text: str) -> str:
     return f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
 
 
-def resolve_context(options: argparse.Namespace) -> tuple[str, ToolContext]:
-    """Return the name and the values of the chosen context. The name is empty for a node without a stored context."""
+def resolve_connection_context(options: argparse.Namespace) -> tuple[str, ToolContext]:
+    """Return the name and settings of the saved connection (context) that the command-line options or the environment
+    select.
+
+    The name is empty if the node has no saved context.
+    """
     if options.home:
         return "", ToolContext(home=options.home)
     if options.context:
-        return options.context, load_contexts().named(options.context)
+        return options.context, load_contexts().require_context(options.context)
     if text := options.cluster or os.environ.get("GARRISON_CLUSTER"):
         return _find_context_by_url(normalize_cluster_url(text))
-    if not os.environ.get("GARRISON_HOME") and (known := load_contexts()).current:
-        return known.current, known.named(known.current)
+    if not os.environ.get("GARRISON_HOME") and (stored := load_contexts()).current:
+        return stored.current, stored.require_context(stored.current)
     return "", ToolContext()
 
 
 def _find_context_by_url(url: str) -> tuple[str, ToolContext]:
-    """Return the context with this URL. The current one comes first, because another one may have more rights."""
-    known = load_contexts()
-    matches = [named_context for named_context in known.contexts.items() if named_context[1].cluster == url]
+    """Return the name and settings of the saved context for a cluster URL.
+
+    If several contexts have this URL, the current context is used, so that a more privileged token is not picked by
+    accident.
+    """
+    stored = load_contexts()
+    matches = [named_context for named_context in stored.contexts.items() if named_context[1].cluster == url]
     return max(
         matches,
-        key=lambda named_context: named_context[0] == known.current,
+        key=lambda named_context: named_context[0] == stored.current,
         default=("", ToolContext(cluster=url)),
     )
 
 
-def chosen_ca_file(options: argparse.Namespace, context: ToolContext) -> str:
-    """Return the file of trusted certificates; empty for those of the system."""
+def resolve_ca_file(options: argparse.Namespace, context: ToolContext) -> str:
+    """Return the CA file from the options, the context or the environment.
+
+    An empty string means that the system's trusted certificates are used.
+    """
     return options.ca_file or context.ca_file or os.environ.get("GARRISON_CA_FILE", "")
 
 
-def find_target(options: argparse.Namespace) -> LocalTarget | RemoteTarget:
-    """Return the chosen node. `Refused` for an unknown context, a wrong URL, or a cluster without a token."""
-    name, context = resolve_context(options)
+def create_target_node_client(options: argparse.Namespace) -> LocalTarget | RemoteTarget:
+    """Return a client for the local or remote node that the options select.
+
+    Raises `Refused` for an unknown context, an invalid URL or a missing token.
+    """
+    name, context = resolve_connection_context(options)
     if not context.cluster:
-        return LocalTarget(find_home(context.home))
+        return LocalTarget(find_home_directory(context.home))
     from garrison.cli.target.https_client import RemoteTarget
 
-    ca_file = chosen_ca_file(options, context)
+    ca_file = resolve_ca_file(options, context)
     token, issuer = os.environ.get("GARRISON_TOKEN", "").strip(), os.environ.get("GARRISON_CLUSTER")
     # another cluster must not see it
     if token and (not issuer or normalize_cluster_url(issuer) == context.cluster):

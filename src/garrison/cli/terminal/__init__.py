@@ -1,1 +1,1 @@
-"""The behavior that all commands share: tables, questions, errors, completion and man pages."""
+"""Terminal helpers that all commands share: tables, confirmation prompts, errors, shell completion and man pages."""

@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the script."""
+    """Print the shell completion script for bash, zsh or fish."""
     import shtab
 
     for parser in walk_parsers(options.root_parser):

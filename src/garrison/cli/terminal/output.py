@@ -1,4 +1,4 @@
-"""Tables and errors, as all commands print them."""
+"""Prints tables and error messages in the format that all commands share."""
 
 from __future__ import annotations
 
@@ -14,36 +14,38 @@ from garrison.core.errors import GarrisonError, format_error
 from garrison.core.log import printable
 
 MAX_CELL_CHARS = 160
-"""A table cuts a longer cell."""
+"""Maximum length of a table cell; longer text is truncated."""
 
-GAP = 2
+COLUMN_GAP = 2
 """Spaces between two columns."""
 
 
 def add_json_option(parser: argparse.ArgumentParser) -> None:
-    """Add `--json`."""
+    """Add the `--json` option, which selects JSON output."""
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
 def format_table(
     header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: int | None = None
 ) -> str:
-    """Return aligned columns. Cells lose their terminal codes; an empty cell or None becomes `-`.
+    """Format rows as a text table with aligned columns.
 
-    On a terminal that is too narrow, long cells take several lines. A pipe always gets one line for each row.
+    Terminal escape codes are removed, and an empty or None cell becomes `-`.
+
+    On a terminal that is too narrow, long cells take several lines. Output to a pipe always has one line for each row.
     """
     lines = [[name.upper() for name in header]]
     lines += [
         [printable("" if cell is None else str(cell), max_chars) or "-" for cell in row] for row in rows
     ]
     widths = [max(map(_measure_display_width, column)) for column in zip(*lines, strict=True)]
-    if sys.stdout.isatty() and sum(widths) + GAP * (len(widths) - 1) > (
+    if sys.stdout.isatty() and sum(widths) + COLUMN_GAP * (len(widths) - 1) > (
         columns := shutil.get_terminal_size().columns
     ):
         return _format_wrapped_table(lines, columns)
     padded = (
         "".join(
-            cell + " " * (width - _measure_display_width(cell) + GAP)
+            cell + " " * (width - _measure_display_width(cell) + COLUMN_GAP)
             for cell, width in zip(line, widths, strict=True)
         )
         for line in lines
@@ -52,12 +54,15 @@ def format_table(
 
 
 def print_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print a `table` whose cells are cut at MAX_CELL_CHARS."""
+    """Print rows as an aligned table, truncating cells at MAX_CELL_CHARS."""
     print(format_table(header, rows, MAX_CELL_CHARS), flush=True)
 
 
 def _measure_display_width(text: str) -> int:
-    """The cells that a terminal needs. `rich` is imported late, because most tables do without it."""
+    """Return the width of the text in terminal columns.
+
+    `rich` is imported lazily, because ASCII text does not need it.
+    """
     if text.isascii():
         return len(text)
     from rich.cells import cell_len
@@ -65,34 +70,40 @@ def _measure_display_width(text: str) -> int:
     return cell_len(text)
 
 
-def _format_wrapped_table(lines: list[list[str]], columns: int) -> str:
+def _format_wrapped_table(lines: list[list[str]], terminal_width: int) -> str:
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
 
-    grid = Table.grid(padding=(0, GAP))
+    grid = Table.grid(padding=(0, COLUMN_GAP))
     for _ in lines[0]:
         grid.add_column(overflow="fold")
     for line in lines:
         grid.add_row(*map(Text, line))  # a `Text` has no markup
     output = io.StringIO()
-    Console(file=output, width=columns, color_system=None).print(grid)
+    Console(file=output, width=terminal_width, color_system=None).print(grid)
     return "\n".join(line.rstrip() for line in output.getvalue().splitlines())
 
 
 def print_error(error: Exception) -> None:
-    """Print the error to standard error. A closed pipe is raised again, because `run_tool` ends silently then."""
+    """Print an error message to standard error.
+
+    A `BrokenPipeError` is re-raised instead, so that `run_cli_with_error_handling` exits silently.
+    """
     if isinstance(error, BrokenPipeError):
         raise error
-    print("ERROR:", printable(format_error(error), None, keeps="\n\t"), file=sys.stderr)
+    print("ERROR:", printable(format_error(error), None, allowed_chars="\n\t"), file=sys.stderr)
 
 
-def run_tool(tool: Callable[[], int]) -> int:
-    """Return the tool's exit status: 1 after an error that it left to us, 130 after Ctrl-C, 141 for a closed pipe."""
+def run_cli_with_error_handling(entry_point: Callable[[], int]) -> int:
+    """Call a CLI entry point and return its exit status.
+
+    An uncaught Garrison or OS error is printed and gives status 1. Ctrl-C gives 130, and a broken pipe gives 141.
+    """
     try:
         try:
             try:
-                return tool()
+                return entry_point()
             finally:
                 if sys.stdout is not None:
                     sys.stdout.flush()

@@ -1,4 +1,6 @@
-"""`garrison vulnerabilities`: lists, explains, decides and exports findings, through the operations of the API."""
+"""`garrison vulnerabilities`: lists, explains and exports vulnerability findings, and records triage decisions, through
+the REST API.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, get_args
 
-from garrison.cli.agents import agent_id_of
+from garrison.cli.agents import resolve_agent_id
 from garrison.cli.target.client import CommandTarget, ItemPage, QueryValues
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cli.vulnerabilities import judge
 from garrison.cluster.control.client import print_json
@@ -30,7 +32,7 @@ from garrison.vulnerabilities.reports import (
 )
 from garrison.vulnerabilities.rpc import MAX_ITEMS
 
-ROOT = "/x/v1/vulnerabilities"
+API_ROOT = "/x/v1/vulnerabilities"
 _COLUMNS = {
     "": "cve severity cvss epss kev hosts hosts_with_fix packages",
     "/findings": "cve severity epss kev agent_name package version fixed_version since",
@@ -38,39 +40,44 @@ _COLUMNS = {
     "/updates": "source release version hosts findings exploited worst_cve",
     "/decisions": "id cve package agent_name group kind until who reason",
 }
-_HOST = "an agent's id or name"
-_PAGE = 5000
+_HOST_HELP = "an agent's id or name"
+_PAGE_SIZE = 5000
 
 
 # Findings as text for a terminal.
 
 
-def format_explanation(host: str, found: CveExplanation) -> Iterator[str]:
-    """Yield the chain from the installed packages to the verdict. Packages with the same chain share it."""
+def format_cve_explanation(host: str, explanation: CveExplanation) -> Iterator[str]:
+    """Yield text lines that explain a CVE verdict for a host, from installed packages to advisory records.
+
+    Packages with identical evidence are grouped.
+    """
     risk = [
-        found.severity,
-        found.cvss is not None and f"CVSS {found.cvss}",
-        found.epss is not None and f"EPSS {found.epss:.1%}",
-        found.kev and f"exploited (in KEV since {found.kev})",
+        explanation.severity,
+        explanation.cvss is not None and f"CVSS {explanation.cvss}",
+        explanation.epss is not None and f"EPSS {explanation.epss:.1%}",
+        explanation.kev and f"exploited (in KEV since {explanation.kev})",
     ]
-    yield f"{found.cve} on {host}: {found.verdict}"
-    if found.title:
-        yield f"  about      {found.title}"
+    yield f"{explanation.cve} on {host}: {explanation.verdict}"
+    if explanation.title:
+        yield f"  about      {explanation.title}"
     yield f"  risk       {', '.join(risk_factor for risk_factor in risk if risk_factor)}"
-    yield f"  host       {found.release}" + (f", running kernel {found.kernel}" if found.kernel else "")
-    yield f"  feed       built {found.feed_built:%Y-%m-%d %H:%M} UTC"
+    yield f"  host       {explanation.release}" + (
+        f", running kernel {explanation.kernel}" if explanation.kernel else ""
+    )
+    yield f"  feed       built {explanation.feed_built:%Y-%m-%d %H:%M} UTC"
     chains = defaultdict(list)
-    for package in found.packages:
-        chains[tuple(_format_evidence_chain(package))].append(
+    for package in explanation.packages:
+        chains[tuple(_format_package_verdict_evidence(package))].append(
             f"  installed  {package.package} {package.version}"
         )
     for chain, packages in chains.items():
         yield from ("", *packages, *chain)
     if not chains:
-        yield f"  verdict    {found.reason}"
+        yield f"  verdict    {explanation.reason}"
 
 
-def _format_evidence_chain(package: ExplainedPackage) -> Iterator[str]:
+def _format_package_verdict_evidence(package: ExplainedPackage) -> Iterator[str]:
     yield f"  source     {package.source} {package.source_version} of {package.release}"
     for record in package.records:
         remarks = ", ".join(
@@ -97,11 +104,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         actions.add_parser("updates", help="list the package updates that close the most findings"),
     ]
     for subparser in lists:
-        _add_filters(subparser)
+        _add_finding_filter_options(subparser)
     explain = actions.add_parser("explain", help="show the whole chain behind a verdict")
     export = actions.add_parser("export", help="print a host's findings as CSV or CycloneDX")
     for subparser in (explain, export):
-        subparser.add_argument("host", metavar="HOST", help=_HOST)
+        subparser.add_argument("host", metavar="HOST", help=_HOST_HELP)
     explain.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
     export.add_argument(
         "--format", choices=("csv", "cyclonedx"), default="csv", help="(default: %(default)s)"
@@ -111,13 +118,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         subparser.add_argument(
             "--knowledge", choices=("today", "then"), help="judge by today's feed (default) or by that time's"
         )
-    _add_decision_options(actions.add_parser("decide", help="close findings with a reason"))
-    one = actions.add_parser(
+    _add_triage_decision_options(actions.add_parser("decide", help="close findings with a reason"))
+    decision_actions = actions.add_parser(
         "decisions", help="list, remove, export or import decisions"
     ).add_mutually_exclusive_group()
-    one.add_argument("--remove", metavar="ID", help="remove this decision")
-    one.add_argument("--openvex", action="store_true", help="print the valid decisions as OpenVEX")
-    one.add_argument(
+    decision_actions.add_argument("--remove", metavar="ID", help="remove this decision")
+    decision_actions.add_argument(
+        "--openvex", action="store_true", help="print the valid decisions as OpenVEX"
+    )
+    decision_actions.add_argument(
         "--import", dest="file", type=Path, metavar="FILE", help="add the decisions of an OpenVEX file"
     )
     for subparser in actions.choices.values():
@@ -126,8 +135,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     judge.add_arguments(actions.add_parser("judge", help="judge rows of package and CVE, without a node"))
 
 
-def _add_filters(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("host", nargs="?", metavar="HOST", help=_HOST)
+def _add_finding_filter_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host", nargs="?", metavar="HOST", help=_HOST_HELP)
     parser.add_argument("--group", help="only hosts of this group")
     parser.add_argument("--cve", type=str.upper, help="only this CVE")
     parser.add_argument("--package", help="only this binary or source package")
@@ -138,7 +147,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--limit", type=int, default=50, metavar="N", help="rows (default: %(default)s)")
 
 
-def _add_decision_options(parser: argparse.ArgumentParser) -> None:
+def _add_triage_decision_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
     parser.add_argument("kind", choices=("accepted", "not-affected", "false"), help="the decision")
     parser.add_argument("--reason", required=True, help="one sentence for the journal")
@@ -146,42 +155,42 @@ def _add_decision_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--package", help="only this binary or source package")
     parser.add_argument("--justification", choices=get_args(Justification)[1:], help="the label for OpenVEX")
     scope = parser.add_mutually_exclusive_group(required=True)
-    scope.add_argument("--host", help=_HOST)
+    scope.add_argument("--host", help=_HOST_HELP)
     scope.add_argument("--group", help="all hosts of this group")
     scope.add_argument("--fleet", action="store_true", help="all hosts")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 after success, also if there are findings."""
+    """Run a `garrison vulnerabilities` subcommand. Return 0 on success, even if there are findings."""
     if options.action == "judge":
         return judge.run(options)
-    target = find_target(options)
+    target = create_target_node_client(options)
     if options.action == "decisions":
-        _run_decisions_command(target, options)
+        _run_triage_decisions_command(target, options)
         return 0
-    agent = None if options.host is None else agent_id_of(target, options.host)
+    agent = None if options.host is None else resolve_agent_id(target, options.host)
     if options.action == "decide":
-        _submit_decision(target, agent, options)
+        _submit_triage_decision(target, agent, options)
         return 0
-    if not target.call("GET", f"{ROOT}/feeds", kind=FeedStatus).built:
+    if not target.call_api("GET", f"{API_ROOT}/feeds", response_type=FeedStatus).built:
         raise Refused("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
-    time = {"as_of": options.as_of, "knowledge": options.knowledge, "wait_for_complete": True}
+    time_query = {"as_of": options.as_of, "knowledge": options.knowledge, "wait_for_complete": True}
     if options.action == "explain":
-        explanation = target.call(
-            "GET", f"{ROOT}/hosts/{agent}/cves/{options.cve}", time, kind=CveExplanation
+        explanation = target.call_api(
+            "GET", f"{API_ROOT}/hosts/{agent}/cves/{options.cve}", time_query, response_type=CveExplanation
         )
-        _print_json_or_lines(options, explanation, *format_explanation(options.host, explanation))
+        _print_json_or_lines(options, explanation, *format_cve_explanation(options.host, explanation))
         return 0
-    query = {**time, "agents_list": agent}
+    query = {**time_query, "agents_list": agent}
     exposure = (
-        _fetch_host_and_print_gaps(target, query, options.host)
+        _fetch_summary_and_warn_if_incomplete(target, query, options.host)
         if agent and options.action != "hosts"
         else None
     )
     if options.action != "export" or exposure is None:
         _list_findings(target, query, options)
         return 0
-    findings = _fetch_all_items(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
+    findings = _fetch_all_result_pages(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
     if options.format == "csv" and not options.json:
         sys.stdout.write(exports.to_csv(findings).decode())
     else:
@@ -196,9 +205,14 @@ def _print_json_or_lines(options: argparse.Namespace, value: object, *lines: str
         print(*(printable(line, None) for line in lines), sep="\n")
 
 
-def _fetch_host_and_print_gaps(target: CommandTarget, query: QueryValues, host: str) -> HostExposure:
-    """Return the host, and print its parts without a verdict, so that an empty list does not look like a clean host."""
-    page = target.call("GET", f"{ROOT}/hosts", query, kind=ItemPage[HostExposure])
+def _fetch_summary_and_warn_if_incomplete(
+    target: CommandTarget, query: QueryValues, host: str
+) -> HostExposure:
+    """Return a host's vulnerability summary, and print the parts of the host that could not be evaluated.
+
+    Without that warning, an empty finding list would look like a clean host.
+    """
+    page = target.call_api("GET", f"{API_ROOT}/hosts", query, response_type=ItemPage[HostExposure])
     if not page.affected_items:
         raise Refused(
             f"{host}: "
@@ -214,21 +228,30 @@ def _fetch_host_and_print_gaps(target: CommandTarget, query: QueryValues, host: 
     return exposure
 
 
-def _fetch_all_items(target: CommandTarget, path: str, query: QueryValues, kind: object) -> list[Any]:
+def _fetch_all_result_pages(
+    target: CommandTarget, api_path: str, query: QueryValues, page_type: object
+) -> list[Any]:
     items: list[Any] = []
-    for offset in range(0, MAX_ITEMS, _PAGE):
-        page = target.call("GET", ROOT + path, {**query, "offset": offset, "limit": _PAGE}, kind=kind)
+    for offset in range(0, MAX_ITEMS, _PAGE_SIZE):
+        page = target.call_api(
+            "GET",
+            API_ROOT + api_path,
+            {**query, "offset": offset, "limit": _PAGE_SIZE},
+            response_type=page_type,
+        )
         items += page.affected_items
         if len(items) >= page.total_affected_items:
             break
     return items
 
 
-def _print_items(path: str, items: list[Document], options: argparse.Namespace) -> None:
+def _print_results_as_table_or_json(
+    api_path: str, items: list[Document], options: argparse.Namespace
+) -> None:
     if options.json:
         print_json(items)
         return
-    columns = _COLUMNS[path].split()
+    columns = _COLUMNS[api_path].split()
     rows = (
         [" ".join(cell) if isinstance(cell, list) else cell for cell in map(row.get, columns)]
         for row in items
@@ -248,42 +271,46 @@ def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.
         "group": options.group, "cve": options.cve, "package": options.package, "severity": options.severity,
         "exploited": options.exploited, "fixable": options.fixable, "state": options.state, "limit": options.limit,
     }  # fmt: skip
-    page = target.call("GET", ROOT + path, {**query, **filters}, kind=ItemPage[Document])
-    _print_items(path, page.affected_items, options)
+    page = target.call_api("GET", API_ROOT + path, {**query, **filters}, response_type=ItemPage[Document])
+    _print_results_as_table_or_json(path, page.affected_items, options)
     if page.total_affected_items > len(page.affected_items):
         print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
 
 
-def _submit_decision(target: CommandTarget, agent: str | None, options: argparse.Namespace) -> None:
-    given = {
+def _submit_triage_decision(target: CommandTarget, agent_id: str | None, options: argparse.Namespace) -> None:
+    decision_fields = {
         "cve": options.cve, "kind": options.kind.replace("-", "_"), "reason": options.reason, "until": options.until,
-        "agent": agent, "group": options.group, "package": options.package, "justification": options.justification,
+        "agent": agent_id, "group": options.group, "package": options.package, "justification": options.justification,
     }  # fmt: skip
-    body = {name: value for name, value in given.items() if value is not None}
-    made = target.call("POST", f"{ROOT}/decisions", body=body, kind=FindingDecision)
-    _print_json_or_lines(options, made, f"Decision {made.id}: {made}")
+    body = {name: value for name, value in decision_fields.items() if value is not None}
+    decision = target.call_api("POST", f"{API_ROOT}/decisions", body=body, response_type=FindingDecision)
+    _print_json_or_lines(options, decision, f"Decision {decision.id}: {decision}")
 
 
-def _run_decisions_command(target: CommandTarget, options: argparse.Namespace) -> None:
+def _run_triage_decisions_command(target: CommandTarget, options: argparse.Namespace) -> None:
     if options.remove:
-        gone = target.call("DELETE", f"{ROOT}/decisions/{options.remove}", kind=FindingDecision)
-        _print_json_or_lines(options, gone, f"Removed: {gone}")
+        removed = target.call_api(
+            "DELETE", f"{API_ROOT}/decisions/{options.remove}", response_type=FindingDecision
+        )
+        _print_json_or_lines(options, removed, f"Removed: {removed}")
     elif options.file:
         try:
             document = decode(options.file.read_bytes(), Document)
         except PeerError as error:
             raise Refused(f"{options.file}: {error.reason}") from error
-        done = target.call("POST", f"{ROOT}/openvex", body=document, kind=dict[str, int])
+        counts = target.call_api("POST", f"{API_ROOT}/openvex", body=document, response_type=dict[str, int])
         _print_json_or_lines(
-            options, done, f"Decisions added: {done['added']}. Statements left out: {done['left_out']}."
+            options, counts, f"Decisions added: {counts['added']}. Statements left out: {counts['left_out']}."
         )
     elif options.openvex:
         now, decisions = (
             SystemClock().now(),
-            _fetch_all_items(target, "/decisions", {}, ItemPage[FindingDecision]),
+            _fetch_all_result_pages(target, "/decisions", {}, ItemPage[FindingDecision]),
         )
         print_json(
-            to_openvex([decision for decision in decisions if decision.holds_at(now)], "Garrison", now)
+            to_openvex([decision for decision in decisions if decision.is_valid_at(now)], "Garrison", now)
         )
     else:
-        _print_items("/decisions", _fetch_all_items(target, "/decisions", {}, ItemPage[Document]), options)
+        _print_results_as_table_or_json(
+            "/decisions", _fetch_all_result_pages(target, "/decisions", {}, ItemPage[Document]), options
+        )

@@ -1,4 +1,4 @@
-"""`garrison feeds`: builds the signed feed file, imports it into a cluster, and shows its age."""
+"""`garrison feeds`: builds the signed vulnerability feed file, imports it into a cluster, and shows its age."""
 
 from __future__ import annotations
 
@@ -16,15 +16,20 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.target.options import add_target_options, create_target_node_client
 from garrison.cli.terminal.output import add_json_option, print_table
-from garrison.cluster.control.client import add_home_option, call_control_socket, find_home, print_json
+from garrison.cluster.control.client import (
+    add_home_option,
+    call_control_socket,
+    find_home_directory,
+    print_json,
+)
 from garrison.cluster.control.context_store import contexts_path
 from garrison.config.model import FeedsConfig
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import StoreError
-from garrison.core.files import make_folder, write_new
+from garrison.core.files import make_folder, write_if_absent
 from garrison.core.log import printable
 from garrison.core.rpc import to_json_values
 from garrison.vulnerabilities.feed_policy import source_statuses
@@ -32,10 +37,13 @@ from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import SOURCES, FeedError
 from garrison.vulnerabilities.process_client import MAX_REQUEST_S
 from garrison.vulnerabilities.reports import FeedStatus
-from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed, SendFeedChunk
+from garrison.vulnerabilities.rpc import UPLOAD_CHUNK_BYTES, ImportFeed, SendFeedChunk
 
 SLOWEST_LINK_BYTES_PER_S = 8000
-"""An import waits as long as the feed needs at this rate. The node itself ends a transfer that makes no progress."""
+"""The slowest transfer rate assumed when computing the timeout of a feed import.
+
+The node itself aborts a stalled transfer.
+"""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -72,23 +80,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0 after success. `status` returns 1 without a feed, for an old source, and for a failing fetch."""
+    """Run `garrison feeds build`, `import` or `status`, and return the exit status, normally 0.
+
+    `status` returns 1 if the vulnerability feed is missing, one of its sources is outdated, or a download has failed.
+    """
     if options.action == "import":
         _import_feed(options)
         return 0
     if options.action == "build":
         _build_feed_file(options)
-        _print_status(_read_feed_status(options.out), options)
+        _print_feed_status(_read_feed_status(options.out), options)
         return 0
     if options.feeds:
         status = _read_feed_status(options.feeds)
     else:
-        status = find_target(options).call("GET", "/x/v1/vulnerabilities/feeds", kind=FeedStatus)
-    _print_status(status, options)
+        status = create_target_node_client(options).call_api(
+            "GET", "/x/v1/vulnerabilities/feeds", response_type=FeedStatus
+        )
+    _print_feed_status(status, options)
     return int(not status.built or bool(status.problems) or any(source.is_old for source in status.sources))
 
 
-def _print_notice(text: str) -> None:
+def _print_to_stderr(text: str) -> None:
     print(printable(text, 500), file=sys.stderr)
 
 
@@ -96,8 +109,8 @@ def _load_or_create_signing_key(path: Path) -> Ed25519PrivateKey:
     if not path.exists():
         make_folder(path.parent, 0o700)
         new = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        if write_new(path, new, 0o600):
-            _print_notice(
+        if write_if_absent(path, new, 0o600):
+            _print_to_stderr(
                 f"Made the signing key {path}. Keep it: a cluster expects the same key for all feeds."
             )
     try:
@@ -119,7 +132,7 @@ def _build_feed_file(options: argparse.Namespace) -> None:
     except (StoreError, OSError) as error:
         if options.key:
             raise
-        _print_notice(f"The feed gets a key that is not kept ({error}). Keep one with --key FILE.")
+        _print_to_stderr(f"The feed gets a key that is not kept ({error}). Keep one with --key FILE.")
         key = Ed25519PrivateKey.generate()
     sources, folder = sorted(set(options.source or SOURCES)), options.folder or Path(f"{options.out}.sources")
     if not options.folder:
@@ -128,27 +141,27 @@ def _build_feed_file(options: argparse.Namespace) -> None:
 
         with create_http_client(follow_redirects=True) as client:
             for source in sources:
-                _print_notice(f"Downloading {source} into {folder}")
+                _print_to_stderr(f"Downloading {source} into {folder}")
                 download_source(client, source, folder)
-    build_feed(folder, options.out, key, SystemClock().now(), _print_notice, sources)
+    build_feed(folder, options.out, key, SystemClock().now(), _print_to_stderr, sources)
 
 
 def _import_feed(options: argparse.Namespace) -> None:
     FeedFile(options.file)  # the node checks it again, but it does not know the file's name
-    home, upload = find_home(options.home), SystemEntropy().bytes(8).hex()
+    home, upload_id = find_home_directory(options.home), SystemEntropy().bytes(8).hex()
     with options.file.open("rb") as file:
-        for piece in iter(partial(file.read, PIECE_BYTES), b""):
-            call_control_socket(home, SendFeedChunk(upload, piece, file.tell() - len(piece)))
+        for chunk in iter(partial(file.read, UPLOAD_CHUNK_BYTES), b""):
+            call_control_socket(home, SendFeedChunk(upload_id, chunk, file.tell() - len(chunk)))
     timeout_s = MAX_REQUEST_S + options.file.stat().st_size // SLOWEST_LINK_BYTES_PER_S
-    done = call_control_socket(
-        home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s
+    outcome = call_control_socket(
+        home, ImportFeed(upload_id, options.signer, options.allow_older), timeout_s=timeout_s
     )
     if options.json:
-        print_json(to_json_values(done))
+        print_json(to_json_values(outcome))
     else:
-        state = "now has" if done.is_new else "already has"
-        print(f"The cluster {state} the feed of {done.feed.summary.built:%Y-%m-%d %H:%M} UTC.")
-        print(f"Trusted signer: {done.feed.signer}")
+        state = "now has" if outcome.is_new else "already has"
+        print(f"The cluster {state} the feed of {outcome.feed.summary.built:%Y-%m-%d %H:%M} UTC.")
+        print(f"Trusted signer: {outcome.feed.signer}")
 
 
 def _read_feed_status(path: Path) -> FeedStatus:
@@ -157,7 +170,7 @@ def _read_feed_status(path: Path) -> FeedStatus:
     return FeedStatus(feed.summary.built, None, feed.key, sources)
 
 
-def _print_status(status: FeedStatus, options: argparse.Namespace) -> None:
+def _print_feed_status(status: FeedStatus, options: argparse.Namespace) -> None:
     if options.json:
         print_json(to_json_values(status))
         return
@@ -171,4 +184,4 @@ def _print_status(status: FeedStatus, options: argparse.Namespace) -> None:
     else:
         print("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
     for problem in status.problems:
-        _print_notice(problem)
+        _print_to_stderr(problem)

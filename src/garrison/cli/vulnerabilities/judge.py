@@ -1,4 +1,6 @@
-"""`garrison vulnerabilities judge`: verdicts about rows of package and CVE, from a feed file and without a node."""
+"""`garrison vulnerabilities judge`: checks whether given packages are affected by given CVEs, using a feed file and no
+node.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +14,11 @@ from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.core.rpc import decode
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_case
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_matcher
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the options."""
+    """Add the options of `garrison vulnerabilities judge`."""
     parser.add_argument(
         "rows", nargs="?", default="-", metavar="FILE", help="one JSON row a line (default: standard input)"
     )
@@ -27,7 +29,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print one verdict for each row, with its line number from 1. Return 1 if a line was no valid row."""
+    """Check each input row (a package and a CVE) against the feed, and print the verdict with the line number.
+
+    Return 1 if any row is invalid.
+    """
     feed, status = FeedFile(options.feeds), 0
     with nullcontext(sys.stdin.buffer) if options.rows == "-" else Path(options.rows).open("rb") as lines:
         for number, line in enumerate(lines, 1):
@@ -35,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
                 continue
             try:
                 row = decode(line, PackageQuery)
-                verdict, reason, _ = make_package_case(feed, row).verdict(row.cve.upper())
+                verdict, reason, _ = make_package_matcher(feed, row).evaluate_cve(row.cve.upper())
             except PeerError as error:
                 status, verdict, reason = 1, "no data", f"Line {number} cannot be judged: {error.reason}."
             if options.jsonl:

@@ -1,8 +1,8 @@
 """Decides whether a node accepts agents, and for which reasons it does not. Pure.
 
 A node that cannot work closes its port. A refused agent keeps its events and connects to another node; an agent on a
-node with a full disk loses them. Each reason begins and ends at different limits, so that a node at a limit does not
-open and close all the time.
+node with a full disk loses them. The thresholds have hysteresis, so that a node at a limit does not flap between open
+and closed.
 """
 
 from __future__ import annotations
@@ -12,25 +12,34 @@ from dataclasses import dataclass
 from enum import Enum
 
 FAULTY_AFTER_S = 5.0
-"""Time that the outputs may fail before agents are sent away."""
+"""How long writing alerts may fail before the node sends its agents to other nodes."""
 
 HEALTHY_AFTER_S = 3.0
-"""Time that the outputs must work before the node accepts agents again."""
+"""How long writing alerts must succeed before the node accepts agents again."""
 
 REOPEN_DISK_FACTOR = 2
-"""A node with a full disk opens again when this many times the limit is free."""
+"""A node that stopped accepting agents for lack of disk space resumes when its free space reaches this multiple of
+`low_disk_bytes`.
+"""
 
 
 REOPEN_FREE_SHARE = 50
-"""A full node opens again when one in this many places is free."""
+"""A node at its agent limit accepts agents again when 1/REOPEN_FREE_SHARE of its agent slots are free."""
 
 CUT_OFF_CLOSED_S = 15.0
-"""A node that is cut off closes its port for this time after an agent that it could not look up. The agent tries again
-after 10 s by default, and a balancer passes a refused connection to another node."""
+"""How long a node keeps its agent port closed after it failed to look up an agent while cut off from the cluster.
+
+The agent retries after 10 s by default, and a load balancer passes a refused connection to another node.
+"""
 
 CUT_OFF_OPEN_S = 20.0
-"""The port stays open for this time before each closing, so that known agents get in also when all nodes are cut off.
-It is longer than the failover of a Garrison agent, and than one `retry_interval` and nginx's `fail_timeout` together."""
+"""Minimum time for which a node that is cut off from the cluster keeps its agent port open before closing it.
+
+Known agents can thus connect even if all nodes are cut off.
+
+The value is longer than a Garrison agent's failover time. It is also longer than one `retry_interval` plus nginx's
+`fail_timeout`.
+"""
 
 
 class Reason(Enum):
@@ -46,7 +55,7 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeCondition:
-    """Measurements of the node. Times are seconds of its monotonic clock."""
+    """The measurements that decide whether a node accepts agents. Times are seconds of its monotonic clock."""
 
     now: float
     outputs_fail_since: float | None = None
@@ -56,37 +65,44 @@ class NodeCondition:
     is_draining: bool = False
     agents: int = 0
     max_agents: int = 0
-    """0 means no limit."""
+    """Maximum number of connected agents; 0 means no limit."""
     engine_away_since: float | None = None
     lookup_failed_at: float | None = None
-    """The failed lookup that began the last closing for `Reason.CUT_OFF`; see `may_close_for_lookup`."""
+    """The time of the last failed agent lookup that made this node close its agent port while cut off from the cluster.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AdmissionLimits:
-    """Limits from the configuration. With `engine_away_s` 0, a node without the engine keeps its agents."""
+    """The configured thresholds at which a node stops accepting agents.
+
+    If `engine_away_s` is 0, a node keeps its agents during a cluster engine outage.
+    """
 
     low_disk_bytes: int = 64 << 20
     engine_away_s: float = 0.0
 
 
-def find_reasons_to_close(
-    condition: NodeCondition, limits: AdmissionLimits, before: Collection[Reason]
+def find_reasons_to_refuse_agents(
+    condition: NodeCondition, limits: AdmissionLimits, previous_reasons: Collection[Reason]
 ) -> tuple[Reason, ...]:
-    """Return the reasons that hold now. `before` are the reasons of the last check, because each ends at another
-    limit."""
-    held = (
-        (Reason.OUTPUTS, _are_outputs_failing(condition, Reason.OUTPUTS in before)),
-        (Reason.DISK, _is_disk_low(condition, limits, Reason.DISK in before)),
-        (Reason.FULL, _is_full(condition, Reason.FULL in before)),
+    """Return the reasons why the node must refuse agents now.
+
+    `previous_reasons` come from the last check. They provide hysteresis, so that the node does not keep switching near
+    a limit.
+    """
+    checks = (
+        (Reason.OUTPUTS, _is_alert_writing_failing(condition, Reason.OUTPUTS in previous_reasons)),
+        (Reason.DISK, _is_disk_low(condition, limits, Reason.DISK in previous_reasons)),
+        (Reason.FULL, _is_at_agent_limit(condition, Reason.FULL in previous_reasons)),
         (Reason.DRAINING, condition.is_draining),
         (Reason.ENGINE, _is_engine_down_too_long(condition, limits)),
-        (Reason.CUT_OFF, _is_cut_off(condition)),
+        (Reason.CUT_OFF, _is_cut_off_with_recent_failed_lookup(condition)),
     )
-    return tuple(reason for reason, holds in held if holds)
+    return tuple(reason for reason, applies in checks if applies)
 
 
-def _are_outputs_failing(condition: NodeCondition, was_closed: bool) -> bool:
+def _is_alert_writing_failing(condition: NodeCondition, was_closed: bool) -> bool:
     if condition.outputs_fail_since is not None:
         return was_closed or condition.now - condition.outputs_fail_since >= FAULTY_AFTER_S
     worked_s = (
@@ -103,7 +119,7 @@ def _is_disk_low(condition: NodeCondition, limits: AdmissionLimits, was_closed: 
     return condition.free_bytes < limits.low_disk_bytes * (REOPEN_DISK_FACTOR if was_closed else 1)
 
 
-def _is_full(condition: NodeCondition, was_closed: bool) -> bool:
+def _is_at_agent_limit(condition: NodeCondition, was_closed: bool) -> bool:
     if not condition.max_agents:
         return False
     free = condition.max_agents - condition.agents
@@ -116,17 +132,19 @@ def _is_engine_down_too_long(condition: NodeCondition, limits: AdmissionLimits) 
     return condition.now - condition.engine_away_since >= limits.engine_away_s
 
 
-def _is_cut_off(condition: NodeCondition) -> bool:
+def _is_cut_off_with_recent_failed_lookup(condition: NodeCondition) -> bool:
     if condition.engine_away_since is None or condition.lookup_failed_at is None:
         return False
     return condition.now - condition.lookup_failed_at < CUT_OFF_CLOSED_S
 
 
-def may_close_for_lookup(cut_off_at: float, last_closed_at: float | None, now: float) -> bool:
-    """Return True when a failed lookup may close the port of a node that is cut off.
+def may_close_port_after_failed_lookup(cut_off_at: float, last_closed_at: float | None, now: float) -> bool:
+    """Return True if a node that is cut off from the cluster may close its agent port because it could not look up an
+    agent.
 
-    Anybody can cause a failed lookup, and the node cannot tell whether the others still work. Known agents therefore come
-    first: the fault that cut this node off may have ended their own node, so they arrive at the beginning.
+    The port must stay open for at least `CUT_OFF_OPEN_S` first, so that known agents can still connect. They may have
+    no other node, because the same outage may have stopped the others, and this node cannot check that. Without this
+    delay, anybody could keep the port closed by causing failed lookups.
     """
     open_since = cut_off_at if last_closed_at is None else last_closed_at + CUT_OFF_CLOSED_S
     return now - open_since >= CUT_OFF_OPEN_S

@@ -1,4 +1,4 @@
-"""Checks this node every second, and opens or closes it to agents; see `plan`."""
+"""Checks this node's health every second, and opens or closes its agent port as the `plan` module decides."""
 
 from __future__ import annotations
 
@@ -12,38 +12,40 @@ from garrison.cluster.admission.plan import (
     AdmissionLimits,
     NodeCondition,
     Reason,
-    find_reasons_to_close,
-    may_close_for_lookup,
+    find_reasons_to_refuse_agents,
+    may_close_port_after_failed_lookup,
 )
 from garrison.core.clock import Clock
-from garrison.core.tasks import Stop, every
+from garrison.core.tasks import Stop, run_periodically
 
 log = logging.getLogger(__name__)
 
-CHECK_EVERY_S = 1.0
+CHECK_INTERVAL_S = 1.0
 
 
-KEEPS_ITS_AGENTS = frozenset({Reason.DRAINING, Reason.FULL, Reason.CUT_OFF})
-"""Reasons that only stop new agents. A drained node moves its agents in batches (see `garrison.cluster.drain`), and
-the others keep them."""
+REASONS_KEEPING_AGENTS = frozenset({Reason.DRAINING, Reason.FULL, Reason.CUT_OFF})
+"""The reasons for which a node refuses new agents but does not disconnect the connected ones.
+
+A drained node moves its agents separately, in batches (see `garrison.cluster.drain`).
+"""
 
 
 class AdmittingServer(Protocol):
-    """The agents' server, as far as admission controls it."""
+    """The methods of the agent server that admission control uses."""
 
-    def hand_over(self, reason: str) -> None: ...
+    def hand_over_all_agents(self, reason: str) -> None: ...
 
     def refuse_new_agents(self, reason: str) -> None: ...
 
-    def take_agents(self, reason: str) -> None: ...
+    def resume_accepting(self, reason: str) -> None: ...
 
-    def connected(self) -> int: ...
+    def count_connected_agents(self) -> int: ...
 
     def max_agents(self) -> int: ...
 
 
 class Admission:
-    """Opens and closes the agents' server as the condition of the node demands."""
+    """Admission control: makes the agent server accept or refuse agents, depending on the node's health and capacity."""
 
     def __init__(
         self,
@@ -58,10 +60,13 @@ class Admission:
         failed_lookups: Callable[[], int] = lambda: 0,
         is_health_checked: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`publish` gets the reasons for the other nodes to see; an empty text when the node is open.
+        """Set up admission control.
 
-        `failed_lookups` counts the new agents that could not be looked up since the start. They close no port while
-        `is_health_checked`, because that balancer passes a node that is cut off unless all nodes are.
+        `publish` announces to the other nodes why this node refuses agents; an empty string means that it accepts them.
+
+        `failed_lookups` returns how many lookups of new agents have failed since the start. Failed lookups do not close
+        the port while `is_health_checked` returns True. A load balancer with health checks already skips a cut-off
+        node, unless all nodes are cut off.
         """
         self._server = server
         self._logs = logs
@@ -80,41 +85,43 @@ class Admission:
         self._engine_away_since: float | None = None
         self.is_draining = False
 
-    def reasons(self) -> tuple[Reason, ...]:
-        """Return why the node accepts no agents; empty when it does."""
+    def refusal_reasons(self) -> tuple[Reason, ...]:
+        """Return the reasons why this node currently refuses agents. The tuple is empty if the node accepts agents."""
         return self._reasons
 
     async def run(self, stop: Stop) -> None:
-        """Run `check` periodically until `stop`."""
-        await every(self._clock, CHECK_EVERY_S, self.check, stop, name="admission")
+        """Check every second whether the node should accept agents, until `stop` is set."""
+        await run_periodically(
+            self._clock, CHECK_INTERVAL_S, self.run_admission_check, stop, name="admission"
+        )
 
-    async def check(self) -> None:
-        """Check the node once."""
-        self.update()
+    async def run_admission_check(self) -> None:
+        """Run one periodic admission check: start or stop accepting agents, depending on the node's current condition."""
+        self.update_agent_acceptance()
 
-    def update(self) -> None:
-        """Open or close the node at once, by its present condition."""
+    def update_agent_acceptance(self) -> None:
+        """Measure the node's condition now, start or stop accepting agents accordingly, and publish any change."""
         before = self._reasons
-        self._reasons = find_reasons_to_close(self._read_node_condition(), self._limits, before)
+        self._reasons = find_reasons_to_refuse_agents(self._read_node_condition(), self._limits, before)
         for reason in self._reasons:
             if reason not in before:
-                self._close_to_agents(reason)
+                self._stop_accepting_agents(reason)
         for reason in before:
             if reason not in self._reasons:
-                self._server.take_agents(reason.value)
+                self._server.resume_accepting(reason.value)
         if self._reasons != before:
             self._publish("; ".join(reason.value for reason in self._reasons))
 
-    def _close_to_agents(self, reason: Reason) -> None:
-        if reason in KEEPS_ITS_AGENTS:
+    def _stop_accepting_agents(self, reason: Reason) -> None:
+        if reason in REASONS_KEEPING_AGENTS:
             self._server.refuse_new_agents(reason.value)
         else:
-            self._server.hand_over(reason.value)
+            self._server.hand_over_all_agents(reason.value)
 
     def set_draining(self, is_draining: bool) -> None:
-        """Apply that this node is drained, or is no longer."""
+        """Mark this node as draining or not, and update at once whether it accepts agents."""
         self.is_draining = is_draining
-        self.update()
+        self.update_agent_acceptance()
 
     def _read_node_condition(self) -> NodeCondition:
         now = self._clock.monotonic()
@@ -135,24 +142,24 @@ class Admission:
             if (
                 self._seen_failed_lookups > seen_before
                 and not self._is_health_checked()
-                and may_close_for_lookup(self._engine_away_since, self._lookup_failed_at, now)
+                and may_close_port_after_failed_lookup(self._engine_away_since, self._lookup_failed_at, now)
             ):
                 self._lookup_failed_at = now
         return NodeCondition(
             now=now,
             outputs_fail_since=self._outputs_fail_since,
             outputs_work_since=self._outputs_work_since,
-            free_bytes=free_bytes(self._logs),
+            free_bytes=get_free_disk_bytes(self._logs),
             is_draining=self.is_draining,
-            agents=self._server.connected(),
+            agents=self._server.count_connected_agents(),
             max_agents=self._server.max_agents(),
             engine_away_since=self._engine_away_since,
             lookup_failed_at=self._lookup_failed_at,
         )
 
 
-def free_bytes(folder: Path) -> int | None:
-    """Return the space that an ordinary user may still write to; None when it is unknown."""
+def get_free_disk_bytes(folder: Path) -> int | None:
+    """Return the free disk space under `folder` that a non-root user may use, or None if it is unknown."""
     try:
         disk = os.statvfs(folder)
     except OSError as error:

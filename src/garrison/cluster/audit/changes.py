@@ -1,6 +1,6 @@
-"""Journal entries for changes that people make through tools. Pure.
+"""The entries of the audit journal, which records the changes that operators make through tools. Pure.
 
-bucket `journal`, key: microseconds since 1970 and a random end, so that keys sort by time
+bucket `journal`, key: microseconds since 1970 and a random suffix, so that keys sort by time
 {"at": 1764093197.2, "who": "root", "node": "m1", "kind": "group added", "about": "web"}
 """
 
@@ -15,14 +15,17 @@ from msgspec import Meta
 from garrison.coordination.records import StoredName, decode_record, encode_record
 
 BUCKET = "journal"
-MAX_KEPT = 1_000
-"""Entries in the journal. An older one moves to the log of the node that records the next change."""
+MAX_JOURNAL_ENTRIES = 1_000
+"""Maximum number of entries in the audit journal.
 
-MAX_ABOUT = 300
-"""Characters of a text."""
+When the journal is full, the node that adds an entry deletes the oldest entries and writes them to its log.
+"""
 
-MAX_NAMED = 20
-"""Agents of one entry that are named by id."""
+MAX_DESCRIPTION_CHARS = 300
+"""Maximum length of an audit entry's description."""
+
+MAX_LISTED_AGENTS = 20
+"""Maximum number of agent ids that one audit entry lists."""
 
 Kind = Literal[
     "configuration pushed",
@@ -65,43 +68,50 @@ NODE_KINDS: frozenset[Kind] = frozenset(
         "restart asked",
     }
 )
-"""Changes of the master, of drains, and of the engine's members."""
+"""The kinds of audit entries that concern nodes, such as drains, master changes and changes of the cluster engine's
+members.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditEntry:
-    """One change. `at` is seconds since 1970 by the clock of `node`; `who` is the account that used a tool there."""
+    """One change in the audit journal.
+
+    `at` is the Unix time on `node`; `who` is the account that made the change there.
+    """
 
     at: float
     who: StoredName
     node: StoredName
     kind: Kind
-    about: Annotated[str, Meta(max_length=MAX_ABOUT)]
+    about: Annotated[str, Meta(max_length=MAX_DESCRIPTION_CHARS)]
 
 
-def make_entry_key(change: AuditEntry, end: bytes) -> str:
-    """Return the key of the entry; `end` separates changes of the same moment."""
-    return f"{int(change.at * 1e6):017d}-{end.hex()}"
+def make_audit_entry_key(audit_entry: AuditEntry, suffix: bytes) -> str:
+    """Return the time-sortable bucket key of an audit entry. `suffix` distinguishes entries with the same timestamp."""
+    return f"{int(audit_entry.at * 1e6):017d}-{suffix.hex()}"
 
 
-def encode_change(change: AuditEntry) -> bytes:
-    """Return the entry as text."""
-    return encode_record(change)
+def encode_audit_entry(audit_entry: AuditEntry) -> bytes:
+    """Encode an audit entry as JSON for the key-value bucket."""
+    return encode_record(audit_entry)
 
 
-def decode_change(text: bytes) -> AuditEntry:
-    """Return the change; `PeerError` for anything else. Unknown members are ignored."""
+def decode_audit_entry(text: bytes) -> AuditEntry:
+    """Decode a stored audit entry, ignoring unknown fields. Raises `PeerError` if it is invalid."""
     return decode_record(text, AuditEntry)
 
 
-def find_excess_keys(keys: Iterable[str]) -> list[str]:
-    """Return the oldest keys beyond MAX_KEPT."""
-    return sorted(keys)[:-MAX_KEPT]
+def find_oldest_keys_over_limit(keys: Iterable[str]) -> list[str]:
+    """Return the keys of the oldest audit entries that exceed MAX_JOURNAL_ENTRIES."""
+    return sorted(keys)[:-MAX_JOURNAL_ENTRIES]
 
 
-def describe_agent_change(ids: Sequence[str], what: str = "") -> str:
-    """Return `agent 003: web`, or `agents 003, 004 and 35 more: web`."""
-    shown = ", ".join(ids[:MAX_NAMED])
-    if len(ids) > MAX_NAMED:
-        shown += f" and {len(ids) - MAX_NAMED} more"
-    return f"agent{'s' * (len(ids) > 1)} {shown}{': ' * bool(what)}{what}"[:MAX_ABOUT]
+def describe_agent_change(agent_ids: Sequence[str], detail: str = "") -> str:
+    """Format the description of an audit entry about agents, such as `agent 003: web` or `agents 003, 004 and 35 more:
+    web`.
+    """
+    shown = ", ".join(agent_ids[:MAX_LISTED_AGENTS])
+    if len(agent_ids) > MAX_LISTED_AGENTS:
+        shown += f" and {len(agent_ids) - MAX_LISTED_AGENTS} more"
+    return f"agent{'s' * (len(agent_ids) > 1)} {shown}{': ' * bool(detail)}{detail}"[:MAX_DESCRIPTION_CHARS]

@@ -1,12 +1,12 @@
-"""Records each successful command that changes something, and returns the journal to tools."""
+"""Records each successful state-changing command in the audit journal, and lists the journal for tools."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from garrison.cluster.audit.changes import MAX_ABOUT, AuditEntry, Kind
-from garrison.cluster.audit.entries import describe_command
+from garrison.cluster.audit.changes import MAX_DESCRIPTION_CHARS, AuditEntry, Kind
+from garrison.cluster.audit.entries import describe_command_for_audit_log
 from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.status import ListChanges
@@ -16,11 +16,16 @@ from garrison.core.log import printable
 from garrison.core.rpc import A, Request
 
 Describer = Callable[[Any, Any], tuple[Kind, str] | None]
-"""Takes a command and its answer, as `entries.describe_command` does."""
+"""A function that maps a request and its response to the kind and text of an audit entry, or to None if nothing
+changed.
+"""
 
 
 class AuditCommands:
-    """Reads and writes the audit log. `describers` know the commands of features outside the cluster."""
+    """Runs commands and records their changes in the audit log.
+
+    `describers` produce the entries for commands defined outside the cluster package.
+    """
 
     def __init__(
         self,
@@ -32,29 +37,31 @@ class AuditCommands:
         self._deps = deps
         self._audit_log = audit_log
         self._clock = clock
-        self._describers: Sequence[Describer] = (describe_command, *describers)
+        self._describers: Sequence[Describer] = (describe_command_for_audit_log, *describers)
 
     @handler
     async def _list_changes(self, request: ListChanges) -> Sequence[AuditEntry]:
         return await self._audit_log.read()
 
-    async def note(self, kind: Kind, about: str, who: str) -> None:
-        """Record a change that was not made by a command."""
-        await self._audit_log.note(self._build_entry(who, kind, printable(about, 250)[:MAX_ABOUT]))
+    async def record_change(self, change_type: Kind, description: str, account: str) -> None:
+        """Add an entry to the audit log for a change that `account` made outside the command dispatcher."""
+        await self._audit_log.record_change(
+            self._build_audit_entry(account, change_type, printable(description, 250)[:MAX_DESCRIPTION_CHARS])
+        )
 
-    async def run(self, request: Request[A], who: str) -> A:
-        """Return the answer to a command, and record its change under the account `who`."""
-        answer = await self._deps.dispatcher.run(request, who)
+    async def run_and_audit(self, request: Request[A], account: str) -> A:
+        """Execute a command, record any change in the audit log under `account`, and return the response."""
+        response = await self._deps.dispatcher.execute_command(request, account)
         for describe in self._describers:
-            if (entry := describe(request, answer)) is not None:
-                await self._audit_log.note(self._build_entry(who, *entry))
-        return answer
+            if (entry := describe(request, response)) is not None:
+                await self._audit_log.record_change(self._build_audit_entry(account, *entry))
+        return response
 
-    def _build_entry(self, who: str, kind: Kind, about: str) -> AuditEntry:
+    def _build_audit_entry(self, account: str, change_type: Kind, description: str) -> AuditEntry:
         return AuditEntry(
             at=self._clock.now().timestamp(),
-            who=printable(who, 100)[:128],
+            who=printable(account, 100)[:128],
             node=self._deps.link.node_name,
-            kind=kind,
-            about=about,
+            kind=change_type,
+            about=description,
         )

@@ -1,10 +1,10 @@
-"""The journal's entry for each command that changes something. Pure."""
+"""Describes each state-changing command as an entry of the audit journal. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.cluster.audit.changes import MAX_ABOUT, Kind, describe_agent_change
+from garrison.cluster.audit.changes import MAX_DESCRIPTION_CHARS, Kind, describe_agent_change
 from garrison.cluster.members.plan import MemberPlan
 from garrison.cluster.rpc.agents import (
     BlockAddress,
@@ -51,13 +51,13 @@ ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
 }
 
 
-def describe_command(request: Request[A], answer: A) -> tuple[Kind, str] | None:
-    """Return kind and text of the entry for a successful command; None when the command changed nothing."""
-    return _describe_agent_command(request, answer) or _describe_cluster_command(request, answer)
+def describe_command_for_audit_log(request: Request[A], response: A) -> tuple[Kind, str] | None:
+    """Return the kind and text of the audit entry for a successful command, or None if the command changed nothing."""
+    return _describe_agent_command(request, response) or _describe_cluster_command(request, response)
 
 
-def _describe_agent_command(request: object, answer: object) -> tuple[Kind, str] | None:
-    match request, answer:
+def _describe_agent_command(request: object, response: object) -> tuple[Kind, str] | None:
+    match request, response:
         case AddGroup(group), _:
             return "group added", _sanitize_text(group)
         case RemoveGroup(group), _:
@@ -75,8 +75,8 @@ def _describe_agent_command(request: object, answer: object) -> tuple[Kind, str]
     return None
 
 
-def _describe_cluster_command(request: object, answer: object) -> tuple[Kind, str] | None:
-    match request, answer:
+def _describe_cluster_command(request: object, response: object) -> tuple[Kind, str] | None:
+    match request, response:
         case PushConfig(message=message), PushOutcome(version, changed=True) if version:
             return "configuration pushed", _join_description([f"version {version}", _sanitize_text(message)])
         case RollBackConfig(message=message), PushOutcome(version, changed=True) if version:
@@ -105,9 +105,12 @@ def _describe_cluster_command(request: object, answer: object) -> tuple[Kind, st
     return None
 
 
-def describe_active_response(order: OrderToAgents) -> str:
-    """Return the ordered response and its target, such as `firewall-drop 203.0.113.9`; empty for other orders."""
-    match order:
+def describe_active_response(agent_command: OrderToAgents) -> str:
+    """Return the name and the target address of a requested active response, such as `firewall-drop 203.0.113.9`.
+
+    Return an empty string if the agent command is not an active response.
+    """
+    match agent_command:
         case BlockAddress(response, ip) | OrderResponse(response, alert={"data": {"srcip": str(ip)}}):
             return f"{_sanitize_text(response)} {_sanitize_text(ip)}".strip()
         case OrderResponse(response):
@@ -120,4 +123,6 @@ def _sanitize_text(text: str) -> str:
 
 
 def _join_description(parts: Sequence[str]) -> str:
-    return ": ".join([parts[0], ", ".join(part for part in parts[1:] if part)]).removesuffix(": ")[:MAX_ABOUT]
+    return ": ".join([parts[0], ", ".join(part for part in parts[1:] if part)]).removesuffix(": ")[
+        :MAX_DESCRIPTION_CHARS
+    ]

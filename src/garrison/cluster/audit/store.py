@@ -1,5 +1,7 @@
-"""Stores the journal of changes in the engine. An entry is written after its change, so that no failed change is
-recorded."""
+"""Stores the audit journal in a NATS key-value bucket.
+
+An entry is written after its change, so failed changes are never recorded.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +10,10 @@ import logging
 from garrison.cluster.audit.changes import (
     BUCKET,
     AuditEntry,
-    decode_change,
-    encode_change,
-    find_excess_keys,
-    make_entry_key,
+    decode_audit_entry,
+    encode_audit_entry,
+    find_oldest_keys_over_limit,
+    make_audit_entry_key,
 )
 from garrison.coordination.link import ClusterLink
 from garrison.core.entropy import Entropy
@@ -22,21 +24,24 @@ log = logging.getLogger(__name__)
 
 
 class AuditLog:
-    """The journal, as one node writes and reads it."""
+    """Reads and writes the cluster-wide audit journal in its NATS key-value bucket."""
 
     def __init__(self, link: ClusterLink, entropy: Entropy) -> None:
         self._link = link
         self._entropy = entropy
 
-    async def note(self, change: AuditEntry) -> bool:
-        """Record the change. When that fails, write it to the log and return False, because the change itself stays."""
-        key, value = make_entry_key(change, self._entropy.bytes(4)), encode_change(change)
+    async def record_change(self, change: AuditEntry) -> bool:
+        """Store an audit entry and return True.
+
+        If storing fails, log the entry and return False; the audited change stays in effect.
+        """
+        key, value = make_audit_entry_key(change, self._entropy.bytes(4)), encode_audit_entry(change)
         try:
-            bucket = await self._link.bucket(BUCKET)
+            bucket = await self._link.open_bucket(BUCKET)
             try:
                 await bucket.create(key, value)
             except ClusterUnavailable:
-                # the answer may be lost and the entry there, so the key stays the same
+                # the write may have succeeded although its response was lost, so retry with the same key
                 await bucket.create(key, value)
         except KeyTaken:
             pass
@@ -48,9 +53,9 @@ class AuditLog:
 
     async def _drop_oldest_entries(self) -> None:
         try:
-            bucket = await self._link.bucket(BUCKET)
-            entries = {entry.key: entry.value for entry in await bucket.entries()}
-            for key in find_excess_keys(entries):
+            bucket = await self._link.open_bucket(BUCKET)
+            entries = {entry.key: entry.value for entry in await bucket.list_entries()}
+            for key in find_oldest_keys_over_limit(entries):
                 log.info(
                     "The journal is full, so it drops its oldest change: %s", printable(entries[key], None)
                 )
@@ -59,11 +64,11 @@ class AuditLog:
             log.warning("The journal is longer than it should be, until the next change: %s", error)
 
     async def read(self) -> list[AuditEntry]:
-        """Return the stored changes, the newest first."""
+        """Return all stored audit entries, newest first."""
         keyed_changes = []
-        for entry in await (await self._link.bucket(BUCKET)).entries():
+        for entry in await (await self._link.open_bucket(BUCKET)).list_entries():
             try:
-                keyed_changes.append((entry.key, decode_change(entry.value)))
+                keyed_changes.append((entry.key, decode_audit_entry(entry.value)))
             except PeerError as error:
                 log.debug("A change in the journal is ignored: %s", error.reason)
         return [change for _, change in sorted(keyed_changes, key=lambda pair: pair[0], reverse=True)]

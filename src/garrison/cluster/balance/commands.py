@@ -26,8 +26,11 @@ from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.errors import Refused
 
-SERVERS_WITHIN_S = 1.5
-"""Time for an agent to tell its servers before a move. Without an answer, it counts as an agent with several."""
+SERVER_LIST_TIMEOUT_S = 1.5
+"""Timeout for an agent to report its configured servers before it is moved.
+
+An agent that does not respond is assumed to have several servers.
+"""
 
 
 class _AgentServer(Struct, frozen=True):
@@ -39,7 +42,7 @@ class _AgentClient(Struct, frozen=True):
 
 
 class _AgentConfig(Struct, frozen=True):
-    """The part of an agent's answer to `getconfig client` that a move needs.
+    """The server list in an agent's response to `getconfig client`.
 
     Source: docs/protocol/agent-channel.md 7.1.
     """
@@ -48,7 +51,9 @@ class _AgentConfig(Struct, frozen=True):
 
 
 class BalanceCommands:
-    """Starts balancing for tools, and moves agents for the master."""
+    """Handles rebalancing requests: CLI tools start or watch a rebalance, and the master asks this node to move
+    agents.
+    """
 
     def __init__(self, deps: CommandDependencies, balancer: Balancer) -> None:
         self._deps = deps
@@ -57,13 +62,13 @@ class BalanceCommands:
     @handler
     async def _rebalance(self, request: Rebalance) -> RebalancePreview:
         self._deps.dispatcher.require_master()
-        settings = self._balancer.configured(request.tolerance)
-        preview = self._balancer.preview(settings)
+        settings = self._balancer.build_settings(request.tolerance)
+        preview = self._balancer.preview_rebalance(settings)
         if request.dry_run or preview.balanced:
             return preview
         if preview.why_not is not None:
             raise Refused(f"No agent is moved: {preview.why_not}", 1000)
-        self._balancer.start(settings)
+        self._balancer.start_requested_rebalance(settings)
         return replace(preview, running=True)
 
     @handler
@@ -73,44 +78,59 @@ class BalanceCommands:
 
     @handler
     async def _move_agents(self, request: MoveOwnAgents) -> MovedAgents:
-        ids = [normalize_agent_id(identity) for identity in request.ids]
+        ids = [normalize_agent_id(agent_id) for agent_id in request.ids]
         return MovedAgents(await move_local_agents(self._deps.agents, ids, request.refused_for_s))
 
 
 async def move_local_agents(
-    agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float
+    agent_server: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float
 ) -> list[str]:
-    """Ask the connected ones of these agents to leave, and refuse all of them for a while; return the ids of those."""
-    if agents is None:
+    """Ask the agents with these `ids` to disconnect from this node, and refuse their reconnects for up to
+    `refused_for_s` seconds.
+
+    Return the ids of the agents that were connected.
+    """
+    if agent_server is None:
         return []
-    times = await asyncio.gather(
-        *(_choose_refusal_duration_s(agents, identity, refused_for_s) for identity in ids)
+    durations_s = await asyncio.gather(
+        *(_choose_refusal_duration_s(agent_server, agent_id, refused_for_s) for agent_id in ids)
     )
-    return [identity for identity, time_s in zip(ids, times, strict=True) if agents.move(identity, time_s)]
+    return [
+        agent_id
+        for agent_id, duration_s in zip(ids, durations_s, strict=True)
+        if agent_server.move_agent(agent_id, duration_s)
+    ]
 
 
-async def _choose_refusal_duration_s(agents: ConnectedAgents, identity: str, max_s: float) -> float:
-    """Return how long to refuse the agent: `max_s`, unless it tells that it has one server.
+async def _choose_refusal_duration_s(agent_server: ConnectedAgents, agent_id: str, max_s: float) -> float:
+    """Return how many seconds to refuse the reconnects of an agent that is being moved. This is normally `max_s`.
 
-    That server is a balancer or this node. An agent that came back twice will keep coming back, so it is let in at its
-    third attempt.
+    An agent with only one configured server (a load balancer or this node) is refused for at most 1.5 retry intervals.
+    Its third attempt is thus accepted, because an agent that has reached this node twice will keep reaching it.
     """
     if not max_s:
         return 0.0
     try:
-        async with asyncio.timeout(SERVERS_WITHIN_S):
-            answer = await agents.send_request(identity, "agent", b"getconfig client")
-        servers = msgspec.json.decode(answer.removeprefix(b"ok "), type=_AgentConfig).client.server
+        async with asyncio.timeout(SERVER_LIST_TIMEOUT_S):
+            response = await agent_server.send_request(agent_id, "agent", b"getconfig client")
+        servers = msgspec.json.decode(response.removeprefix(b"ok "), type=_AgentConfig).client.server
     except (TimeoutError, msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
         return max_s
     return min(max_s, 1.5 * servers[0].retry_interval) if len(servers) == 1 else max_s
 
 
 async def move_agents_off_node(
-    link: ClusterLink, agents: ConnectedAgents | None, node: str, ids: Sequence[str], refused_for_s: float
+    link: ClusterLink,
+    agent_server: ConnectedAgents | None,
+    node: str,
+    ids: Sequence[str],
+    refused_for_s: float,
 ) -> Collection[str]:
-    """Ask agents of any node to leave; return those that were connected. `agents` is this node's own server."""
+    """Ask agents to leave a local or remote node, and return the ids of those that were connected.
+
+    `agent_server` is the local agent server.
+    """
     if node == link.node_name:
-        return await move_local_agents(agents, ids, refused_for_s)
-    answer = await call_node(link, node, MoveOwnAgents(ids, round(refused_for_s)))
-    return [identity for identity in answer.moved if identity in ids]
+        return await move_local_agents(agent_server, ids, refused_for_s)
+    response = await call_node(link, node, MoveOwnAgents(ids, round(refused_for_s)))
+    return [agent_id for agent_id in response.moved if agent_id in ids]

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison.cluster.balance.rate import Rate, round_rate
+from garrison.cluster.balance.rate import SmoothedEventRate, round_to_two_significant_digits
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
-from garrison.core.tasks import Stop, every
+from garrison.core.tasks import Stop, run_periodically
 
-CHECK_EVERY_S = 1.0
+REPORT_INTERVAL_S = 1.0
 
 
-class LoadReport:
+class LoadReporter:
     """Publishes how many agents and events this node serves, and how many agents it can serve."""
 
     def __init__(
@@ -24,24 +24,27 @@ class LoadReport:
         max_agents: Callable[[], int],
         events: Callable[[], int],
     ) -> None:
-        """`events` counts events since the start of the node. `max_agents` is 0 for a node that serves no agents."""
+        """Set up load reporting.
+
+        `events` returns the event count since the node started; `max_agents` returns 0 on a node that serves no agents.
+        """
         self._presence = presence
         self._clock = clock
         self._agents = agents
         self._max_agents = max_agents
         self._events = events
-        self._rate = Rate()
+        self._rate = SmoothedEventRate()
 
     async def run(self, stop: Stop) -> None:
-        """Run `check` periodically until `stop`."""
-        await every(self._clock, CHECK_EVERY_S, self.check, stop, name="load")
+        """Publish this node's load every second until `stop` is set."""
+        await run_periodically(self._clock, REPORT_INTERVAL_S, self.publish_load, stop, name="load")
 
-    async def check(self) -> None:
-        """Publish the present load."""
+    async def publish_load(self) -> None:
+        """Publish this node's agent count, agent capacity and event rate in the cluster's node list."""
         agents = self._agents()
         rate = self._rate.feed(self._events(), self._clock.monotonic(), agents)
-        self._presence.change(
+        self._presence.update_node_info(
             agents=agents,
             most_agents=self._max_agents(),
-            events_per_s=round_rate(rate),
+            events_per_s=round_to_two_significant_digits(rate),
         )

@@ -13,24 +13,27 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.config.sections.checks import is_address, is_host
+from garrison.config.sections.checks import is_ip_address, is_ip_or_host_name
 from garrison.core.errors import Refused
 from garrison.core.log import printable
 from garrison.wire import health_check
 
 STREAM_MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so"
-"""The path of the module in Debian's package libnginx-mod-stream."""
+"""Path of nginx's stream module in Debian's package libnginx-mod-stream."""
 
 MAX_SERVER_ID = 500_000
-"""HAProxy multiplies a server's id by 4,096 in 32 bits for its hash. Backup servers have the ids above this one."""
+"""Highest HAProxy id of a regular server; backup servers get the ids above it.
+
+The ids must stay small, because HAProxy's consistent hashing multiplies each id by 4,096 in a 32-bit integer.
+"""
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]{1,128}")
-_FOLDER_SIGNS = frozenset("/_.+@:=,~-")
+_ALLOWED_PATH_PUNCTUATION = frozenset("/_.+@:=,~-")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BalancedNode:
-    """A node behind the balancer."""
+    """A manager node as a backend of the load balancer."""
 
     name: str
     address: str
@@ -39,23 +42,25 @@ class BalancedNode:
     can_enroll: bool = True
     answers_checks: bool = False
     takes_udp: bool = False
-    """Both as in `NodeInfo`."""
+    """True if the node accepts agents over UDP, as reported in its `NodeInfo`."""
     closed: str = ""
-    """Why the node gets no agents until an operator changes that; it is listed as switched off. Empty when it gets
-    agents."""
+    """The reason why the node is disabled in the load balancer until an operator changes that.
+
+    Empty if the node is enabled.
+    """
     note: str = ""
-    """Why the node accepts no agents at this moment. The balancer notices the end of this by itself."""
+    """The reason why the node temporarily refuses agents. The load balancer detects its recovery by itself."""
     is_down: bool = False
     """True for a node that does not run."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BalancerOptions:
-    """The options of the balancer.
+    """The options for a generated nginx or HAProxy configuration.
 
     `folder` is for the pid and log files, so that any user can run the balancer. `load_module` is False for an nginx
-    with a built-in stream module. With `hash_by_client`, an agent always gets the same node; without it, nginx takes
-    the nodes in turn, and HAProxy takes the node with the fewest connections.
+    with a built-in stream module. With `hash_by_client`, an agent always gets the same node; without it, nginx uses
+    round robin, and HAProxy chooses the node with the fewest connections.
     """
 
     bind: str = "0.0.0.0"
@@ -67,12 +72,15 @@ class BalancerOptions:
     folder: Path = Path("/var/run")
 
 
-def _validate_nodes(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[BalancedNode]:
-    """Return the nodes by name; `Refused` when a value cannot stand in a configuration file."""
+def _validate_nodes(nodes: Sequence[BalancedNode], options: BalancerOptions) -> list[BalancedNode]:
+    """Validate the nodes and options for a load balancer configuration, and return the nodes sorted by name.
+
+    Raises `Refused` for an unusable value.
+    """
     if not nodes:
         raise Refused("no node is alive: there is nothing to balance")
     for node in nodes:
-        if not _NAME.fullmatch(node.name) or not _is_plain_host(node.address):
+        if not _NAME.fullmatch(node.name) or not _is_host_without_ipv6_zone(node.address):
             raise Refused("a node's name or address cannot be used in a balancer's configuration")
     if all(node.closed for node in nodes):
         summary = "; ".join(f"{node.name}: {printable(node.closed)}" for node in nodes)
@@ -80,42 +88,45 @@ def _validate_nodes(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list
     if len({node.name for node in nodes}) < len(nodes):
         raise Refused("two nodes have the same name")
     ports = [
-        how.agent_port,
-        how.enroll_port,
+        options.agent_port,
+        options.enroll_port,
         *(port for node in nodes for port in (node.agent_port, node.enroll_port)),
     ]
     if not all(0 < port < 65536 for port in ports):
         raise Refused("a port is not in 1 to 65535")
-    if how.agent_port == how.enroll_port:
+    if options.agent_port == options.enroll_port:
         raise Refused("agents and enrollment need two different ports")
-    if not is_address(how.bind) or "%" in how.bind:
-        raise Refused(f"'{printable(how.bind, 60)}' is not an address to listen on")
-    if not how.folder.is_absolute() or not all(
-        char.isalnum() or char in _FOLDER_SIGNS for char in str(how.folder)
+    if not is_ip_address(options.bind) or "%" in options.bind:
+        raise Refused(f"'{printable(options.bind, 60)}' is not an address to listen on")
+    if not options.folder.is_absolute() or not all(
+        char.isalnum() or char in _ALLOWED_PATH_PUNCTUATION for char in str(options.folder)
     ):
         raise Refused("the folder's name cannot be used in a balancer's configuration")
     return sorted(nodes, key=lambda node: node.name)
 
 
-def _is_plain_host(text: str) -> bool:
-    """Return True for an address or host name without a zone (`%eth0`), because a balancer knows no zones."""
-    return is_host(text) and "%" not in text
+def _is_host_without_ipv6_zone(text: str) -> bool:
+    """Return True if the text is an IP address or host name without an IPv6 zone, such as `%eth0`.
+
+    Load balancers do not support zones.
+    """
+    return is_ip_or_host_name(text) and "%" not in text
 
 
 def _format_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def render_nginx_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
+def render_nginx_conf(nodes: Sequence[BalancedNode], options: BalancerOptions) -> str:
     """Return a complete `nginx.conf` for `nginx -c FILE`."""
-    members = _validate_nodes(nodes, how)
+    members = _validate_nodes(nodes, options)
     agents = "\n".join(_render_nginx_server(node, node.agent_port, node.closed) for node in members)
-    load = f"load_module {STREAM_MODULE};\n" if how.load_module else ""
+    load = f"load_module {STREAM_MODULE};\n" if options.load_module else ""
     return f"""\
 # nginx in front of a Garrison cluster: {len(members)} nodes. Made by: garrison balancer-config nginx
 {load}worker_processes auto;
-pid {how.folder}/nginx.pid;
-error_log {how.folder}/nginx-error.log warn;
+pid {options.folder}/nginx.pid;
+error_log {options.folder}/nginx-error.log warn;
 
 events {{
     # two for each agent; the limit on open files (ulimit -n) must allow them
@@ -130,25 +141,25 @@ stream {{
     upstream garrison_agents {{
         # all workers share the turn and the failures
         zone garrison_agents 256k;
-{_render_nginx_balancing_method(how)}
+{_render_nginx_balancing_method(options)}
 {agents}
     }}
 
     server {{
-        {_render_nginx_listen(how, how.agent_port)};
+        {_render_nginx_listen(options, options.agent_port)};
         proxy_pass garrison_agents;
         proxy_connect_timeout 2s;
         # longer than any pause between two signs of life of an agent
         proxy_timeout 1h;
         proxy_socket_keepalive on;
         proxy_next_upstream on;
-{_render_nginx_proxy_protocol(how)}    }}
-{_render_nginx_udp(members, how)}{_render_nginx_enrollment(members, how)}}}
+{_render_nginx_proxy_protocol(options)}    }}
+{_render_nginx_udp(members, options)}{_render_nginx_enrollment(members, options)}}}
 """
 
 
-def _render_nginx_balancing_method(how: BalancerOptions) -> str:
-    if how.hash_by_client:
+def _render_nginx_balancing_method(options: BalancerOptions) -> str:
+    if options.hash_by_client:
         return (
             "        # Each address always gets the same node. nginx has no health check, so a frozen node keeps its\n"
             "        # addresses, and garrison cluster rebalance can move no agent.\n"
@@ -157,41 +168,45 @@ def _render_nginx_balancing_method(how: BalancerOptions) -> str:
     return "        # The nodes take turns. Do not add least_conn: a broken node has the fewest connections."
 
 
-def _render_nginx_listen(how: BalancerOptions, port: int, options: str = "") -> str:
-    return f"listen {_format_host_port(how.bind, port)}{options}{' ipv6only=off' if how.bind == '::' else ''}"
+def _render_nginx_listen(balancer_options: BalancerOptions, port: int, listen_flags: str = "") -> str:
+    return (
+        "listen "
+        f"{_format_host_port(balancer_options.bind, port)}{listen_flags}"
+        f"{' ipv6only=off' if balancer_options.bind == '::' else ''}"
+    )
 
 
-def _render_nginx_proxy_protocol(how: BalancerOptions) -> str:
-    return "        proxy_protocol on;\n" if how.send_proxy else ""
+def _render_nginx_proxy_protocol(options: BalancerOptions) -> str:
+    return "        proxy_protocol on;\n" if options.send_proxy else ""
 
 
-def _render_nginx_udp(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_nginx_udp(nodes: list[BalancedNode], options: BalancerOptions) -> str:
     listening = [node for node in nodes if node.takes_udp]
     if not listening:
         return ""
     servers = "\n".join(
-        _render_nginx_server(node, node.agent_port, node.closed, left_out_s=60) for node in listening
+        _render_nginx_server(node, node.agent_port, node.closed, fail_timeout_s=60) for node in listening
     )
     return f"""
     # Agents over UDP: one session for each source port. An agent takes a new port when it connects again.
     # nginx counts a closed port only when its session ends; the node is then left out for 60 seconds.
     upstream garrison_agents_udp {{
         zone garrison_agents_udp 256k;
-{_render_nginx_balancing_method(how)}
+{_render_nginx_balancing_method(options)}
 {servers}
     }}
 
     server {{
         # reuseport keeps all datagrams of an agent in one worker, and so at one node
-        {_render_nginx_listen(how, how.agent_port, " udp reuseport")};
+        {_render_nginx_listen(options, options.agent_port, " udp reuseport")};
         proxy_pass garrison_agents_udp;
         # must be longer than the agents' <notify_time>, which is 20 seconds by default
         proxy_timeout 30s;
-{_render_nginx_proxy_protocol(how)}    }}
+{_render_nginx_proxy_protocol(options)}    }}
 """
 
 
-def _render_nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_nginx_enrollment(nodes: list[BalancedNode], options: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n    # Enrollment: no node offers it.\n"
@@ -204,50 +219,56 @@ def _render_nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) ->
     }}
 
     server {{
-        {_render_nginx_listen(how, how.enroll_port)};
+        {_render_nginx_listen(options, options.enroll_port)};
         proxy_pass garrison_enrollment;
         proxy_connect_timeout 2s;
         proxy_timeout 30s;
         proxy_next_upstream on;
-{_render_nginx_proxy_protocol(how)}    }}
+{_render_nginx_proxy_protocol(options)}    }}
 """
 
 
-def _render_nginx_server(node: BalancedNode, port: int, closed: str = "", left_out_s: int = 5) -> str:
-    why = closed or node.note
-    mark, summary = " down" if closed else "", f", {printable(why)}" if why else ""
-    server = f"server {_format_host_port(node.address, port)} max_fails=1 fail_timeout={left_out_s}s{mark};"
-    return f"        {_get_comment_prefix(node)}{server}  # {node.name}{summary}"
+def _render_nginx_server(
+    node: BalancedNode, port: int, closed_reason: str = "", fail_timeout_s: int = 5
+) -> str:
+    reason = closed_reason or node.note
+    mark, summary = " down" if closed_reason else "", f", {printable(reason)}" if reason else ""
+    server = (
+        f"server {_format_host_port(node.address, port)} max_fails=1 fail_timeout={fail_timeout_s}s{mark};"
+    )
+    return f"        {_get_server_line_comment_prefix(node)}{server}  # {node.name}{summary}"
 
 
-def _get_comment_prefix(node: BalancedNode) -> str:
-    """Return a comment sign for a node that is down and has a host name.
+def _get_server_line_comment_prefix(node: BalancedNode) -> str:
+    """Return `# ` if a node's `server` line must be commented out, otherwise an empty string.
 
-    The name may not resolve while the node is down, and a balancer does not start with such a name.
+    This applies to a node that is down and is addressed by host name.
+
+    The name may not resolve while the node is down, and a load balancer fails to start with an unresolvable name.
     """
-    return "# " if node.is_down and not is_address(node.address) else ""
+    return "# " if node.is_down and not is_ip_address(node.address) else ""
 
 
-def render_haproxy_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
+def render_haproxy_conf(nodes: Sequence[BalancedNode], options: BalancerOptions) -> str:
     """Return a complete `haproxy.cfg` for `haproxy -f FILE`."""
-    members = _validate_nodes(nodes, how)
-    ids = _assign_server_ids(members)
-    agents = "\n".join(_haproxy_agent_server(node, ids[node.name], how) for node in members)
+    members = _validate_nodes(nodes, options)
+    ids = _assign_haproxy_server_ids(members)
+    agents = "\n".join(_render_haproxy_agent_server(node, ids[node.name], options) for node in members)
     backups = "".join(
-        _render_haproxy_backup(node, ids[node.name] + MAX_SERVER_ID, how)
+        _render_haproxy_backup_server(node, ids[node.name] + MAX_SERVER_ID, options)
         for node in members
         if node.answers_checks
     )
     if backups:
         backups = f"    # While all nodes are cut off, they still serve the agents that they know.\n{backups}"
-    method = "source\n    hash-type consistent" if how.hash_by_client else "leastconn"
-    chosen = "each always to the same node" if how.hash_by_client else "to the node with the fewest"
+    method = "source\n    hash-type consistent" if options.hash_by_client else "leastconn"
+    chosen = "each always to the same node" if options.hash_by_client else "to the node with the fewest"
     udp = "# HAProxy passes no UDP: agents that use it need nginx, or a list of servers.\n"
     return f"""\
 # HAProxy in front of a Garrison cluster: {len(members)} nodes. Made by: garrison balancer-config haproxy
 {udp if any(node.takes_udp for node in members) else ""}global
     # as many connections as the limit on open files (ulimit -n) allows, at two for each agent
-    pidfile {how.folder}/haproxy.pid
+    pidfile {options.folder}/haproxy.pid
     log stdout format raw local0 notice
 
 defaults
@@ -263,7 +284,7 @@ defaults
 # The checks ask the enrollment port, because a drained or full node closes the agents' port and keeps its agents.
 # A node that misses three pings loses its connections. A node that answers the weight 0% only gets no new ones.
 listen garrison_agents
-    {_render_haproxy_bind(how, how.agent_port)}
+    {_render_haproxy_bind(options, options.agent_port)}
     balance {method}
     option allbackups
     option clitcpka
@@ -274,11 +295,13 @@ listen garrison_agents
     tcp-check send-binary {health_check.FRAMED_PING.hex()}  # the framed ping
     tcp-check expect binary {health_check.FRAMED_PONG.hex()}
 {agents}
-{backups}{_render_haproxy_enrollment(members, how)}"""
+{backups}{_render_haproxy_enrollment(members, options)}"""
 
 
-def _assign_server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
-    """Return an id for each node that follows from its name, because HAProxy's hash uses the ids."""
+def _assign_haproxy_server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
+    """Assign each node a stable HAProxy server id derived from its name, because HAProxy's consistent hashing uses
+    these ids.
+    """
     ids: dict[str, int] = {}
     for node in nodes:
         server_id = zlib.crc32(node.name.encode()) % MAX_SERVER_ID + 1
@@ -288,41 +311,57 @@ def _assign_server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
     return ids
 
 
-def _render_haproxy_bind(how: BalancerOptions, port: int) -> str:
-    return f"bind {_format_host_port(how.bind, port)}{' v4v6' if how.bind == '::' else ''}"
+def _render_haproxy_bind(options: BalancerOptions, port: int) -> str:
+    return f"bind {_format_host_port(options.bind, port)}{' v4v6' if options.bind == '::' else ''}"
 
 
-def _haproxy_agent_server(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
-    """Return the line of a node. One that answers no checks on its enrollment port never loses its connections."""
+def _render_haproxy_agent_server(
+    node: BalancedNode, server_id: int, balancer_options: BalancerOptions
+) -> str:
+    """Return the HAProxy `server` line for a node's agent port.
+
+    If the node supports health checks on its enrollment port, the line also makes HAProxy close the node's connections
+    when the checks fail.
+    """
     options = f"id {server_id} check"
     if node.answers_checks:
-        weight = _haproxy_weight_check(node, health_check.AGENTS_WEIGHT)
+        weight = _render_haproxy_weight_check(node, health_check.AGENTS_WEIGHT)
         options += f" port {node.enroll_port} on-marked-down shutdown-sessions {weight}"
     return _render_haproxy_server(
-        node, node.name, node.agent_port, options, how
-    ) + _render_haproxy_maintenance(node, node.closed)
+        node, node.name, node.agent_port, options, balancer_options
+    ) + _render_haproxy_server_line_suffix(node, node.closed)
 
 
-def _render_haproxy_backup(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
-    """Return the second line of a node. Its connections outlast the outage, so they must end with the node too."""
-    weight = _haproxy_weight_check(node, health_check.BACKUP_WEIGHT)
+def _render_haproxy_backup_server(
+    node: BalancedNode, server_id: int, balancer_options: BalancerOptions
+) -> str:
+    """Return a node's HAProxy `backup` server line.
+
+    HAProxy uses the backup servers while all nodes are cut off from the cluster.
+
+    Connections to a backup server stay open after that outage, so the line also makes HAProxy close them if the node
+    fails.
+    """
+    weight = _render_haproxy_weight_check(node, health_check.BACKUP_WEIGHT)
     options = f"id {server_id} backup track {node.name} on-marked-down shutdown-sessions {weight}"
-    return _render_haproxy_server(node, f"{node.name}:backup", node.agent_port, options, how) + "\n"
+    return (
+        _render_haproxy_server(node, f"{node.name}:backup", node.agent_port, options, balancer_options) + "\n"
+    )
 
 
-def _haproxy_weight_check(node: BalancedNode, request: bytes) -> str:
-    return f'agent-check agent-port {node.enroll_port} agent-send "{request.decode().strip()}\\n"'
+def _render_haproxy_weight_check(node: BalancedNode, weight_request: bytes) -> str:
+    return f'agent-check agent-port {node.enroll_port} agent-send "{weight_request.decode().strip()}\\n"'
 
 
-def _render_haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_haproxy_enrollment(nodes: list[BalancedNode], options: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n# Enrollment: no node offers it.\n"
-    servers = "\n".join(_haproxy_enrollment_server(node, how) for node in enrolling)
+    servers = "\n".join(_render_haproxy_enroll_server(node, options) for node in enrolling)
     return f"""
 # Enrollment: short TLS connections, passed through as they are.
 listen garrison_enrollment
-    {_render_haproxy_bind(how, how.enroll_port)}
+    {_render_haproxy_bind(options, options.enroll_port)}
     balance roundrobin
     timeout client 30s
     timeout server 30s
@@ -330,27 +369,36 @@ listen garrison_enrollment
 """
 
 
-def _haproxy_enrollment_server(node: BalancedNode, how: BalancerOptions) -> str:
+def _render_haproxy_enroll_server(node: BalancedNode, balancer_options: BalancerOptions) -> str:
     options = "check"
     if node.answers_checks:
         options = (
-            f"track garrison_agents/{node.name} {_haproxy_weight_check(node, health_check.ENROLLMENT_WEIGHT)}"
+            f"track garrison_agents/{node.name} "
+            f"{_render_haproxy_weight_check(node, health_check.ENROLLMENT_WEIGHT)}"
         )
     return _render_haproxy_server(
-        node, node.name, node.enroll_port, options, how
-    ) + _render_haproxy_maintenance(node)
+        node, node.name, node.enroll_port, options, balancer_options
+    ) + _render_haproxy_server_line_suffix(node)
 
 
 def _render_haproxy_server(
-    node: BalancedNode, name: str, port: int, options: str, how: BalancerOptions
+    node: BalancedNode, name: str, port: int, options: str, balancer_options: BalancerOptions
 ) -> str:
-    proxy = " send-proxy-v2" if how.send_proxy else ""
-    return f"    {_get_comment_prefix(node)}server {name} {_format_host_port(node.address, port)} {options}{proxy}"
+    proxy = " send-proxy-v2" if balancer_options.send_proxy else ""
+    return (
+        f"    {_get_server_line_comment_prefix(node)}server {name} "
+        f"{_format_host_port(node.address, port)} {options}{proxy}"
+    )
 
 
-def _render_haproxy_maintenance(node: BalancedNode, closed: str = "") -> str:
-    """Return the option for a server in maintenance. `set server garrison_agents/NAME state ready` ends it without a
-    reload."""
-    if closed:
-        return f" disabled  # {printable(closed)}"
+def _render_haproxy_server_line_suffix(node: BalancedNode, closed_reason: str = "") -> str:
+    """Return the suffix of an HAProxy `server` line.
+
+    With a `closed_reason`, this is `disabled` and a comment that gives the reason. Otherwise it is the node's note as a
+    comment, if there is a note.
+
+    `set server garrison_agents/NAME state ready` enables the node again without a reload.
+    """
+    if closed_reason:
+        return f" disabled  # {printable(closed_reason)}"
     return f"  # {printable(node.note)}" if node.note else ""

@@ -1,1 +1,1 @@
-"""Commands of the tools on this host and of other nodes."""
+"""Receives and sends control requests, both from CLI tools on this host and between nodes."""

@@ -1,9 +1,9 @@
-"""Calls a running node through its control socket. The question and the answer are one JSON line each.
+"""Calls a running node through its control socket. The request and the response are one JSON line each.
 
     {"command": "nodes", "arguments": {"names": []}}      ->  {"data": [...]}
                                                            or  {"error": {"code": 1730, "message": "..."}}
 
-Every question has a time limit, so that no tool hangs.
+Every request has a timeout, so that no tool hangs.
 """
 
 from __future__ import annotations
@@ -23,26 +23,26 @@ from garrison.cluster.control.context_store import load_contexts
 from garrison.core.errors import GarrisonError, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import (
-    TABLE,
+    RPC_METHODS,
     A,
     Document,
     Request,
     SignedRequest,
     Via,
-    answer_type,
-    convert,
     decode,
     encode,
+    get_response_type,
+    max_length_constraint,
     rpc,
-    text_limit,
     to_json_values,
+    validate_and_convert,
 )
 from garrison.core.unix_path import short_socket_path
 
 SOCKET = "queue/sockets/control"
 PACKAGED_HOMES = (Path("/var/lib/garrison"), Path("/var/lib/garrison-agent"))
-MAX_ANSWER_BYTES = 256 * 1024 * 1024
-"""One answer of a node, such as the agents of a very large cluster."""
+MAX_RESPONSE_BYTES = 256 * 1024 * 1024
+"""Maximum size of a node's response, which may list all agents of a very large cluster."""
 
 
 class NotRunning(GarrisonError):
@@ -50,21 +50,21 @@ class NotRunning(GarrisonError):
 
 
 class ToolRequest(Struct, frozen=True):
-    """The line of a tool: the name of a question, and its members."""
+    """A request line that a CLI tool sends to the control socket: the command name and its arguments."""
 
     command: str
     arguments: Document = field(default_factory=dict)
 
 
 class ToolRefusal(Struct, frozen=True):
-    """An error with its number in the stock API."""
+    """An error response, with its Wazuh API error code and message."""
 
     code: int
     message: str
 
 
 class ToolReply(Struct, omit_defaults=True, frozen=True):
-    """The line of the node: the answer, or an error."""
+    """A response line that a node sends on the control socket: either data or an error."""
 
     data: Any = None
     error: ToolRefusal | None = None
@@ -72,59 +72,77 @@ class ToolReply(Struct, omit_defaults=True, frozen=True):
 
 @rpc("call_api", Via.SOCKET)
 class CallApi(SignedRequest[tuple[int, Any]], frozen=True):
-    """Return status and JSON body of an operation of the node's API. `target` is the encoded path with its query."""
+    """Request to call the node's REST API through the control socket; the response is the HTTP status and JSON body.
 
-    method: Annotated[str, text_limit(8)]
-    target: Annotated[str, text_limit(65536)]
+    `target` is the URL-encoded path and query.
+    """
+
+    method: Annotated[str, max_length_constraint(8)]
+    target: Annotated[str, max_length_constraint(65536)]
     body: Document | None = None
 
 
-def find_home(argument: str | None = None) -> Path:
-    """Return the home folder: `--home`, GARRISON_HOME, the current context, the current folder, or a package's."""
-    if argument:
-        return Path(argument).resolve()
+def find_home_directory(home_option: str | None = None) -> Path:
+    """Return the home directory of the node or agent that a command addresses.
+
+    The first available source is used: `--home`, GARRISON_HOME, the current CLI context, the working directory, and the
+    package's default.
+    """
+    if home_option:
+        return Path(home_option).resolve()
     if home := os.environ.get("GARRISON_HOME"):
         return Path(home).resolve()
     if (stored := load_contexts()).current:
         # With a remote context, a command on files must not reach the package's node unasked.
-        return Path(stored.named(stored.current).home or Path.cwd())
+        return Path(stored.require_context(stored.current).home or Path.cwd())
     if os.access("etc/ossec.conf", os.F_OK, effective_ids=True):
         return Path.cwd()
     return next(filter(Path.is_dir, PACKAGED_HOMES), Path.cwd())
 
 
 def call_control_socket(home: Path, request: Request[A], *, timeout_s: float = 20.0) -> A:
-    """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
-    data = exchange(home, TABLE[type(request)].name, to_json_values(request), timeout_s=timeout_s)
-    return validate_response(data, answer_type(request))
+    """Send a typed request to the local node's control socket and return the validated response.
+
+    Raises `Refused` for an error or timeout, and `NotRunning` if no node listens.
+    """
+    data = send_raw_command(
+        home, RPC_METHODS[type(request)].name, to_json_values(request), timeout_s=timeout_s
+    )
+    return validate_response(data, get_response_type(request))
 
 
-def validate_response(data: object, kind: type[A]) -> A:
-    """Return plain data as `kind`, without terminal codes; `Refused` when it does not fit."""
+def validate_response(data: object, response_type: type[A]) -> A:
+    """Convert decoded JSON to `response_type` and strip terminal escape codes.
+
+    Raises `Refused` if the data does not match the type.
+    """
     try:
-        answer: A = _strip_terminal_codes(convert(data, kind))
+        response: A = _strip_terminal_codes(validate_and_convert(data, response_type))
     except PeerError as error:
         raise Refused(f"the node sent an invalid answer: {error.reason}", 1000) from error
-    return answer
+    return response
 
 
-def exchange(
+def send_raw_command(
     home: Path, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0
 ) -> Any:
-    """Send one line and return the plain data of the answer, with the errors of `ask`."""
-    question = encode(ToolRequest(command, arguments or {})) + b"\n"
+    """Send a command by name to the control socket, and return the response's unvalidated JSON data.
+
+    Raises `Refused` or `NotRunning`.
+    """
+    request_line = encode(ToolRequest(command, arguments or {})) + b"\n"
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link:
-            link.settimeout(timeout_s)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as sock:
+            sock.settimeout(timeout_s)
             with short_socket_path(home / SOCKET) as name:
-                link.connect(name)
-            link.sendall(question)
-            answer = _read_line(link)
+                sock.connect(name)
+            sock.sendall(request_line)
+            response_line = _read_line(sock)
     except TimeoutError as error:
         raise Refused(f"the node did not answer within {timeout_s:g} s", 3021) from error
     except OSError as error:
         raise NotRunning(_explain_connection_error(home, error)) from error
-    return _decode_response_data(answer)
+    return _decode_response_data(response_line)
 
 
 def _explain_connection_error(home: Path, error: OSError) -> str:
@@ -135,20 +153,20 @@ def _explain_connection_error(home: Path, error: OSError) -> str:
     return f"the node of {home} does not run here: {home}/bin/garrison-control start"
 
 
-def _read_line(link: socket.socket) -> bytes:
+def _read_line(sock: socket.socket) -> bytes:
     parts: list[bytes] = []
     size = 0
-    while part := link.recv(1 << 16):
+    while part := sock.recv(1 << 16):
         parts.append(part)
         size += len(part)
-        if part.endswith(b"\n") or size > MAX_ANSWER_BYTES:
+        if part.endswith(b"\n") or size > MAX_RESPONSE_BYTES:
             break
     return b"".join(parts)
 
 
-def _decode_response_data(answer: bytes) -> Any:
+def _decode_response_data(response_line: bytes) -> Any:
     try:
-        reply = decode(answer, ToolReply)
+        reply = decode(response_line, ToolReply)
     except PeerError as error:
         raise NotRunning("the node closed the connection without an answer") from error
     if reply.error is not None:
@@ -157,10 +175,12 @@ def _decode_response_data(answer: bytes) -> Any:
 
 
 def _strip_terminal_codes(value: Any) -> Any:
-    """Return the answer without terminal codes. Agents and other nodes wrote parts of its texts, and tools print
-    them."""
+    """Recursively remove terminal escape codes from all strings in a response.
+
+    CLI tools print these strings, and some of them come from agents or other nodes and cannot be trusted.
+    """
     if isinstance(value, str):
-        return printable(value, None, keeps="\n\t")
+        return printable(value, None, allowed_chars="\n\t")
     if isinstance(value, list | tuple):
         return type(value)(map(_strip_terminal_codes, value))
     if isinstance(value, Struct):
@@ -183,6 +203,6 @@ def add_home_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--home", help="home folder of a running node (default: GARRISON_HOME)")
 
 
-def print_json(answer: object) -> None:
-    """Print an answer for the option `--json`."""
-    print(json.dumps(to_json_values(answer), indent=2))
+def print_json(value: object) -> None:
+    """Print a value as indented JSON, for the `--json` option."""
+    print(json.dumps(to_json_values(value), indent=2))

@@ -1,4 +1,4 @@
-"""The contexts of one user: names for the nodes that commands talk to. The file holds tokens, so its mode is 0600.
+"""Stores a user's CLI contexts, which are named connections to nodes. The file holds tokens, so its mode is 0600.
 
 {"format": 1, "current": "prod", "contexts": {"prod": {"cluster": "https://m1:55000", "token": "..."},
                                               "lab": {"home": "/srv/lab"}}}
@@ -19,7 +19,7 @@ FORMAT = 1
 
 
 class ToolContext(Struct, frozen=True, omit_defaults=True):
-    """A home folder, or the URL of an API with the means to trust it and to log in."""
+    """A saved connection to a node: either a local home folder, or an API URL with CA file, user and token."""
 
     home: str = ""
     cluster: str = ""
@@ -29,27 +29,32 @@ class ToolContext(Struct, frozen=True, omit_defaults=True):
 
 
 class ContextFile(Struct):
-    """All contexts by name. `current` is empty when none is chosen."""
+    """A user's saved node connections (contexts) by name. `current` is empty if none is selected."""
 
     format: int = FORMAT
     current: str = ""
     contexts: dict[str, ToolContext] = field(default_factory=dict)
 
-    def named(self, name: str) -> ToolContext:
-        """Return one context; `Refused` lists the known names."""
+    def require_context(self, name: str) -> ToolContext:
+        """Return the context with this name. Raises `Refused`, listing the existing names, if there is none."""
         if name not in self.contexts:
             raise Refused(f"there is no context '{name}'; known: {', '.join(self.contexts) or 'none'}")
         return self.contexts[name]
 
 
 def contexts_path() -> Path:
-    """Return GARRISON_CONTEXTS, or the place that the XDG Base Directory Specification gives."""
+    """Return the path of the user's contexts file: GARRISON_CONTEXTS, or `garrison/contexts.json` in the XDG config
+    folder.
+    """
     folder = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")  # noqa: PTH111  never raises
     return Path(os.environ.get("GARRISON_CONTEXTS") or f"{folder}/garrison/contexts.json")
 
 
 def load_contexts() -> ContextFile:
-    """Return the user's contexts, or none without a file. `StoreError` for a damaged or newer file."""
+    """Read the user's saved contexts; a missing file gives an empty set.
+
+    Raises `StoreError` if the file is corrupt or has a newer format.
+    """
     path = contexts_path()
     # The folder may be closed, as after sudo. Effective ids include the capability of root's packaged commands.
     if not os.access(path, os.F_OK, effective_ids=True):
@@ -64,7 +69,7 @@ def load_contexts() -> ContextFile:
 
 
 def save_contexts(contexts: ContextFile) -> None:
-    """Replace the file."""
+    """Atomically write the user's contexts file with mode 0600."""
     path = contexts_path()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     write_atomic(path, json.format(encode(contexts)) + b"\n", 0o600)

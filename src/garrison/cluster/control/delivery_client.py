@@ -1,6 +1,6 @@
 """Delivers control messages to agents on any node of the cluster.
 
-One call to a node names up to MAX_IN_A_CALL agents, because a node refuses more than a few dozen calls at a time.
+One call to a node names up to MAX_AGENTS_PER_CALL agents, because a node refuses more than a few dozen calls at a time.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import logging
 from collections.abc import Iterable, Sequence
 
 from garrison.cluster.control.connected_agents import ConnectedAgents
-from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, normalize_agent_id
+from garrison.cluster.rpc.agents import MAX_AGENTS_PER_CALL, SendToOwnAgents, SentToAgents, normalize_agent_id
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import call_node
 from garrison.core.batches import batched
@@ -21,12 +21,12 @@ from garrison.wire import control
 log = logging.getLogger(__name__)
 
 
-MAX_AT_ONCE = 200
-"""Orders that an acceptor process gets before it answers the first one."""
+MAX_CONCURRENT_SENDS = 200
+"""Maximum number of unacknowledged agent messages that are passed to an acceptor process at once."""
 
 
-class Delivery:
-    """Sends to the agents of this node directly, and to other agents through their nodes."""
+class AgentMessageSender:
+    """Sends control messages to agents: directly if they are connected to this node, otherwise through their node."""
 
     def __init__(
         self, link: EngineLink, status_table: AgentStatusTable, agents: ConnectedAgents | None
@@ -35,47 +35,52 @@ class Delivery:
         self._status_table = status_table
         self._agents = agents
 
-    async def send(self, identities: Iterable[str], message: bytes) -> set[str]:
-        """Send the message; return the agents that it was sent to."""
+    async def send(self, agent_ids: Iterable[str], message: bytes) -> set[str]:
+        """Send a control message to the given agents on any node, and return the ids of those that it was sent to."""
         by_node: dict[str, list[str]] = {}
-        for identity in identities:
-            status = self._status_table.get(identity)
+        for agent_id in agent_ids:
+            status = self._status_table.get(agent_id)
             if status is not None and status.is_live and status.node:
-                by_node.setdefault(status.node, []).append(identity)
+                by_node.setdefault(status.node, []).append(agent_id)
         sent = await asyncio.gather(
             *(self._send_through_node(node, ids, message) for node, ids in by_node.items())
         )
         return set().union(*sent)
 
-    async def _send_through_node(self, node: str, identities: Sequence[str], message: bytes) -> set[str]:
+    async def _send_through_node(self, node: str, agent_ids: Sequence[str], message: bytes) -> set[str]:
         if node == self._link.node_name:
-            return await self._send_locally(identities, message)
+            return await self._send_locally(agent_ids, message)
         reached: set[str] = set()
-        for some in batched(identities, MAX_IN_A_CALL):
+        for batch in batched(agent_ids, MAX_AGENTS_PER_CALL):
             try:
-                answer = await call_node(self._link, node, SendToOwnAgents(some, message.decode("latin-1")))
-                reached |= set(answer.sent).intersection(some)
+                response = await call_node(
+                    self._link, node, SendToOwnAgents(batch, message.decode("latin-1"))
+                )
+                reached |= set(response.sent).intersection(batch)
             except (CoordinationError, Refused) as error:
                 log.debug("node %s did not pass a message on: %s", node, error)
                 return reached
         return reached
 
-    async def _send_locally(self, identities: Iterable[str], message: bytes) -> set[str]:
+    async def _send_locally(self, agent_ids: Iterable[str], message: bytes) -> set[str]:
         if self._agents is None:
             return set()
         agents, sent = self._agents, set[str]()
-        for some in batched(identities, MAX_AT_ONCE):
-            answers = await asyncio.gather(*(agents.order(identity, message) for identity in some))
-            sent.update(identity for identity, is_sent in zip(some, answers, strict=True) if is_sent)
+        for batch in batched(agent_ids, MAX_CONCURRENT_SENDS):
+            results = await asyncio.gather(*(agents.send_to_agent(agent_id, message) for agent_id in batch))
+            sent.update(agent_id for agent_id, is_sent in zip(batch, results, strict=True) if is_sent)
         return sent
 
-    async def send_controls(self, request: SendToOwnAgents) -> SentToAgents:
-        """Send another node's control message to agents that are connected here."""
+    async def relay_to_local_agents(self, request: SendToOwnAgents) -> SentToAgents:
+        """Deliver a control message that another node forwarded to agents connected to this node.
+
+        Return the ids of the agents that it was sent to.
+        """
         message = request.message.encode("latin-1", "replace")
-        if not control.is_control(message):
+        if not control.is_control_message(message):
             raise Refused("not a control message", 1000)
         return SentToAgents(
             sorted(
-                await self._send_locally([normalize_agent_id(identity) for identity in request.ids], message)
+                await self._send_locally([normalize_agent_id(agent_id) for agent_id in request.ids], message)
             )
         )

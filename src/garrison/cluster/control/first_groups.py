@@ -1,7 +1,7 @@
 """Chooses the first groups of an agent: `default`, or the groups whose files it already has
 (`remoted.guess_agent_group`).
 
-An agent that returns to a new registry still has the files of its former groups, and reports their sum.
+An agent that returns to a new registry still has the files of its former groups, and reports their checksum.
 Source: docs/protocol/agent-channel.md 6.1, 6.2.
 """
 
@@ -15,12 +15,16 @@ Groups = tuple[str, ...]
 
 
 def choose_initial_groups(
-    merged_sum: str | None, known: Iterable[Groups], bundle_of: Callable[[Groups], FileBundle | None]
+    merged_sum: str | None, candidates: Iterable[Groups], get_bundle: Callable[[Groups], FileBundle | None]
 ) -> Groups:
-    """Return the first of the `known` lists of groups whose files have this MD5 sum; `default` when there is none."""
+    """Guess an agent's groups from `merged_sum`, the MD5 checksum of the shared files that it already has.
+
+    Return the first group combination in `candidates` whose files have that checksum. If none matches, return the
+    `default` group.
+    """
     if merged_sum is not None:
-        for groups in dict.fromkeys(known):
-            bundle = bundle_of(groups)
+        for groups in dict.fromkeys(candidates):
+            bundle = get_bundle(groups)
             if groups and bundle is not None and bundle.md5 == merged_sum:
                 return groups
     return (DEFAULT_GROUP,)

@@ -1,4 +1,4 @@
-"""Passes changes of the registry from a node with a worker's identity to the master, which applies its own rules."""
+"""Forwards agent registry changes from a node with worker credentials to the master, which applies its own rules."""
 
 from __future__ import annotations
 
@@ -18,21 +18,27 @@ class MasterProxy:
     def __init__(self, dispatcher: Dispatcher) -> None:
         self._dispatcher = dispatcher
 
-    async def enroll(self, order: NewAgent) -> Agent:
-        """Enroll the agent as `Registry.enroll` does."""
-        question = EnrollForWorker(order.name, order.ip, order.source, order.groups, order.key_hash)
-        return Agent(**asdict(await self._call_master(question)))
+    async def enroll(self, new_agent: NewAgent) -> Agent:
+        """Ask the master to enroll a new agent, and return the registered agent."""
+        request = EnrollForWorker(
+            new_agent.name, new_agent.ip, new_agent.source, new_agent.groups, new_agent.key_hash
+        )
+        return Agent(**asdict(await self._send_request_to_master(request)))
 
-    async def confirm_delivery(self, identity: str) -> None:
-        """Confirm that the agent got its key, as `Registry.confirm_delivery` does."""
-        await self._call_master(ConfirmForWorker(identity))
+    async def confirm_key_delivery(self, agent_id: str) -> None:
+        """Report to the master that a newly enrolled agent has received its key."""
+        await self._send_request_to_master(ConfirmForWorker(agent_id))
 
-    async def assign_default_group(self, identity: str, merged_sum: str | None) -> None:
-        """Give the agent its first groups, unless it has groups by now. `merged_sum` is the MD5 sum of the files that
-        it has."""
-        await self._call_master(AssignForWorker(identity, merged_sum))
+    async def assign_default_group(self, agent_id: str, merged_sum: str | None) -> None:
+        """Ask the master to assign initial groups to an agent that has none.
 
-    async def _call_master(self, request: Request[A]) -> A:
+        These are guessed from the agent's shared files, with `default` as the fallback.
+
+        `merged_sum` is the MD5 checksum of the agent's shared files.
+        """
+        await self._send_request_to_master(AssignForWorker(agent_id, merged_sum))
+
+    async def _send_request_to_master(self, request: Request[A]) -> A:
         try:
             return await self._dispatcher.call_master(request)
         except Refused as refusal:

@@ -1,7 +1,7 @@
 """Serves commands to the tools on this host through a Unix socket. Each connection has one JSON line in each direction.
 
-Only accounts that may enter the home folder reach the socket (mode 0660). Size and time of a question are limited. Each
-question is decoded by the type in its row.
+Only accounts that may enter the home folder reach the socket (mode 0660). The size and transfer time of a request are
+limited. Each request is decoded as the type registered for its command name.
 """
 
 from __future__ import annotations
@@ -31,27 +31,29 @@ from garrison.core.unix_path import short_socket_path
 
 log = logging.getLogger(__name__)
 
-MAX_QUESTION_BYTES = 512 * 1024
-"""One request of a tool, such as a pushed configuration."""
+MAX_REQUEST_BYTES = 512 * 1024
+"""Maximum size of a CLI tool's request, which may carry a pushed configuration."""
 
-QUESTION_WITHIN_S = 10.0
-"""Time for a tool to send its request."""
+REQUEST_READ_TIMEOUT_S = 10.0
+"""Timeout for a connected CLI tool to send its request."""
 
 
 RunCommand = Callable[[Request[Any], str], Awaitable[Any]]
-"""Returns the answer to a question of an account."""
+"""Callback that executes a request on behalf of a system account and returns the response."""
 
 
 class ControlServer:
-    """Serves the questions of `kinds`, by name, on a Unix socket in the home folder."""
+    """The Unix socket server for local CLI tools. `request_types` maps each accepted command name to its request type."""
 
-    def __init__(self, path: Path, kinds: Mapping[str, type[Request[Any]]], run: RunCommand) -> None:
+    def __init__(
+        self, path: Path, request_types: Mapping[str, type[Request[Any]]], run_command: RunCommand
+    ) -> None:
         self._path = path
-        self._kinds = kinds
-        self._run = run
+        self._request_types = request_types
+        self._run_command = run_command
 
     async def run(self, stop: Stop) -> None:
-        """Listen until `stop`, then remove the socket file."""
+        """Serve the control socket until `stop` is set, then remove the socket file."""
         self._path.parent.mkdir(parents=True, exist_ok=True)
         self._path.unlink(missing_ok=True)
         server = await self._listen()
@@ -65,36 +67,36 @@ class ControlServer:
         mask = os.umask(0o117)
         try:
             with short_socket_path(self._path) as name:
-                return await asyncio.start_unix_server(self._serve_connection, name, limit=MAX_QUESTION_BYTES)
+                return await asyncio.start_unix_server(self._serve_connection, name, limit=MAX_REQUEST_BYTES)
         finally:
             os.umask(mask)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            async with asyncio.timeout(QUESTION_WITHIN_S):
-                question = await reader.readline()
-            writer.write(await self.answer(question, _get_peer_account(writer)))
+            async with asyncio.timeout(REQUEST_READ_TIMEOUT_S):
+                request_line = await reader.readline()
+            writer.write(await self.handle_request_line(request_line, _get_peer_unix_user_name(writer)))
             await writer.drain()
         except (TimeoutError, ValueError, ConnectionError) as error:
             log.debug("control connection ended: %s", error)
         finally:
             writer.close()
 
-    async def answer(self, line: bytes, who: str) -> bytes:
-        """Return the line that answers a line of the account `who`."""
+    async def handle_request_line(self, line: bytes, account: str) -> bytes:
+        """Decode one JSON request line, execute it on behalf of `account`, and return the JSON response line."""
         try:
             request = decode_request(line, ToolRequest)
-            if request.command not in self._kinds:
+            if request.command not in self._request_types:
                 raise Refused(f"unknown command '{printable(request.command, 40)}'", 1000)
-            question = decode_request(request.arguments, self._kinds[request.command])
-            reply = ToolReply(data=await self._run(question, who))
+            typed_request = decode_request(request.arguments, self._request_types[request.command])
+            reply = ToolReply(data=await self._run_command(typed_request, account))
         except GarrisonError as error:
-            reply = ToolReply(error=_to_tool_refusal(error))
+            reply = ToolReply(error=_convert_error_to_response(error))
         return encode(reply) + b"\n"
 
 
-def _get_peer_account(writer: asyncio.StreamWriter) -> str:
-    """Return the caller's account, as the kernel reports it."""
+def _get_peer_unix_user_name(writer: asyncio.StreamWriter) -> str:
+    """Return the user name of the process at the other end of the Unix socket, from SO_PEERCRED."""
     peer = writer.get_extra_info("socket")
     try:
         credentials = peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
@@ -107,7 +109,7 @@ def _get_peer_account(writer: asyncio.StreamWriter) -> str:
         return f"uid {uid}"
 
 
-def _to_tool_refusal(error: GarrisonError) -> ToolRefusal:
+def _convert_error_to_response(error: GarrisonError) -> ToolRefusal:
     match error:
         case Refused():
             return ToolRefusal(error.code, error.message)

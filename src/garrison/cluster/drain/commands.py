@@ -1,5 +1,7 @@
-"""Commands that drain a node and end the drain. The master decides and stores the mark; the node itself moves its
-agents."""
+"""Commands that start and end the drain of a node.
+
+The master validates the request and stores a drain mark; the node then moves its agents away.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from msgspec.structs import replace
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drain.plan import find_drain_blocker
-from garrison.cluster.drain.service import Draining
+from garrison.cluster.drain.service import NodeDrainer
 from garrison.cluster.drain.store import DrainMark, DrainMarks
 from garrison.cluster.rpc.failover import (
     DrainNode,
@@ -35,75 +37,87 @@ DRAINED = "it is drained"
 log = ClusterAdapter("Drain", "Main")
 
 
-def _as_neighbor(node_info: NodeInfo, marks: Mapping[str, DrainMark]) -> NodeInfo:
-    closed = node_info.closed or (DRAINED if node_info.name in marks else "")
+def _mark_node_closed_if_unavailable(node_info: NodeInfo, drain_marks: Mapping[str, DrainMark]) -> NodeInfo:
+    closed = node_info.closed or (DRAINED if node_info.name in drain_marks else "")
     return dataclasses.replace(node_info, closed=closed if node_info.serves_agents else NOT_SERVING)
 
 
-def list_neighbors(
-    node_infos: Sequence[NodeInfo], marks: Mapping[str, DrainMark], without: str
+def list_drain_destination_nodes(
+    node_infos: Sequence[NodeInfo], drain_marks: Mapping[str, DrainMark], excluded_node: str
 ) -> list[NodeInfo]:
-    """Return all nodes except `without`. Drained nodes and nodes without an agent port count as closed."""
-    return [_as_neighbor(node_info, marks) for node_info in node_infos if node_info.name != without]
+    """Return all nodes except `excluded_node`, as possible targets for its agents.
+
+    Drained nodes and nodes without an agent port are marked as closed.
+    """
+    return [
+        _mark_node_closed_if_unavailable(node_info, drain_marks)
+        for node_info in node_infos
+        if node_info.name != excluded_node
+    ]
 
 
 class DrainCommands:
-    """Starts, ends and reports drains."""
+    """Handles the requests that drain a node, undrain it, and report the progress."""
 
     def __init__(
-        self, deps: CommandDependencies, marks: DrainMarks, draining: Draining, clock: Clock
+        self, deps: CommandDependencies, marks: DrainMarks, draining: NodeDrainer, clock: Clock
     ) -> None:
         self._deps = deps
         self._marks = marks
         self._draining = draining
         self._clock = clock
-        self._one_at_a_time = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     @handler
     async def _drain(self, request: DrainNode) -> DrainOutcome:
         node, is_forced = request.node, request.force
-        async with self._one_at_a_time:
+        async with self._lock:
             self._deps.dispatcher.require_master()
-            node_infos = {node_info.name: node_info for node_info in self._deps.presence.nodes()}
-            before = self._marks.all().get(node)
-            if before is not None and (before.forced or not is_forced):
+            node_infos = {node_info.name: node_info for node_info in self._deps.presence.list_live_nodes()}
+            existing_mark = self._marks.get_marks_by_node().get(node)
+            if existing_mark is not None and (existing_mark.forced or not is_forced):
                 return DrainOutcome(node, was_drained=True)
             node_info = node_infos.get(node)
             if node_info is None:
-                known = ", ".join(sorted(node_infos))
-                raise Refused(f"Node {node!r} is not alive: these are: {known}", 1730)
+                live_names = ", ".join(sorted(node_infos))
+                raise Refused(f"Node {node!r} is not alive: these are: {live_names}", 1730)
             if not node_info.serves_agents:
                 raise Refused(f"{node} {NOT_SERVING.removeprefix('it ')}: there is nothing to drain", 1000)
-            why = find_drain_blocker(
-                node_info.agents, list_neighbors(tuple(node_infos.values()), self._marks.all(), node)
+            blocker = find_drain_blocker(
+                node_info.agents,
+                list_drain_destination_nodes(
+                    tuple(node_infos.values()), self._marks.get_marks_by_node(), node
+                ),
             )
-            if why is not None and not is_forced:
+            if blocker is not None and not is_forced:
                 raise Refused(
-                    f"{node} is not drained: {why}. Its agents would have no node and would hold their events back. "
+                    f"{node} is not drained: {blocker}. Its agents would have no node and would hold their events back. "
                     "Start or undrain another node first; --force drains it all the same",
                     1000,
                 )
-            await self._marks.mark(node, DrainMark(at=self._clock.now().timestamp(), forced=is_forced))
+            await self._marks.mark_drained(
+                node, DrainMark(at=self._clock.now().timestamp(), forced=is_forced)
+            )
             log.info("%s is drained%s", node, " by force" if is_forced else "")
-        return DrainOutcome(node, was_drained=before is not None)
+        return DrainOutcome(node, was_drained=existing_mark is not None)
 
     @handler
     async def _undrain(self, request: UndrainNode) -> UndrainOutcome:
         node = request.node
-        async with self._one_at_a_time:
+        async with self._lock:
             self._deps.dispatcher.require_master()
-            was = await self._marks.unmark(node)
-            known = {node_info.name for node_info in self._deps.presence.nodes()}
-            if not was and node not in known:
+            was_drained = await self._marks.unmark_drained(node)
+            live_names = {node_info.name for node_info in self._deps.presence.list_live_nodes()}
+            if not was_drained and node not in live_names:
                 raise Refused(f"Node {node!r} is not alive and not drained", 1730)
-            if was:
+            if was_drained:
                 log.info("%s is no longer drained", node)
-        return UndrainOutcome(node, was_drained=was, is_live=node in known)
+        return UndrainOutcome(node, was_drained=was_drained, is_live=node in live_names)
 
     @handler
     async def _show_progress(self, request: ShowDrain) -> DrainProgress:
         try:
-            return await self._deps.dispatcher.ask(request.node, ShowOwnDrain())
+            return await self._deps.dispatcher.send_request(request.node, ShowOwnDrain())
         except NodeUnavailable as error:
             raise Refused(f"Node {request.node!r} does not answer", 1730) from error
 
@@ -112,6 +126,6 @@ class DrainCommands:
         deps, progress = self._deps, self._draining.progress()
         name = deps.link.node_name
         if progress.state == "drained":
-            stranded = find_stranded_agents([name], deps.status_table.all(), deps.registry.agent)
+            stranded = find_stranded_agents([name], deps.status_table.list_statuses(), deps.registry.agent)
             progress = replace(progress, stranded=stranded[name])
-        return replace(progress, node=name, is_master=deps.lease.holder() == name)
+        return replace(progress, node=name, is_master=deps.lease.get_holder() == name)

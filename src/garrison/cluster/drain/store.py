@@ -1,4 +1,6 @@
-"""Stores the drain marks of all nodes. A mark stays until an operator removes it.
+"""Stores which nodes are drained (closed to agents).
+
+Each drained node has a record, its drain mark, until an operator removes it.
 
     bucket `drains`, key: the node's name, value {"at": seconds since 1970, "forced": false}
 
@@ -19,7 +21,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, follow
+from garrison.core.tasks import Stop, keep_bucket_watch_running
 
 log = logging.getLogger(__name__)
 
@@ -28,93 +30,97 @@ BUCKET = "drains"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrainMark:
-    """A node is drained since `at`, seconds since 1970. `forced` is True when the other nodes had no room for its
-    agents."""
+    """The record that a node is drained, since the Unix time `at`.
+
+    `forced` is True if the operator overrode the check that other nodes have room.
+    """
 
     at: float
     forced: bool = False
 
 
 def encode_mark(mark: DrainMark) -> bytes:
-    """Return the value of the entry."""
+    """Encode a drain mark, the record that a node is drained, as JSON for the key-value bucket."""
     return encode_record(mark)
 
 
 def decode_mark(text: bytes) -> DrainMark:
-    """Return the mark; `PeerError` for anything else. Unknown members are ignored."""
+    """Decode a stored drain mark, ignoring unknown fields. Raises `PeerError` if it is invalid."""
     return decode_record(text, DrainMark)
 
 
 class DrainMarks:
-    """The marks of all nodes, as this node knows them."""
+    """Tracks which nodes are drained, as a local copy of the `drains` NATS key-value bucket."""
 
-    def __init__(self, link: ClusterLink, clock: Clock, copy: Path) -> None:
-        """`copy` is the file with this node's own mark."""
+    def __init__(self, link: ClusterLink, clock: Clock, local_mark_path: Path) -> None:
+        """Start without marks. `local_mark_path` is the file that persists this node's own drain mark."""
         self._link = link
         self._clock = clock
-        self._copy = copy
+        self._local_mark_path = local_mark_path
         self._marks: dict[str, DrainMark] = {}
         self._listeners: list[Callable[[], None]] = []
         self.settled = asyncio.Event()
-        """Set when the engine has sent all marks."""
+        """Set once all stored drain marks have been received from the cluster engine."""
 
-    def all(self) -> Mapping[str, DrainMark]:
-        """Return node -> mark."""
+    def get_marks_by_node(self) -> Mapping[str, DrainMark]:
+        """Return the drain mark of each drained node, by node name."""
         return self._marks
 
-    def own(self) -> DrainMark | None:
-        """Return this node's mark."""
+    def get_local_mark(self) -> DrainMark | None:
+        """Return this node's drain mark, or None if it is not drained."""
         return self._marks.get(self._link.node_name)
 
     def on_change(self, listener: Callable[[], None]) -> None:
-        """Call `listener` after each change of a mark."""
+        """Register a listener that is called whenever a node's drain mark changes."""
         self._listeners.append(listener)
 
-    async def mark(self, node: str, mark: DrainMark) -> None:
-        """Mark the node as drained, for all nodes."""
-        bucket = await self._link.bucket(BUCKET)
+    async def mark_drained(self, node: str, mark: DrainMark) -> None:
+        """Store a node's drain mark in the NATS key-value bucket, so that the whole cluster sees that node as drained."""
+        bucket = await self._link.open_bucket(BUCKET)
         await bucket.put(node, encode_mark(mark))
-        self._set_mark(node, mark)
+        self._set_drain_mark_and_notify(node, mark)
 
-    async def unmark(self, node: str) -> bool:
-        """Remove the node's mark; return True when it had one."""
-        bucket = await self._link.bucket(BUCKET)
-        was = await bucket.get(node) is not None
-        if was:
+    async def unmark_drained(self, node: str) -> bool:
+        """Remove a node's drain mark for the whole cluster; return True if it had one."""
+        bucket = await self._link.open_bucket(BUCKET)
+        was_marked = await bucket.get(node) is not None
+        if was_marked:
             await bucket.delete(node)
-        self._set_mark(node, None)
-        return was
+        self._set_drain_mark_and_notify(node, None)
+        return was_marked
 
     async def run(self, stop: Stop) -> None:
-        """Follow the marks until `stop`, beginning with the copy on the disk."""
-        self._load_copy()
-        await follow(self._clock, self._watch_table, stop, name="drained nodes")
+        """Load this node's drain mark from disk, then watch the bucket of drain marks until `stop` is set."""
+        self._load_local_mark()
+        await keep_bucket_watch_running(
+            self._clock, self._mirror_drain_marks_from_bucket, stop, name="drained nodes"
+        )
 
-    async def _watch_table(self, stop: Stop) -> None:
-        bucket = await self._link.bucket(BUCKET)
+    async def _mirror_drain_marks_from_bucket(self, stop: Stop) -> None:
+        bucket = await self._link.open_bucket(BUCKET)
         seen: set[str] = set()
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
-                self._drop_all_but(seen)
+                self._drop_drain_marks_of_unlisted_nodes(seen)
                 self.settled.set()
             elif isinstance(change, BucketEntry):
                 seen.add(change.key)
-                self._apply_entry(change)
+                self._load_mark_from_bucket_entry(change)
             else:
                 seen.discard(change.key)
-                self._set_mark(change.key, None)
+                self._set_drain_mark_and_notify(change.key, None)
 
-    def _drop_all_but(self, seen: set[str]) -> None:
-        for node in [node for node in self._marks if node not in seen]:
-            self._set_mark(node, None)
+    def _drop_drain_marks_of_unlisted_nodes(self, nodes: set[str]) -> None:
+        for node in [node for node in self._marks if node not in nodes]:
+            self._set_drain_mark_and_notify(node, None)
 
-    def _apply_entry(self, entry: BucketEntry) -> None:
+    def _load_mark_from_bucket_entry(self, entry: BucketEntry) -> None:
         try:
-            self._set_mark(entry.key, decode_mark(entry.value))
+            self._set_drain_mark_and_notify(entry.key, decode_mark(entry.value))
         except PeerError as error:
             log.warning("Drain mark of %s ignored: %s", printable(entry.key), error.reason)
 
-    def _set_mark(self, node: str, mark: DrainMark | None) -> None:
+    def _set_drain_mark_and_notify(self, node: str, mark: DrainMark | None) -> None:
         if self._marks.get(node) == mark:
             return
         if mark is None:
@@ -122,26 +128,26 @@ class DrainMarks:
         else:
             self._marks[node] = mark
         if node == self._link.node_name:
-            self._write_copy(mark)
+            self._save_local_mark(mark)
         for listener in self._listeners:
             listener()
 
-    def _load_copy(self) -> None:
+    def _load_local_mark(self) -> None:
         try:
-            mark = decode_mark(self._copy.read_bytes())
+            mark = decode_mark(self._local_mark_path.read_bytes())
         except FileNotFoundError:
             return
         except (OSError, PeerError) as error:
-            log.warning("%s cannot be read and is ignored: %s", self._copy, error)
+            log.warning("%s cannot be read and is ignored: %s", self._local_mark_path, error)
             return
-        self._set_mark(self._link.node_name, mark)
+        self._set_drain_mark_and_notify(self._link.node_name, mark)
 
-    def _write_copy(self, mark: DrainMark | None) -> None:
+    def _save_local_mark(self, mark: DrainMark | None) -> None:
         try:
             if mark is None:
-                self._copy.unlink(missing_ok=True)
+                self._local_mark_path.unlink(missing_ok=True)
             else:
-                write_atomic(self._copy, encode_mark(mark))
+                write_atomic(self._local_mark_path, encode_mark(mark))
         except (OSError, StoreError) as error:
             log.error("%s cannot be written: started without the engine, this node would not know whether "
-                      "it is drained: %s", self._copy, error)  # fmt: skip
+                      "it is drained: %s", self._local_mark_path, error)  # fmt: skip

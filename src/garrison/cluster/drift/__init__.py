@@ -1,1 +1,1 @@
-"""Finds differences between nodes that should be equal."""
+"""Detects configuration drift: settings and files that should be equal on all nodes but differ."""

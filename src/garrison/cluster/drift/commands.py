@@ -20,29 +20,31 @@ from garrison.cluster.drift.compare import (
 )
 from garrison.cluster.rpc.configuration import ShowDrift, ShowOwnSettings
 from garrison.cluster.settings.service import PushedConfig
-from garrison.config.reader import digest_of_texts, load_layers, load_text
-from garrison.config.settings import Setting, parse_internal_settings, settings_of_xml
-from garrison.coordination.dispatcher import gather_answers, handler
+from garrison.config.reader import hash_texts, load_pushed_layers, read_config_file_text
+from garrison.config.settings import Setting, parse_internal_settings, parse_xml_settings
+from garrison.coordination.dispatcher import gather_responses, handler
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, PeerError, Refused
 from garrison.core.rpc import encode
 
-MAX_ANSWER_BYTES = 900_000
-"""Size of one answer, a little below the limit of a call."""
+MAX_SETTINGS_BYTES = 900_000
+"""Maximum size of a node's settings in one response, slightly below the RPC size limit."""
 
-SHOWN_DIGEST = 16
-"""Characters of a digest."""
+DIGEST_PREFIX_CHARS = 16
+"""Number of leading characters of a file digest that are sent to other nodes."""
 
-MAX_OWN_FILE = 1 << 20
-"""Bytes of a certificate or key that are compared."""
+MAX_LOCAL_FILE_BYTES = 1 << 20
+"""Maximum number of bytes of a node's certificate or key file that are hashed for comparison."""
 
 
 Unapplied = Callable[[], Awaitable[list[str]]]
 
 
 class DriftCommands:
-    """Compares the nodes. `unapplied` returns the sections of this node's files that are not in use, with the
-    remedy."""
+    """Handles the requests that compare the configuration of all nodes.
+
+    `unapplied` returns this node's edited sections that are not in effect yet, each with its remedy.
+    """
 
     def __init__(
         self, deps: CommandDependencies, pushed: PushedConfig, entropy: Entropy, unapplied: Unapplied
@@ -53,38 +55,40 @@ class DriftCommands:
         self._unapplied = unapplied
 
     @handler
-    async def _show_drift(self, request: ShowDrift) -> Drift:
+    async def _build_config_drift_report(self, request: ShowDrift) -> Drift:
         nonce = self._entropy.bytes(32)
-        names = [node_info.name for node_info in self._deps.presence.nodes()]
-        settings_by_node, failures = await gather_answers(
+        names = [node_info.name for node_info in self._deps.presence.list_live_nodes()]
+        settings_by_node, failures = await gather_responses(
             {name: self._fetch_node_settings(name, nonce) for name in names}
         )
-        truth = self._deps.shared.truth()
+        cluster_digests = self._deps.shared.get_cluster_digests()
         drift = compute_drift(
             list(settings_by_node.values()),
             {name: str(error) for name, error in failures.items()},
-            newest=self._pushed.newest().number,
-            truth=None if truth is None else _prepare_digests_for_peers(truth, nonce),
+            newest_version=self._pushed.newest_version().number,
+            cluster_digests=None
+            if cluster_digests is None
+            else _mask_file_digests_for_peers(cluster_digests, nonce),
         )
         return replace(drift, nodes=tuple(names))
 
     async def _fetch_node_settings(self, node: str, nonce: bytes) -> NodeSettings:
         if node == self._deps.link.node_name:
             return await self._collect_local_settings(nonce)
-        settings = await self._deps.dispatcher.ask(node, ShowOwnSettings(nonce.hex()))
+        settings = await self._deps.dispatcher.send_request(node, ShowOwnSettings(nonce.hex()))
         if settings.node != node:
             raise PeerError("settings without their node")
         return settings
 
     @handler
-    async def _show_local_settings(self, request: ShowOwnSettings) -> NodeSettings:
+    async def _serve_local_settings_to_peer(self, request: ShowOwnSettings) -> NodeSettings:
         settings = await self._collect_local_settings(bytes.fromhex(request.nonce))
-        if len(encode(settings)) > MAX_ANSWER_BYTES:
-            raise Refused(f"its settings are more than {MAX_ANSWER_BYTES} bytes", 1000)
+        if len(encode(settings)) > MAX_SETTINGS_BYTES:
+            raise Refused(f"its settings are more than {MAX_SETTINGS_BYTES} bytes", 1000)
         return settings
 
     async def _collect_local_settings(self, nonce: bytes) -> NodeSettings:
-        state = self._pushed.state()
+        state = self._pushed.used_version()
         files = await asyncio.to_thread(self._read_settings_files)
         return NodeSettings(
             node=self._deps.link.node_name,
@@ -92,58 +96,68 @@ class DriftCommands:
             unapplied=tuple(
                 unapplied_change[:MAX_TEXT] for unapplied_change in (await self._unapplied())[:MAX_UNAPPLIED]
             ),
-            shared=_prepare_digests_for_peers(await self._deps.shared.on_disk(), nonce),
-            own=await asyncio.to_thread(self._digest_local_files, nonce),
+            shared=_mask_file_digests_for_peers(await self._deps.shared.scan_local_digests(), nonce),
+            own=await asyncio.to_thread(self._hash_enrollment_cert_and_key, nonce),
             version=state.number,
             refused=state.refused[:MAX_TEXT],
         )
 
     def _read_settings_files(self) -> list[tuple[str, list[Setting]]]:
-        """Return the settings of each file, the overriding ones last. A file with faults has none here: `unapplied`
-        names it."""
+        """Return the settings of each local configuration file, in order of increasing precedence.
+
+        A file that cannot be parsed is listed with no settings. Its error appears among the node's unapplied changes.
+        """
         home, file_settings = self._deps.home, []
         for path in (home.conf, home.internal_options, home.local_internal_options):
             if path.is_file():
                 name = str(path.relative_to(home.root))
                 reader = (
-                    parse_internal_settings if path != home.conf else lambda text: settings_of_xml(text, "")
+                    parse_internal_settings
+                    if path != home.conf
+                    else lambda text: parse_xml_settings(text, "")
                 )
                 try:
-                    file_settings.append((name, reader(load_text(path))))
+                    file_settings.append((name, reader(read_config_file_text(path))))
                 except ConfigError:
                     file_settings.append((name, []))
         try:
-            layers = load_layers(home)
+            layers = load_pushed_layers(home)
             file_settings += [
-                (_format_pushed_origin(layer.origin), settings_of_xml(layer.text, "")) for layer in layers
+                (_format_pushed_config_label(layer.origin), parse_xml_settings(layer.text, ""))
+                for layer in layers
             ]
         except ConfigError:
             file_settings.append(("pushed (unreadable)", []))
         return file_settings
 
-    def _digest_local_files(self, nonce: bytes) -> dict[str, str]:
+    def _hash_enrollment_cert_and_key(self, nonce: bytes) -> dict[str, str]:
         auth, digests = self._deps.config.auth, {}
         for name in (auth.ssl_manager_cert, auth.ssl_manager_key):
             path = self._deps.home.root / name
             try:
                 with path.open("rb") as stream:
-                    digests[name[:200]] = compute_hmac(stream.read(MAX_OWN_FILE).hex(), nonce)
+                    digests[name[:200]] = compute_hmac(stream.read(MAX_LOCAL_FILE_BYTES).hex(), nonce)
             except OSError:
                 continue  # the file is missing: enrollment reports that itself
         return digests
 
 
-def _format_pushed_origin(origin: str) -> str:
+def _format_pushed_config_label(origin: str) -> str:
     return origin if origin.startswith("pushed ") else f"pushed ({origin})"
 
 
-def _prepare_digests_for_peers(digests: Mapping[str, str], nonce: bytes) -> dict[str, str]:
-    """Return the digests for other nodes. Beyond MAX_LISTED_FILES, one digest stands for all remaining files."""
+def _mask_file_digests_for_peers(digests: Mapping[str, str], nonce: bytes) -> dict[str, str]:
+    """Return file digests that are safe to send to other nodes.
+
+    Each digest is shortened, or replaced by an HMAC if the file is secret.
+
+    All files after the first MAX_LISTED_FILES are combined into one digest.
+    """
     shown = {
-        path: compute_hmac(digest, nonce) if path in SECRET_FILES else digest[:SHOWN_DIGEST]
+        path: compute_hmac(digest, nonce) if path in SECRET_FILES else digest[:DIGEST_PREFIX_CHARS]
         for path, digest in sorted(digests.items())[: MAX_LISTED_FILES - 1]
     }
     if len(digests) >= MAX_LISTED_FILES:
         rest = sorted(digests.items())[MAX_LISTED_FILES - 1 :]
-        shown["(the rest)"] = digest_of_texts(part for pair in rest for part in pair)[:SHOWN_DIGEST]
+        shown["(the rest)"] = hash_texts(part for pair in rest for part in pair)[:DIGEST_PREFIX_CHARS]
     return shown

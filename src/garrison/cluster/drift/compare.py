@@ -1,9 +1,9 @@
-"""Finds differences between nodes: settings by file and line, shared files by digest, and files that are not in use.
-Pure.
+"""Computes configuration drift between nodes: differing settings, differing shared files, and edits that are not in
+effect yet. Pure.
 
-Secrets never leave a node. A node answers with an HMAC of each secret, under a key that the asking node made for this
-one question. Equal secrets are therefore visible, but no answer reveals a secret. Only nodes with the cluster's key may
-ask (`garrison.coordination.gateway.rights`).
+Secrets never leave a node. A node responds with an HMAC of each secret, under a key that the requesting node made for
+this one request. Equal secrets are therefore visible, but no response reveals a secret. Only nodes with the cluster's
+key may ask (`garrison.coordination.gateway.rights`).
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from msgspec import Meta
 
 from garrison.cluster.settings.versions import VersionNumber
 from garrison.config.pushed import AUTH_OPTIONS, SECTIONS
-from garrison.config.settings import MAX_SETTINGS, Setting, is_value_visible, without_secrets
-from garrison.core.rpc import text_limit
+from garrison.config.settings import MAX_SETTINGS, Setting, is_setting_safe_to_display, redact_text
+from garrison.core.rpc import max_length_constraint
 
 SECRET = "(secret)"
-PUSHED = "pushed "
-"""Prefix of pushed texts in the list of a node's files."""
+PUSHED_PREFIX = "pushed "
+"""Name prefix that marks centrally pushed configuration in the list of a node's files."""
 
 MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
     (re.compile(pattern), reason)
@@ -60,87 +60,100 @@ MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
         ),
     )
 )
-"""Settings that may differ, with the reason. All others must be equal on every node."""
+"""Patterns of the settings that may differ between nodes, each with the reason.
 
-OWN_FILES = "each host may have a certificate of its own"
+All other settings must be equal on every node.
+"""
+
+LOCAL_FILE_REASON = "each host may have a certificate of its own"
 
 
 MAX_FILES = 8
-"""Configuration files of one node."""
+"""Maximum number of configuration files that one node may report."""
 
 MAX_LISTED_FILES = 5_000
-"""Shared files with a digest of their own."""
+"""Maximum number of shared files that are compared by an individual digest."""
 
 MAX_TEXT, MAX_UNAPPLIED = 1_000, 50
-"""Characters of a reason, and sections that are not in use."""
+"""Maximum length of a reason text, and maximum number of unapplied sections that a node reports."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 _Settings = Annotated[tuple[Setting, ...], Meta(max_length=MAX_SETTINGS)]
-_Digests = Annotated[Mapping[_Text, Annotated[str, text_limit(64)]], Meta(max_length=MAX_LISTED_FILES)]
+_Digests = Annotated[
+    Mapping[_Text, Annotated[str, max_length_constraint(64)]], Meta(max_length=MAX_LISTED_FILES)
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSettings:
-    """The settings of one node. `unapplied` are sections whose file has changed since the node read it."""
+    """The configuration that one node reports for drift detection.
+
+    `unapplied` lists the sections edited since the node read them.
+    """
 
     node: str
     files: Annotated[
-        tuple[tuple[Annotated[str, text_limit(200)], _Settings], ...], Meta(max_length=MAX_FILES)
+        tuple[tuple[Annotated[str, max_length_constraint(200)], _Settings], ...], Meta(max_length=MAX_FILES)
     ]
-    """Each file with its settings, the overriding ones last; secrets are HMACs."""
+    """Each configuration file with its settings, in order of increasing precedence.
+
+    Secret values are replaced by HMACs.
+    """
     unapplied: Annotated[tuple[_Text, ...], Meta(max_length=MAX_UNAPPLIED)] = ()
     shared: _Digests = field(default_factory=dict)
-    """Shared file -> digest; the digest of a secret is an HMAC."""
+    """The digest of each shared file, by path. A secret file has an HMAC instead."""
     own: _Digests = field(default_factory=dict)
     """The HMAC of each file that is not shared between nodes, by path."""
     version: VersionNumber = 0
-    """The pushed version that the node uses."""
+    """The version number of the pushed configuration that the node uses."""
     refused: _Text = ""
-    """Why the node does not use the newest pushed version."""
+    """The reason why the node rejected the newest pushed configuration; empty if it did not."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettingDifference:
-    """A setting or file that is not equal on all nodes. `values` has (value, place) for each node, None where it is
-    missing."""
+    """A setting or file that differs between nodes.
+
+    `values` maps each node to its value and `file:line`, or to None if the node lacks it.
+    """
 
     path: str
     values: Mapping[str, tuple[str, str] | None]
     may: str = ""
-    """Why the difference is allowed; empty when it is not."""
+    """The reason why this difference between nodes is allowed; empty if it must be fixed."""
     do: str = ""
     """The remedy for a difference that is not allowed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drift:
-    """All differences between the nodes."""
+    """The result of drift detection: all configuration differences between the nodes."""
 
     settings: tuple[SettingDifference, ...] = ()
     files: tuple[SettingDifference, ...] = ()
     unapplied: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     pushed: Mapping[str, str] = field(default_factory=dict)
-    """Node -> why it does not use the newest pushed version."""
+    """For each node that does not use the newest pushed configuration, the reason."""
     silent: Mapping[str, str] = field(default_factory=dict)
-    """Nodes that did not answer, with the reason."""
+    """The nodes that did not respond, each with the error."""
     nodes: tuple[str, ...] = ()
-    """All nodes that were asked."""
+    """The names of all nodes that were queried."""
     clean: bool = True
-    """True when no difference needs an operator."""
+    """True if no difference requires action by an operator."""
 
 
 def mask_secret_settings(settings: Sequence[Setting], nonce: bytes) -> tuple[Setting, ...]:
-    """Return the settings for other nodes, with an HMAC in place of each secret value."""
+    """Return the settings with each secret value replaced by its HMAC, so that they can be sent to other nodes."""
     return tuple(
         setting
-        if is_value_visible(setting.path) and without_secrets(setting.value) == setting.value
+        if is_setting_safe_to_display(setting.path) and redact_text(setting.value) == setting.value
         else Setting(path=setting.path, value=compute_hmac(setting.value, nonce), line=setting.line)
         for setting in settings
     )
 
 
 def compute_hmac(value: str, nonce: bytes) -> str:
-    """Return the HMAC of a secret for the node that made the nonce."""
+    """Return the hex HMAC-SHA256 of a secret value, keyed with the requesting node's nonce."""
     return hmac.new(nonce, value.encode("utf-8", "surrogatepass"), hashlib.sha256).hexdigest()
 
 
@@ -149,46 +162,50 @@ Places = Mapping[str, tuple[str, str] | None]
 
 def compute_drift(
     nodes: Sequence[NodeSettings],
-    silent: Mapping[str, str] | None = None,
+    unreachable: Mapping[str, str] | None = None,
     *,
-    newest: int = 0,
-    truth: Mapping[str, str] | None = None,
+    newest_version: int = 0,
+    cluster_digests: Mapping[str, str] | None = None,
 ) -> Drift:
-    """Return the differences between the nodes that answered.
+    """Compare the settings and files that the nodes reported, and return all differences.
 
-    `newest` is the newest pushed version. `truth` has the cluster's digest of each shared file; None when it is
-    unknown.
+    `newest_version` is the number of the newest pushed configuration. `cluster_digests` has the cluster's digest of
+    each shared file; None when it is unknown.
     """
     drift = Drift(
         settings=_compare_settings(nodes),
-        files=(*_compare_shared_files(nodes, truth), *_compare_local_files(nodes)),
+        files=(*_compare_shared_files(nodes, cluster_digests), *_compare_unshared_node_files(nodes)),
         unapplied={node.node: node.unapplied for node in nodes if node.unapplied},
-        pushed=_find_pushed_config_problems(nodes, newest),
-        silent=dict(silent or {}),
+        pushed=_find_pushed_config_problems(nodes, newest_version),
+        silent=dict(unreachable or {}),
     )
-    must = any(not difference.may for difference in (*drift.settings, *drift.files))
-    return replace(drift, clean=not (must or drift.unapplied or drift.pushed or drift.silent))
+    needs_fix = any(not difference.may for difference in (*drift.settings, *drift.files))
+    return replace(drift, clean=not (needs_fix or drift.unapplied or drift.pushed or drift.silent))
 
 
 def _compare_settings(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
-    used = {node.node: _index_settings_by_path(node, with_pushed=True) for node in nodes}
-    own = {node.node: _index_settings_by_path(node, with_pushed=False) for node in nodes}
+    effective_settings = {node.node: _index_settings_by_path(node, with_pushed=True) for node in nodes}
+    local_settings = {node.node: _index_settings_by_path(node, with_pushed=False) for node in nodes}
     differences = []
-    for path in sorted({path for values in used.values() for path in values}):
-        in_use = {name: values.get(path) for name, values in used.items()}
-        in_own = {name: values.get(path) for name, values in own.items()}
-        if _has_different_values(in_use):
-            may = _find_reason_to_differ(path, in_use)
-            do = "" if may else _suggest_fix(path, in_use)
+    for path in sorted({path for values in effective_settings.values() for path in values}):
+        in_use = {name: values.get(path) for name, values in effective_settings.items()}
+        in_local_files = {name: values.get(path) for name, values in local_settings.items()}
+        if _values_differ_between_nodes(in_use):
+            allowed_reason = _find_reason_setting_may_differ(path, in_use)
+            remedy = "" if allowed_reason else _suggest_fix_for_drifted_setting(path, in_use)
             differences.append(
-                SettingDifference(path=path, values=_mask_values_if_secret(path, in_use), may=may, do=do)
+                SettingDifference(
+                    path=path, values=_mask_values_if_secret(path, in_use), may=allowed_reason, do=remedy
+                )
             )
-        elif _has_different_values(in_own) and all(
-            place and place[1].startswith(PUSHED) for place in in_use.values()
+        elif _values_differ_between_nodes(in_local_files) and all(
+            place and place[1].startswith(PUSHED_PREFIX) for place in in_use.values()
         ):
-            may = "overridden on all nodes by the pushed configuration"
+            allowed_reason = "overridden on all nodes by the pushed configuration"
             differences.append(
-                SettingDifference(path=path, values=_mask_values_if_secret(path, in_own), may=may)
+                SettingDifference(
+                    path=path, values=_mask_values_if_secret(path, in_local_files), may=allowed_reason
+                )
             )
     return tuple(differences)
 
@@ -197,102 +214,128 @@ def _index_settings_by_path(node: NodeSettings, *, with_pushed: bool) -> dict[st
     return {
         setting.path: (setting.value, f"{file}:{setting.line}")
         for file, settings in node.files
-        if with_pushed or not file.startswith(PUSHED)
+        if with_pushed or not file.startswith(PUSHED_PREFIX)
         for setting in settings
     }
 
 
-def _has_different_values(values: Places) -> bool:
-    return len({value[0] if value is not None else None for value in values.values()}) > 1
+def _values_differ_between_nodes(values_by_node: Places) -> bool:
+    return len({value[0] if value is not None else None for value in values_by_node.values()}) > 1
 
 
-def _find_reason_to_differ(path: str, values: Places) -> str:
-    if path == "cluster/key" and len({value[0] for value in values.values() if value is not None}) > 1:
+def _find_reason_setting_may_differ(setting_path: str, values_by_node: Places) -> str:
+    if (
+        setting_path == "cluster/key"
+        and len({value[0] for value in values_by_node.values() if value is not None}) > 1
+    ):
         return ""
-    return next((reason for pattern, reason in MAY_DIFFER if pattern.fullmatch(path)), "")
+    return next((reason for pattern, reason in MAY_DIFFER if pattern.fullmatch(setting_path)), "")
 
 
-def _mask_values_if_secret(path: str, values: Places) -> Places:
-    """Return the values with a letter for each secret. Nodes with the same secret have the same letter."""
-    return values if is_value_visible(path) else _replace_values_with_letters(values)
+def _mask_values_if_secret(setting_path: str, values_by_node: Places) -> Places:
+    """If the setting is secret, replace each node's value with a letter; equal secrets get the same letter.
+
+    Otherwise return the values unchanged.
+    """
+    return (
+        values_by_node
+        if is_setting_safe_to_display(setting_path)
+        else _mask_secret_values_with_letters(values_by_node)
+    )
 
 
-def _replace_values_with_letters(values: Places) -> Places:
-    known = sorted({value[0] for value in values.values() if value is not None})
+def _mask_secret_values_with_letters(values_by_node: Places) -> Places:
+    distinct_values = sorted({value[0] for value in values_by_node.values() if value is not None})
     return {
-        node: (f"{SECRET} {_to_letter_label(known.index(value[0]))}", value[1]) if value is not None else None
-        for node, value in values.items()
+        node: (f"{SECRET} {_to_letter_label(distinct_values.index(value[0]))}", value[1])
+        if value is not None
+        else None
+        for node, value in values_by_node.items()
     }
 
 
 def _to_letter_label(number: int) -> str:
-    """Return A to Z, then A1 and so on."""
+    """Convert an index to a label: 0 to 25 give A to Z, 26 gives A1, and so on."""
     return chr(65 + number % 26) + (str(number // 26) if number >= 26 else "")
 
 
-def _suggest_fix(path: str, values: Places) -> str:
-    """Return the remedy: the nodes to change, and the command that applies it. The minority is reported as wrong; with
-    two nodes, both are."""
-    counts = Counter(value[0] if value is not None else None for value in values.values())
+def _suggest_fix_for_drifted_setting(setting_path: str, values_by_node: Places) -> str:
+    """Return advice for a drifted setting: which nodes to edit, and how to apply the edit.
+
+    The advice names the nodes that differ from the most common value. If no value is the most common, it names no node.
+    """
+    counts = Counter(value[0] if value is not None else None for value in values_by_node.values())
     (common, top_count), *others = counts.most_common()
-    odd = sorted(node for node, value in values.items() if (value[0] if value else None) != common)
-    who = ", ".join(odd) if top_count > max(count for _, count in others) else "one node or the other"
-    section = re.split(r"[\[/@]", path, maxsplit=1)[0]
-    then = "wazuh-control reload" if section in ("ruleset", "alerts") else "a restart"
-    option = path.split("/")[1] if "/" in path else ""
+    outliers = sorted(
+        node for node, value in values_by_node.items() if (value[0] if value else None) != common
+    )
+    nodes_text = (
+        ", ".join(outliers) if top_count > max(count for _, count in others) else "one node or the other"
+    )
+    section = re.split(r"[\[/@]", setting_path, maxsplit=1)[0]
+    apply_step = "wazuh-control reload" if section in ("ruleset", "alerts") else "a restart"
+    option = setting_path.split("/")[1] if "/" in setting_path else ""
     is_pushable = section in SECTIONS and (section != "auth" or option in AUTH_OPTIONS)
     push = "; or set it for all: garrison cluster config push" if is_pushable else ""
-    return f"edit it on {who}, then {then} there{push}"
+    return f"edit it on {nodes_text}, then {apply_step} there{push}"
 
 
 def _compare_shared_files(
-    nodes: Sequence[NodeSettings], truth: Mapping[str, str] | None
+    nodes: Sequence[NodeSettings], cluster_digests: Mapping[str, str] | None
 ) -> tuple[SettingDifference, ...]:
-    paths = sorted({*(truth or ()), *(path for node in nodes for path in node.shared)})
+    paths = sorted({*(cluster_digests or ()), *(path for node in nodes for path in node.shared)})
     differences = []
     for path in paths:
         values: dict[str, tuple[str, str] | None] = {
             node.node: (digest, "") if (digest := node.shared.get(path)) is not None else None
             for node in nodes
         }
-        if truth is not None:
-            values["(cluster)"] = (there, "") if (there := truth.get(path)) is not None else None
-        if _has_different_values(values):
-            do = "nodes correct this within seconds; if it remains, see logs/cluster.log there"
-            differences.append(SettingDifference(path=path, values=_format_digests(path, values), do=do))
+        if cluster_digests is not None:
+            values["(cluster)"] = (
+                (cluster_digest, "") if (cluster_digest := cluster_digests.get(path)) is not None else None
+            )
+        if _values_differ_between_nodes(values):
+            remedy = "nodes correct this within seconds; if it remains, see logs/cluster.log there"
+            differences.append(
+                SettingDifference(path=path, values=_format_file_digests_for_display(path, values), do=remedy)
+            )
     return tuple(differences)
 
 
-def _format_digests(path: str, values: Places) -> Places:
+def _format_file_digests_for_display(path: str, digests_by_node: Places) -> Places:
     if path in SECRET_FILES:
-        return _replace_values_with_letters(values)
-    return {node: (value[0][:12], "") if value is not None else None for node, value in values.items()}
+        return _mask_secret_values_with_letters(digests_by_node)
+    return {
+        node: (value[0][:12], "") if value is not None else None for node, value in digests_by_node.items()
+    }
 
 
 SECRET_FILES = frozenset({"etc/authd.pass"})
-"""Shared files whose plain digest would help to guess them."""
+"""Shared files that hold secrets. Their plain digest is never shown, because it would allow guessing the content."""
 
 
-def _compare_local_files(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
+def _compare_unshared_node_files(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
     differences = []
     for path in sorted({path for node in nodes for path in node.own}):
         values: dict[str, tuple[str, str] | None] = {
             node.node: (digest, "") if (digest := node.own.get(path)) is not None else None for node in nodes
         }
-        if _has_different_values(values):
+        if _values_differ_between_nodes(values):
             differences.append(
-                SettingDifference(path=path, values=_replace_values_with_letters(values), may=OWN_FILES)
+                SettingDifference(
+                    path=path, values=_mask_secret_values_with_letters(values), may=LOCAL_FILE_REASON
+                )
             )
     return tuple(differences)
 
 
-def _find_pushed_config_problems(nodes: Sequence[NodeSettings], newest: int) -> dict[str, str]:
+def _find_pushed_config_problems(nodes: Sequence[NodeSettings], newest_version: int) -> dict[str, str]:
     problems = {}
     for node in nodes:
         if node.refused:
             problems[node.node] = node.refused
-        elif node.version != newest:
+        elif node.version != newest_version:
             problems[node.node] = (
-                f"it uses version {node.version or 'none'}, the newest is {newest or 'none'}"
+                f"it uses version {node.version or 'none'}, the newest is {newest_version or 'none'}"
             )
     return problems

@@ -1,1 +1,1 @@
-"""A node that joins another cluster, or gets another name."""
+"""Handles a node that joins a different cluster or is renamed."""

@@ -1,4 +1,6 @@
-"""The origin of a node's copies on its disk, and the folders of copies that it has set aside. Blocking.
+"""Records which cluster a node's local data came from (its origin), and moves a former cluster's data aside.
+
+All functions block.
 
 queue/origin.json                  the value of `plan.Origin`
 queue/former/20261225T231500/      the data of a former cluster, under the paths that it had in the home
@@ -16,31 +18,34 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from garrison.cluster.joining.plan import Origin, Place, collect_lineage_ids, has_foreign_engine_data
-from garrison.cluster.recovery.stores import cluster_paths
+from garrison.cluster.recovery.stores import list_cluster_data_paths
 from garrison.cluster.status.known_nodes import decode_nodes
 from garrison.config.home import NODE_FOLDERS, Home
 from garrison.coordination.identity.certificates import certificate_digests
-from garrison.coordination.nats.server import put_data_aside, take_lone_data_back
+from garrison.coordination.nats.server import archive_engine_data, restore_single_member_data
 from garrison.coordination.records import decode_record, encode_record
 from garrison.core.errors import PeerError, StoreError, format_error
 from garrison.core.files import make_folder, sync_folder, write_atomic
-from garrison.filesync.manifest import decode_base
+from garrison.filesync.manifest import decode_last_synced_state
 from garrison.filesync.sync import BASE_FILE
-from garrison.registry.keys_view import decode_view
+from garrison.registry.keys_view import decode_local_copy
 from garrison.wire.client_keys import decode_key_file
 
 log = logging.getLogger(__name__)
 
 
 def load_origin(home: Home) -> Origin | None:
-    """Return the origin; None for a node that never ran. `StoreError`.
+    """Read the record of which cluster this node's local data came from.
 
-    A start overwrites the certificates that tell the origin of a home of 0.3.0, so this function records it at once.
+    Return None if the node never ran or the record is unreadable. Raises `StoreError`.
+
+    Release 0.3.0 wrote no such record, so it is inferred from the node's certificates. It is saved at once, because
+    startup overwrites those certificates.
     """
     try:
         if home.origin.exists():
             return decode_record(home.origin.read_bytes(), Origin)
-        origin = _origin_of_0_3_0(home)
+        origin = _infer_origin_from_0_3_0_home(home)
     except (OSError, PeerError, ValueError) as error:
         log.warning(
             "The origin of this node's data is unknown, and the node keeps it: %s", format_error(error)
@@ -55,53 +60,63 @@ def load_origin(home: Home) -> Origin | None:
 
 
 def save_origin(home: Home, origin: Origin) -> None:
-    """Record the origin. `StoreError`."""
+    """Atomically write the record of which cluster this node's local data came from. Raises `StoreError`."""
     make_folder(home.queue)
     write_atomic(home.origin, encode_record(origin))
 
 
-def _origin_of_0_3_0(home: Home) -> Origin | None:
+def _infer_origin_from_0_3_0_home(home: Home) -> Origin | None:
     certificate_path = home.engine / "tls/node.pem"
     if not certificate_path.exists() or not (home.root / BASE_FILE).exists():
         return None
     certificate = x509.load_pem_x509_certificate(certificate_path.read_bytes())
     name = str(certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value)
-    known = decode_nodes(home.known_nodes.read_bytes()) if home.known_nodes.exists() else {}
-    own = known[name].address if name in known and known[name].is_member else None
-    members = tuple(dict.fromkeys(node.address for node in known.values() if node.is_member))
-    if _read_bytes_or_empty(home.engine / "layout").strip() == b"alone" and (own or not known):
-        own = own or "localhost"
-        members = (own,)
+    known_nodes = decode_nodes(home.known_nodes.read_bytes()) if home.known_nodes.exists() else {}
+    own_address = known_nodes[name].address if name in known_nodes and known_nodes[name].is_member else None
+    members = tuple(dict.fromkeys(node.address for node in known_nodes.values() if node.is_member))
+    if _read_bytes_or_empty(home.engine / "layout").strip() == b"alone" and (own_address or not known_nodes):
+        own_address = own_address or "localhost"
+        members = (own_address,)
     if not members:
         return None
     authorities = certificate_digests(_read_bytes_or_empty(home.engine / "tls/authority.pem"))
     return Origin(
-        place=Place(node_name=name, members=members, own=own, authorities=authorities),
-        has_other_nodes=len(members) > 1 or any(not node.is_member for node in known.values()),
-        seen_at=home.known_nodes.stat().st_mtime if known else 0.0,
+        place=Place(node_name=name, members=members, own=own_address, authorities=authorities),
+        has_other_nodes=len(members) > 1 or any(not node.is_member for node in known_nodes.values()),
+        seen_at=home.known_nodes.stat().st_mtime if known_nodes else 0.0,
     )
 
 
-def choose_engine_data(home: Home, origin: Origin, present: Place) -> Origin:
-    """Return the origin, after the engine's folder got the data that fits the present members. `StoreError`.
+def prepare_engine_data_folder(home: Home, origin: Origin, current_place: Place) -> Origin:
+    """Archive or restore the cluster engine's stored data so that it matches the configured members.
 
-    Data of other members moves out of the engine's way. A single member whose new cluster never formed gets its own back.
+    Return the updated record of which cluster the local data came from.
+
+    Raises `StoreError`.
+
+    Data that belongs to a different set of members is moved aside. If the node's new cluster never formed and the node
+    is the only member again, its earlier data is restored.
     """
-    if origin.place.is_only_member and present.is_only_member:
-        take_lone_data_back(home.engine)
-    if not has_foreign_engine_data(origin.place, present):
+    if origin.place.is_only_member and current_place.is_only_member:
+        restore_single_member_data(home.engine)
+    if not has_foreign_engine_data(origin.place, current_place):
         return origin
-    put_data_aside(home.engine, "foreign")
+    archive_engine_data(home.engine, "foreign")
     # The next start finds data of the new members.
     origin = replace(origin, place=replace(origin.place, own=None))
     save_origin(home, origin)
     return origin
 
 
-def load_lineage(home: Home) -> frozenset[str]:
-    """Return the ids of the tables that the node's copies came from; empty without copies. `StoreError`."""
-    agents, _ = decode_view(_read_bytes_or_empty(home.registry_view))
-    _, files = decode_base(_read_bytes_or_empty(home.root / BASE_FILE))
+def load_local_data_table_ids(home: Home) -> frozenset[str]:
+    """Return the ids that identify the cluster from which this node copied its agent list and shared files.
+
+    The set is empty if the node has no such copies.
+
+    Raises `StoreError`.
+    """
+    agents, _ = decode_local_copy(_read_bytes_or_empty(home.registry_view))
+    _, files = decode_last_synced_state(_read_bytes_or_empty(home.root / BASE_FILE))
     return collect_lineage_ids([agents.table, files.table])
 
 
@@ -115,15 +130,19 @@ def _read_bytes_or_empty(path: Path) -> bytes:
 
 
 def move_former_cluster_data(home: Home) -> None:
-    """Move the copies to the folder that the origin names, if it names one. `StoreError`.
+    """Move a former cluster's data into a folder under `queue/former/`, if an earlier run marked the data for archiving
+    in the origin record.
 
-    It runs before the node reads its configuration or opens a store. A start after a crash moves the rest.
+    Raises `StoreError`.
+
+    This function runs before the node reads its configuration or opens a store. After a crash, the next start moves the
+    remaining files.
     """
     origin = load_origin(home)
     if origin is None or not origin.aside:
         return
     folder = home.former / origin.aside
-    paths = [*cluster_paths(), "queue/engine/data.alone", "queue/engine/data.foreign"]
+    paths = [*list_cluster_data_paths(), "queue/engine/data.alone", "queue/engine/data.foreign"]
     if origin.place.own is None:  # a member's engine already runs for the new cluster
         paths += ["queue/engine/data", "queue/engine/layout"]
     try:
@@ -144,7 +163,7 @@ def move_former_cluster_data(home: Home) -> None:
 
 
 def _move_tree(source: Path, target: Path) -> None:
-    """Move file by file, because a folder may be a mount point or a link to another disk."""
+    """Move a folder tree file by file, because a folder may be a mount point or a link to another disk."""
     if source.is_dir():
         for child in source.iterdir():
             if child.is_symlink():
@@ -163,15 +182,15 @@ def _move_file(source: Path, target: Path) -> None:
 
 
 def _copy_durably(source: str, target: str) -> None:
-    """A move to another disk deletes the source next, so a loss of power must not take the copy."""
+    """Copy a file and fsync the copy and its folder, because a move across disks deletes the source next."""
     shutil.copy2(source, target)
     with Path(target).open("rb") as file:
         os.fsync(file.fileno())
     sync_folder(Path(target).parent)
 
 
-def list_former_cluster_notices(home: Home) -> dict[Path, str]:
-    """Return a text for each folder with the data of a former cluster, as "fact: what to do"."""
+def list_former_cluster_warnings(home: Home) -> dict[Path, str]:
+    """Return an operator warning, with advice, for each folder that holds data set aside from a former cluster."""
     return {folder: _describe_former_cluster_data(folder) for folder in sorted(home.former.glob("[0-9]*"))}
 
 

@@ -1,8 +1,10 @@
-"""Decides what becomes of a node's copies after an operator edited its `<cluster>`. Pure.
+"""Decides what a node does with its local cluster data after an operator edited `<cluster>`.
 
-An engine with other table ids than the node's copies is another cluster, or the node's own cluster after a loss of data.
-The node sets its copies aside only with a proof of the first. Without one it keeps them, and `garrison cluster recover`
-may use them.
+The node can keep the data, archive it, or seed a new cluster with it. Pure.
+
+A cluster engine (NATS JetStream) with other table ids than the node's local copies is another cluster, or the node's
+own cluster after a loss of data. The node sets its copies aside only with proof that it is another cluster. Without
+proof it keeps them, and `garrison cluster recover` may use them.
 
 Three or more members begin with an empty engine. The first candidate under `<nodes>` that had an engine of its own is
 the founder: its data fills the new engine.
@@ -23,7 +25,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from garrison.coordination.identity.node_info import MAX_TEXT, NodeInfo
+from garrison.coordination.identity.node_info import MAX_TEXT_CHARS, NodeInfo
 from garrison.coordination.table_id import MAX_REPLACED, TableId
 
 FOUNDER_KEY = "founder"
@@ -31,77 +33,91 @@ FORMED_KEY = "formed"
 DECLINED_PREFIX = "declined."
 
 MIN_FORMED_MEMBERS = 3
-"""An engine with agents whose master has seen this many members is in use, and no later member becomes its founder."""
+"""A cluster that has agents and at least this many members counts as in use.
+
+A node that joins later may not seed such a cluster with its local data.
+"""
 
 Lineage = Annotated[frozenset[Annotated[str, Meta(max_length=32)]], Meta(max_length=4 * MAX_REPLACED + 2)]
-"""The ids of the tables of agents and of shared files, and of all tables that they replace. They identify a cluster."""
+"""The ids that identify a cluster: those of its agent table, its shared-file table, and all earlier tables that these
+replaced.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """A node's place in a cluster. `own` is its entry among `members`; None on a node that is not a member."""
+    """A node's configured cluster membership: the node's name and the addresses of the cluster engine's members.
+
+    `own` is this node's address among them, or None if it is not a member.
+    """
 
     node_name: str
     members: tuple[str, ...]
     own: str | None
     authorities: frozenset[str]
-    """Digests of the certificates that the cluster's key and name yield: one, or two during a rotation."""
+    """Digests of the CA certificates derived from the cluster's key and name: one, or two during a key rotation."""
 
     @property
     def is_only_member(self) -> bool:
-        """True when the whole engine is on this node's disk."""
+        """True if this node is the only member of the cluster engine."""
         return self.members == (self.own,)
 
     @property
     def other_members(self) -> set[str]:
-        """The members without this node."""
+        """The addresses of the cluster engine's members, except this node."""
         return set(self.members) - {self.own}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Founder:
-    """The member whose data fills a new engine. `is_done` is True once the engine has all of it."""
+    """The member that seeds a new cluster engine with its local data. `is_done` is True once all data is written."""
 
-    address: Annotated[str, Meta(max_length=MAX_TEXT)]
+    address: Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
     lineage: Lineage
     is_done: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Origin:
-    """The cluster that a node's copies came from."""
+    """The record of which cluster a node's local data was copied from."""
 
     place: Place
     has_other_nodes: bool = False
     seen_at: float = 0.0
-    """A time at which the node followed that cluster, seconds since 1970; 0 when it is unknown."""
+    """A Unix time at which the node was in sync with that cluster; 0 if unknown."""
     aside: str = ""
-    """The name of the folder to which the next start moves the copies; empty while the node keeps them."""
+    """The name of the folder into which the next start moves the former cluster's data; empty if the node keeps the
+    data.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EngineFacts:
-    """The state of the engine that the node reaches now."""
+    """A snapshot of the cluster engine that the node now connects to, used to decide how to join it."""
 
     lineage: frozenset[str] = frozenset()
     founder: Founder | None = None
     live: Sequence[NodeInfo] = ()
     known: Sequence[NodeInfo] = ()
-    """The nodes that a master has recorded; empty while the engine never had a master."""
+    """The nodes that a master has recorded; empty if the cluster never had a master."""
     declined: frozenset[str] = frozenset()
-    """The members that wait and will not found the cluster."""
+    """The addresses of the members that have declared that they will not seed the new cluster."""
     is_formed: bool = False
-    """True when the engine has had all its members, or when an operator has changed them."""
+    """True once all members of the cluster engine have joined, or an operator has changed the member list."""
     has_agents: bool = False
 
     @property
-    def decliners(self) -> set[str]:
-        """The members that found nothing. A founder enters the list of nodes only after it wrote its entry."""
+    def non_founder_addresses(self) -> set[str]:
+        """The addresses of the members that will not seed the new cluster with their local data.
+
+        These are the members that declined to seed it, and all nodes in the node list. A member that seeds the cluster
+        announces this before it enters that list.
+        """
         return {*self.declined, *(node.address for node in (*self.live, *self.known))}
 
 
 class Verdict(Enum):
-    """The node's decision about its copies."""
+    """A joining node's decision about its local cluster data: keep it, seed the new cluster with it, or set it aside."""
 
     KEEP = "keep"
     FOUND = "fill the engine with them"
@@ -110,7 +126,10 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Undecided:
-    """The node asks the engine again. `reason` is "fault: remedy"."""
+    """The result when a joining node cannot decide yet and must query the cluster engine again.
+
+    `reason` has the form "problem: remedy".
+    """
 
     reason: str
 
@@ -119,65 +138,83 @@ _WAITS_FOR_MASTER = Undecided("it waits for the first master of its new cluster:
 
 
 def collect_lineage_ids(tables: Iterable[TableId]) -> frozenset[str]:
-    """Return the ids of the tables and of their predecessors."""
+    """Return the ids of the given agent or shared-file tables, plus the ids of all earlier tables that they replaced.
+
+    These ids identify a cluster.
+    """
     return frozenset(
         name for table in tables for name in (table.id, *table.replaces, *table.positions) if name
     )
 
 
-def may_have_moved(former: Place, present: Place) -> bool:
-    """Return True when the node may reach another engine than at its last run."""
-    if present.is_only_member:
+def may_have_changed_cluster(former_place: Place, current_place: Place) -> bool:
+    """Return True if the node may now connect to a different cluster engine than in its last run."""
+    if current_place.is_only_member:
         return False
-    return former.is_only_member or set(former.members) != set(present.members)
+    return former_place.is_only_member or set(former_place.members) != set(current_place.members)
 
 
-def has_foreign_engine_data(former: Place, present: Place) -> bool:
-    """Return True for a member with another key and other companions. Its engine data would damage their engine."""
+def has_foreign_engine_data(former_place: Place, current_place: Place) -> bool:
+    """Return True if this node's stored NATS JetStream data belongs to another cluster.
+
+    That is the case when both the cluster key and all other members have changed since the last run.
+
+    Such data would damage the new cluster.
+    """
     return (
-        former.own is not None
-        and present.own is not None
-        and former.authorities.isdisjoint(present.authorities)
-        and bool(former.other_members and present.other_members)
-        and former.other_members.isdisjoint(present.other_members)
+        former_place.own is not None
+        and current_place.own is not None
+        and former_place.authorities.isdisjoint(current_place.authorities)
+        and bool(former_place.other_members and current_place.other_members)
+        and former_place.other_members.isdisjoint(current_place.other_members)
     )
 
 
-def may_bootstrap_cluster(former: Place, present: Place, *, is_candidate: bool) -> bool:
-    """Return True for a candidate that had an engine of its own, and is one of several members now."""
-    return is_candidate and former.is_only_member and present.own is not None
+def may_seed_new_cluster(former_place: Place, current_place: Place, *, is_candidate: bool) -> bool:
+    """Return True if this node may seed a new cluster with its local data.
+
+    The node must be a master candidate and a member of the new cluster engine, and must have run as a single member
+    before.
+    """
+    return is_candidate and former_place.is_only_member and current_place.own is not None
 
 
 def decide_join_action(
-    origin: Origin, lineage: frozenset[str], present: Place, engine: EngineFacts, *, is_candidate: bool
+    origin: Origin, lineage: frozenset[str], current_place: Place, engine: EngineFacts, *, is_candidate: bool
 ) -> Verdict | Undecided:
-    """Return what a node does whose copies have `lineage`, and for which `may_have_moved` is True."""
+    """Decide what a node that may have changed clusters does with its local data: keep it, archive it, or seed the new
+    cluster with it.
+
+    Return `Undecided` if the node must wait for other members first.
+
+    `lineage` holds the table ids that identify the cluster from which the local data came.
+    """
     former, founder = origin.place, engine.founder
-    can_found = may_bootstrap_cluster(former, present, is_candidate=is_candidate)
+    can_found = may_seed_new_cluster(former, current_place, is_candidate=is_candidate)
     if founder is not None:
-        if can_found and founder.address == present.own and not lineage.isdisjoint(founder.lineage):
+        if can_found and founder.address == current_place.own and not lineage.isdisjoint(founder.lineage):
             return Verdict.KEEP if founder.is_done else Verdict.FOUND
         if not founder.is_done:
-            return _waits_for_data_of(founder.address)
-    is_new = _is_new_cluster(present, engine)
+            return _build_waiting_for_member_verdict(founder.address)
+    is_new = _is_new_cluster(current_place, engine)
     if can_found and is_new:
-        return _found_or_wait(present, engine)
+        return _decide_to_seed_cluster_or_wait(current_place, engine)
     if former.is_only_member and not origin.has_other_nodes:
         # Its former engine is on its own disk, so no engine has lost anything.
         return Verdict.SET_ASIDE if engine.known or founder is not None else _WAITS_FOR_MASTER
     if not lineage.isdisjoint(engine.lineage | (founder.lineage if founder else frozenset())):
         return Verdict.KEEP
-    if founder is not None and set(former.members) < set(present.members):
+    if founder is not None and set(former.members) < set(current_place.members):
         return Verdict.SET_ASIDE  # another member has founded the cluster that took in the former one
-    if is_new and len(former.members) == 1 < len(present.members):
-        for member in present.members:  # its former master may be any of them, under another spelling
-            if member != present.own and member not in engine.decliners:
-                return _waits_for_data_of(member)
-    if not former.other_members.isdisjoint(present.members) or (present.own and not engine.known):
+    if is_new and len(former.members) == 1 < len(current_place.members):
+        for member in current_place.members:  # its former master may be any of them, under another spelling
+            if member != current_place.own and member not in engine.non_founder_addresses:
+                return _build_waiting_for_member_verdict(member)
+    if not former.other_members.isdisjoint(current_place.members) or (current_place.own and not engine.known):
         return Verdict.KEEP
     if not engine.known:
         return _WAITS_FOR_MASTER
-    has_other_key = former.authorities.isdisjoint(present.authorities)
+    has_other_key = former.authorities.isdisjoint(current_place.authorities)
     # The successor of a master often starts before that one stops, but it has no agents yet.
     ran_side_by_side = engine.has_agents and any(
         node.is_member and node.joined_at < origin.seen_at for node in engine.live
@@ -185,26 +222,26 @@ def decide_join_action(
     return Verdict.SET_ASIDE if has_other_key or ran_side_by_side else Verdict.KEEP
 
 
-def _waits_for_data_of(member: str) -> Undecided:
+def _build_waiting_for_member_verdict(member: str) -> Undecided:
     return Undecided(f"it waits for the data of {member}: see that this member runs")
 
 
-def count_members(nodes: Iterable[NodeInfo]) -> int:
-    """Return the number of different hosts that are members among these nodes."""
+def count_engine_members(nodes: Iterable[NodeInfo]) -> int:
+    """Return the number of distinct cluster engine members among the nodes, counted by address."""
     return len({node.address for node in nodes if node.is_member})
 
 
-def _is_new_cluster(present: Place, engine: EngineFacts) -> bool:
-    """True while a founder may fill the engine. A cluster that serves agents need not have had all its members."""
-    seen = count_members(engine.known)
-    is_in_use = seen >= len(present.members) or (seen >= MIN_FORMED_MEMBERS and engine.has_agents)
+def _is_new_cluster(current_place: Place, engine: EngineFacts) -> bool:
+    """Return True if the cluster is still new: no member has begun to seed it with data, and it is not in use yet."""
+    seen = count_engine_members(engine.known)
+    is_in_use = seen >= len(current_place.members) or (seen >= MIN_FORMED_MEMBERS and engine.has_agents)
     return engine.founder is None and not engine.is_formed and not is_in_use
 
 
-def _found_or_wait(present: Place, engine: EngineFacts) -> Verdict | Undecided:
-    assert present.own is not None
-    for member in present.members[: present.members.index(present.own)]:
-        if member not in engine.decliners:
+def _decide_to_seed_cluster_or_wait(current_place: Place, engine: EngineFacts) -> Verdict | Undecided:
+    assert current_place.own is not None
+    for member in current_place.members[: current_place.members.index(current_place.own)]:
+        if member not in engine.non_founder_addresses:
             remedy = "start that member, or list first the one whose data shall hold"
             return Undecided(f"it waits for {member}, which comes before it under <nodes>: {remedy}")
     return Verdict.FOUND

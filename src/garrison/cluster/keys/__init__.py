@@ -1,1 +1,1 @@
-"""Manages the cluster's key, issued identities, and the change of the key while nodes run."""
+"""Manages the cluster key, the identities issued to nodes, and key rotation while the nodes run."""

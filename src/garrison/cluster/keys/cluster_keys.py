@@ -1,14 +1,14 @@
-"""The credentials of a node, and the change of the cluster's key while the node runs.
+"""A node's TLS credentials, and rotation of the cluster key while the node runs.
 
-    queue/engine/also-trusted.key    the other key during a change, as "new KEY" or "old KEY"
+    queue/engine/also-trusted.key    the inactive key during a rotation, as "new KEY" or "old KEY"
 
-A change has three steps, and every node finishes one before the next begins. `trust`: nodes accept both keys and show
-the old one. `use`: they show the new key and write it to `etc/ossec.conf`. `forget`: they accept only the new key, and
-close connections that use the old one.
+A rotation has three steps, and every node finishes one before the next begins. `trust_key`: nodes accept both keys and
+present the old one. `switch_to_key`: they present the new key and write it to `etc/ossec.conf`. `forget_inactive_key`:
+they accept only the new key, and close connections that use the old one.
 
 Each node therefore accepts the key of every other node at any moment. A node that restarts during the change continues
-where it was. Between `use` and `forget`, a node also shows the new authority signed by the old one, so that nodes with
-an older issued identity accept it.
+where it was. Between `switch_to_key` and `forget_inactive_key`, a node also presents the new CA certificate,
+cross-signed by the old CA. Nodes whose certificate was issued under the old key can then still verify that node.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ from garrison.coordination.identity.certificates import (
     certificate_digests,
     cross_sign_authority,
     derive_authorities,
-    issue_leaf,
-    write_identity,
+    issue_node_certificate,
+    write_identity_files,
 )
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused, StoreError
@@ -42,132 +42,152 @@ _KEY = re.compile(r"[A-Za-z0-9_]{32}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Credentials:
-    """The credentials of a node. `authorities` is set when it has the cluster's key, so that it can issue
-    identities."""
+    """A node's TLS credentials.
+
+    `authorities` holds the certificate authorities derived from the cluster key. It is None on a node without that key,
+    which cannot issue node certificates.
+    """
 
     files: IdentityFiles
     authorities: Authorities | None
     is_issued: bool
-    """True for a worker's identity: the node reaches the engine through a gateway only."""
+    """True if the node has an issued worker identity, and so reaches the cluster engine only through a gateway."""
     authority_digests: frozenset[str]
-    """Identify the cluster's key and name without revealing the key."""
+    """Digests of the CA certificates, which identify the cluster's key and name without revealing the key."""
 
 
 def is_valid_cluster_key(text: str) -> bool:
-    """Return True for a text that can be a cluster's key (docs/protocol/manager-tools.md 1.1)."""
+    """Return True if the text is a valid cluster key: 32 letters, digits or underscores (docs/protocol/manager-tools.md
+    1.1).
+    """
     return _KEY.fullmatch(text) is not None
 
 
 class EngineCredentials(Protocol):
-    """This node's engine member, as far as a change of the key uses it."""
+    """The methods of this node's cluster engine server (NATS) that a key rotation uses."""
 
     def reload(self) -> None:
-        """Read the credentials again, and keep all connections."""
+        """Make the cluster engine reload its TLS credentials without closing connections."""
         ...
 
-    def renew(self) -> None:
-        """Restart soon, so that every connection is checked again."""
+    def schedule_restart(self) -> None:
+        """Schedule a restart of the local cluster engine server, so that every connection must authenticate again."""
         ...
 
-    def is_renewed(self) -> bool:
-        """Return False until the restart is done."""
+    def is_restart_complete(self) -> bool:
+        """Return True unless a requested restart of the cluster engine server is still pending."""
         ...
 
 
 class ClusterKeys:
-    """The key or the issued identity of one node. `member` returns this node's engine member, if it has one."""
+    """Holds a node's cluster key, or the certificate that was issued to it instead of the key.
+
+    Also performs this node's steps of a key rotation.
+
+    `get_engine_server` returns this node's NATS server, or None if the node runs none.
+    """
 
     def __init__(
         self,
         home: Home,
         placement: Placement,
         entropy: Entropy,
-        member: Callable[[], EngineCredentials | None],
+        get_engine_server: Callable[[], EngineCredentials | None],
     ) -> None:
         self._home = home
         self._placement = placement
         self._entropy = entropy
-        self._member = member
+        self._member = get_engine_server
         self._key = placement.key
         self._other_key: str | None = None
         self._other_is_new = False
         if placement.bundle is None:
-            self._load_other_key()
-        self.credentials = self._make_credentials()
+            self._load_inactive_key_file()
+        self.credentials = self._generate_tls_credentials()
 
-    def pending(self) -> str | None:
-        """Return the new key during a change; None when no change is under way."""
+    def pending_key(self) -> str | None:
+        """Return the new cluster key during a rotation, or None if no rotation is in progress."""
         if self._other_key is None:
             return None
         return self._other_key if self._other_is_new else self._key
 
-    def key(self) -> str:
-        """Return the key that this node shows; empty for a node with an issued identity."""
+    def active_key(self) -> str:
+        """Return the cluster key that this node authenticates with.
+
+        The result is empty if the node uses an issued certificate instead of the key.
+        """
         return self._key
 
-    def trust(self, key: str) -> None:
-        """Accept nodes with `key` too. A repeated call changes nothing."""
-        self._require_key(key)
+    def trust_key(self, key: str) -> None:
+        """Also accept nodes that authenticate with `key` (step 1 of a key rotation). The call is idempotent."""
+        self._validate_rotation_key(key)
         if key in (self._key, self._other_key):
             return
         if self._other_key is not None:
             raise Refused(
                 "This node is in the middle of another change of the key: finish that one first", 1000
             )
-        self._set_keys(self._key, key, is_new=True)
+        self._apply_active_and_inactive_keys(self._key, key, is_inactive_key_new=True)
 
-    def use(self, key: str) -> None:
-        """Show `key`, which this node accepts already, and still accept the former one."""
-        self._require_key(key)
+    def switch_to_key(self, key: str) -> None:
+        """Start authenticating with the already trusted `key`, and still accept the former key (step 2 of a key
+        rotation).
+        """
+        self._validate_rotation_key(key)
         if key == self._key:
             return
         if key != self._other_key:
             raise Refused("This node does not accept that key yet", 1000)
         # Both keys are written, because the configuration may have either one after a crash.
-        self._write_other_key(f"old {self._key}\nnew {key}\n")
-        self._write_conf(self._key, key)
-        self._set_keys(key, self._key, is_new=False)
+        self._write_inactive_key_file(f"old {self._key}\nnew {key}\n")
+        self._replace_key_in_config(self._key, key)
+        self._apply_active_and_inactive_keys(key, self._key, is_inactive_key_new=False)
         log.info("This node uses the cluster's new key")
 
-    def forget(self) -> None:
-        """Accept only the key that this node shows, and soon close connections that use the former one."""
+    def forget_inactive_key(self) -> None:
+        """Accept only the active cluster key from now on (step 3 of a key rotation).
+
+        Connections that still use the former key are closed by a scheduled restart of the local cluster engine server.
+        """
         if self._other_key is None:
             return
         is_former = not self._other_is_new
-        self._set_keys(self._key, None)
+        self._apply_active_and_inactive_keys(self._key, None)
         if is_former and (member := self._member()) is not None:
-            member.renew()
+            member.schedule_restart()
 
-    def is_settled(self) -> bool:
-        """Return True when no connection uses a forgotten key."""
+    def are_old_connections_closed(self) -> bool:
+        """Return True if no connection still uses a cluster key that this node has stopped accepting."""
         member = self._member()
-        return member is None or member.is_renewed()
+        return member is None or member.is_restart_complete()
 
-    def _require_key(self, key: str) -> None:
+    def _validate_rotation_key(self, key: str) -> None:
         if self._placement.bundle is not None:
             raise Refused("This node has an issued identity and no key: issue it a new identity", 1000)
         if not is_valid_cluster_key(key):
             raise Refused("A key is 32 letters, digits and _", 1000)
 
-    def _set_keys(self, key: str, other_key: str | None, *, is_new: bool = False) -> None:
-        if other_key is None:
-            self._other_key_path.unlink(missing_ok=True)
+    def _apply_active_and_inactive_keys(
+        self, active_key: str, inactive_key: str | None, *, is_inactive_key_new: bool = False
+    ) -> None:
+        if inactive_key is None:
+            self._inactive_key_path.unlink(missing_ok=True)
         else:
-            self._write_other_key(f"{'new' if is_new else 'old'} {other_key}\n")
-        self._key, self._other_key, self._other_is_new = key, other_key, is_new
-        self.credentials = self._make_credentials()
+            self._write_inactive_key_file(f"{'new' if is_inactive_key_new else 'old'} {inactive_key}\n")
+        self._key, self._other_key, self._other_is_new = active_key, inactive_key, is_inactive_key_new
+        self.credentials = self._generate_tls_credentials()
         if (member := self._member()) is not None:
             member.reload()
 
     @property
-    def _other_key_path(self) -> Path:
+    def _inactive_key_path(self) -> Path:
         return self._home.engine / "also-trusted.key"
 
-    def _write_other_key(self, text: str) -> None:
-        write_atomic(self._other_key_path, text.encode(), 0o600)
+    def _write_inactive_key_file(self, text: str) -> None:
+        write_atomic(self._inactive_key_path, text.encode(), 0o600)
 
-    def _load_other_key(self) -> None:
-        path = self._other_key_path
+    def _load_inactive_key_file(self) -> None:
+        path = self._inactive_key_path
         if not path.is_file():
             return
         try:
@@ -182,10 +202,10 @@ class ClusterKeys:
             if key != self._key:
                 self._other_key, self._other_is_new = key, age == "new"
 
-    def _make_credentials(self) -> Credentials:
+    def _generate_tls_credentials(self) -> Credentials:
         placement, folder = self._placement, self._home.engine / "tls"
         if (bundle := placement.bundle) is not None:
-            files = write_identity(folder, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
+            files = write_identity_files(folder, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
             return Credentials(
                 files=files,
                 authorities=None,
@@ -194,29 +214,32 @@ class ClusterKeys:
             )
         cluster = placement.cluster
         both = derive_authorities(self._key, cluster.name)
-        nodes, issued = both.nodes.pem(), both.issued.pem()
-        leaf = issue_leaf(
+        nodes, issued = both.nodes.certificate_pem(), both.issued.certificate_pem()
+        leaf = issue_node_certificate(
             both.nodes, cluster.node_name, cluster.node_type, [placement.address], self._entropy
         )
         if self._other_key is not None:
             other = derive_authorities(self._other_key, cluster.name)
-            nodes, issued = nodes + other.nodes.pem(), issued + other.issued.pem()
+            nodes, issued = nodes + other.nodes.certificate_pem(), issued + other.issued.certificate_pem()
             if not self._other_is_new:
                 shown = leaf.certificate_pem + cross_sign_authority(both.nodes, other.nodes)
                 leaf = replace(leaf, certificate_pem=shown)
-        files = write_identity(folder, nodes, issued, leaf)
+        files = write_identity_files(folder, nodes, issued, leaf)
         return Credentials(
             files=files, authorities=both, is_issued=False, authority_digests=certificate_digests(nodes)
         )
 
-    def _write_conf(self, old: str, new: str) -> None:
-        """Replace the key in `etc/ossec.conf` and nothing else."""
+    def _replace_key_in_config(self, old_key: str, new_key: str) -> None:
+        """Replace the cluster key in `etc/ossec.conf`, and leave the rest of the file unchanged.
+
+        Raises `Refused` if the file does not contain `old_key`.
+        """
         path = self._home.conf
         try:
             text = path.read_text("utf-8")
         except OSError as error:
             raise StoreError(str(path), error.strerror or str(error)) from error
-        changed, count = re.subn(rf"(<key>){re.escape(old)}(</key>)", rf"\g<1>{new}\g<2>", text)
+        changed, count = re.subn(rf"(<key>){re.escape(old_key)}(</key>)", rf"\g<1>{new_key}\g<2>", text)
         if count == 0:
             raise Refused(
                 f"{path} does not hold the present key: it was edited since this node was started", 1000

@@ -1,4 +1,6 @@
-"""Commands that issue, list and revoke identities, and commands that nodes with an issued identity call.
+"""Commands that issue, list and revoke node identities, which are certificates used instead of the cluster key.
+
+Also the commands through which nodes with such a certificate enroll agents.
 
 Source of the choice: docs/decisions/013-issued-identities.md.
 """
@@ -21,16 +23,16 @@ from garrison.cluster.rpc.members import (
     RevokedIdentities,
     RevokeIdentities,
 )
-from garrison.config.sections.checks import is_host
+from garrison.config.sections.checks import is_ip_or_host_name
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.bundle import encode_bundle
-from garrison.coordination.identity.certificates import issue_leaf
+from garrison.coordination.identity.certificates import issue_node_certificate
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.restricted_nodes import (
     MAX_ISSUED,
     RestrictedNode,
     engine_user_name,
-    is_issuable_name,
+    is_valid_certificate_node_name,
 )
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -38,19 +40,19 @@ from garrison.core.errors import PeerError, Refused
 from garrison.core.log import ClusterAdapter
 from garrison.core.rpc import Acknowledged
 from garrison.registry.enrollment_store import NewAgent
-from garrison.wire.address import parse_registered
-from garrison.wire.names import MAX_GROUPS, is_valid_name
+from garrison.wire.address import parse_registered_address
+from garrison.wire.names import MAX_GROUPS, is_valid_agent_name
 
 ROLES = ("worker", "master")
 MAX_ADDRESSES = 16
-"""Addresses of one identity."""
+"""Maximum number of addresses in one issued node identity."""
 
 
 log = ClusterAdapter("Identity", "Main")
 
 
 class IdentityCommands:
-    """Issues identities to nodes without the cluster's key, and enrolls agents for these nodes."""
+    """Issues certificates to nodes that must not hold the cluster key, and enrolls agents on behalf of those nodes."""
 
     def __init__(
         self,
@@ -59,10 +61,12 @@ class IdentityCommands:
         cluster_keys: ClusterKeys,
         clock: Clock,
         entropy: Entropy,
-        first_groups: Callable[[str | None], tuple[str, ...]],
+        choose_initial_groups: Callable[[str | None], tuple[str, ...]],
     ) -> None:
-        """`first_groups` returns the groups for an agent without groups, by the MD5 sum of its files."""
-        self._first_groups = first_groups
+        """Set up the handlers. `choose_initial_groups` returns the groups for an agent that has none, given the MD5
+        checksum of its shared files.
+        """
+        self._choose_initial_groups = choose_initial_groups
         self._deps = deps
         self._restricted_nodes = restricted_nodes
         self._cluster_keys = cluster_keys
@@ -72,7 +76,7 @@ class IdentityCommands:
     # -- identities --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _issue_identity(self, request: IssueIdentity) -> IssuedIdentity:
+    async def _issue_node_certificate(self, request: IssueIdentity) -> IssuedIdentity:
         authorities = self._cluster_keys.credentials.authorities
         if authorities is None or not self._deps.config.cluster.present:
             raise Refused(
@@ -81,13 +85,13 @@ class IdentityCommands:
             )
         node, role = request.node, request.role
         addresses = list(request.addresses)
-        self._validate_issue_request(node, role, addresses)
-        before = self._restricted_nodes.of_node(node)
+        self._validate_certificate_request(node, role, addresses)
+        before = self._restricted_nodes.list_node_identities(node)
         if before and not request.replace:
             raise Refused(
                 f"{node} has an identity already: give --replace to revoke it and issue a new one", 1000
             )
-        if len(self._restricted_nodes.all()) >= MAX_ISSUED:
+        if len(self._restricted_nodes.list_identities()) >= MAX_ISSUED:
             raise Refused(f"{MAX_ISSUED} identities are valid now: revoke those that are not needed", 1000)
         identity = RestrictedNode(
             id=self._entropy.bytes(8).hex(),
@@ -97,9 +101,9 @@ class IdentityCommands:
             by=self._deps.link.node_name,
         )
         if role == "master":
-            leaf = issue_leaf(authorities.nodes, node, role, addresses, self._entropy)
+            leaf = issue_node_certificate(authorities.nodes, node, role, addresses, self._entropy)
         else:
-            leaf = issue_leaf(
+            leaf = issue_node_certificate(
                 authorities.issued, node, role, [], self._entropy, user=engine_user_name(identity.id)
             )
         await self._restricted_nodes.add(identity)
@@ -108,8 +112,8 @@ class IdentityCommands:
         log.info("Issued the identity %s to %s (%s)", identity.id, node, role)
         return IssuedIdentity(id=identity.id, bundle=encode_bundle(authorities, leaf).decode())
 
-    def _validate_issue_request(self, node: str, role: str, addresses: Sequence[str]) -> None:
-        if not is_issuable_name(node):
+    def _validate_certificate_request(self, node: str, role: str, addresses: Sequence[str]) -> None:
+        if not is_valid_certificate_node_name(node):
             raise Refused("The node's name has 1 to 64 letters, digits, '_' and '-'", 1000)
         if role not in ROLES:
             raise Refused("The role is worker or master", 1000)
@@ -117,19 +121,19 @@ class IdentityCommands:
             raise Refused(
                 "A master's identity names the addresses at which others reach it: --address ADDRESS", 1000
             )
-        if len(addresses) > MAX_ADDRESSES or not all(is_host(address) for address in addresses):
+        if len(addresses) > MAX_ADDRESSES or not all(is_ip_or_host_name(address) for address in addresses):
             raise Refused("An address is not one that other nodes could reach", 1000)
 
     @handler
-    async def _list_identities(self, request: ListIdentities) -> Sequence[RestrictedNode]:
-        return self._restricted_nodes.all()
+    async def _list_issued_node_certificates(self, request: ListIdentities) -> Sequence[RestrictedNode]:
+        return self._restricted_nodes.list_identities()
 
     @handler
-    async def _revoke_identities(self, request: RevokeIdentities) -> RevokedIdentities:
+    async def _revoke_node_certificates(self, request: RevokeIdentities) -> RevokedIdentities:
         node = request.node
         if self._deps.link.node_name == node or self._cluster_keys.credentials.authorities is None:
             raise Refused("Revoke identities on a node that holds the cluster's key", 4000)
-        identities = self._restricted_nodes.of_node(node)
+        identities = self._restricted_nodes.list_node_identities(node)
         if any(identity.role == "master" for identity in identities):
             raise Refused(
                 f"{node} has a master's identity, which is trusted as the key itself is: "
@@ -140,24 +144,24 @@ class IdentityCommands:
             await self._restricted_nodes.revoke(identity.id)
             log.info("Revoked the identity %s of %s", identity.id, node)
         if identities:
-            await self._deps.status_table.marks.void(node)
+            await self._deps.status_table.corrector.disconnect_agents_of_node(node)
         return RevokedIdentities(revoked=[identity.id for identity in identities])
 
     # -- commands for nodes with an issued identity ---------
 
     @handler
-    async def _enroll_for_worker(self, request: EnrollForWorker) -> EnrolledRecord:
+    async def _enroll_agent_for_restricted_node(self, request: EnrollForWorker) -> EnrolledRecord:
         agent = await self._deps.registry.enroll(self._build_new_agent(request))
         return EnrolledRecord(agent.id, agent.name, agent.ip, agent.key, agent.groups, agent.added_at)
 
     def _build_new_agent(self, request: EnrollForWorker) -> NewAgent:
         name, groups = request.name, request.groups
-        if not is_valid_name(name):
+        if not is_valid_agent_name(name):
             raise Refused(f"Invalid agent name: {name}", 9005)
         if len(groups) > MAX_GROUPS or not all(self._deps.shared.group_exists(group) for group in groups):
             raise Refused("Invalid group", 1710)
         try:
-            ip = parse_registered(request.ip)
+            ip = parse_registered_address(request.ip)
         except PeerError as error:
             raise Refused("Invalid IP", 9006) from error
         return NewAgent(
@@ -171,13 +175,13 @@ class IdentityCommands:
         )
 
     @handler
-    async def _confirm_key_delivery(self, request: ConfirmForWorker) -> Acknowledged:
-        await self._deps.registry.confirm_delivery(normalize_agent_id(request.id))
+    async def _record_agent_key_delivered(self, request: ConfirmForWorker) -> Acknowledged:
+        await self._deps.registry.confirm_key_delivery(normalize_agent_id(request.id))
         return Acknowledged()
 
     @handler
-    async def _default_group_for(self, request: AssignForWorker) -> Acknowledged:
-        await self._deps.registry.assign_groups(
-            normalize_agent_id(request.id), self._first_groups(request.merged_sum or None)
+    async def _assign_initial_groups(self, request: AssignForWorker) -> Acknowledged:
+        await self._deps.registry.assign_groups_if_ungrouped(
+            normalize_agent_id(request.id), self._choose_initial_groups(request.merged_sum or None)
         )
         return Acknowledged()

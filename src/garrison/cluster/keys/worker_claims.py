@@ -1,7 +1,9 @@
-"""Checks with the other nodes before a status from a node with an issued identity is stored.
+"""Verifies a restricted node's report that an agent is connected to it, before that agent status is stored.
 
-See `garrison.registry.statuses.claims`. A trusted node keeps an agent that is connected to it.
-Another restricted node is not asked, because a stolen one could claim every agent.
+A restricted node has an issued identity instead of the cluster key.
+
+See `garrison.registry.statuses.claims`. The report is rejected while the agent is still connected to a trusted node.
+Other restricted nodes are not consulted, because a compromised node could claim every agent.
 """
 
 from __future__ import annotations
@@ -15,37 +17,44 @@ from garrison.coordination.link import BucketEntry, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError, Refused
 from garrison.registry.statuses import claims
-from garrison.registry.statuses.model import decode_report, encode_status
+from garrison.registry.statuses.model import decode_status_and_silence_duration, encode_status
 from garrison.registry.statuses.store import AgentStatusTable
 
-CLAIM_WITHIN_S = 1.0
-"""Time for the other node's answer while an agent waits."""
+CLAIM_TIMEOUT_S = 1.0
+"""Timeout for another node to release an agent while that agent waits to connect here."""
 
-RELEASED_WITHIN_S = 3.0
-"""Time for the other node's answer."""
+RELEASE_TIMEOUT_S = 3.0
+"""Timeout for another node to release an agent that a restricted node claims to serve."""
 
 
 async def may_claim_agent(
-    identity: str,
+    agent_id: str,
     status_table: AgentStatusTable,
     link: ClusterLink,
     restricted_nodes: RestrictedNodeStore,
     is_live: Callable[[str], bool],
 ) -> bool:
-    """Return False while another live node has a fresh connection of the agent.
+    """Return True if this node may accept the agent's connection.
 
-    A node with an issued identity is not asked, because a stolen one could keep out every agent.
+    Return False while the agent is still actively connected to another live node.
+
+    A connection to a restricted node (one without the cluster key) is ignored, because a compromised node could
+    otherwise lock out every agent.
     """
-    status = status_table.get(identity)
+    status = status_table.get(agent_id)
     if status is None or not status.is_live or status.node in ("", link.node_name):
         return True
     if not is_live(status.node) or restricted_nodes.is_restricted(status.node):
         return True
-    return await _request_agent_release(link, status.node, identity, CLAIM_WITHIN_S)
+    return await _ask_node_to_release_agent(link, status.node, agent_id, CLAIM_TIMEOUT_S)
 
 
-class WorkerClaims:
-    """Checks statuses for the gateway. `release` asks this node's own connections; `is_live` is True for live nodes."""
+class WorkerClaimValidator:
+    """Validates the agent statuses that restricted nodes write through the gateway.
+
+    `release_local_agent` asks the local agent server to let another node take over an agent. `is_node_live` reports
+    whether a node is up.
+    """
 
     def __init__(
         self,
@@ -53,44 +62,53 @@ class WorkerClaims:
         clock: Clock,
         restricted_nodes: RestrictedNodeStore,
         *,
-        is_live: Callable[[str], bool],
-        release: Callable[[str], Awaitable[bool]],
+        is_node_live: Callable[[str], bool],
+        release_local_agent: Callable[[str], Awaitable[bool]],
     ) -> None:
         self._link = link
         self._clock = clock
         self._restricted_nodes = restricted_nodes
-        self._is_live = is_live
-        self._release = release
+        self._is_live = is_node_live
+        self._release = release_local_agent
 
-    async def checked(self, node: str, before: BucketEntry | None, value: bytes) -> bytes:
-        """Return the text to store in place of `value` from the restricted `node`; `Refused` when it cannot be true."""
+    async def validate_status(
+        self, node: str, stored_entry: BucketEntry | None, encoded_status: bytes
+    ) -> bytes:
+        """Validate an agent status that `node`, a node without the cluster key, wants to write.
+
+        Return the encoded status to store.
+
+        Raises `Refused` if the status is implausible, for example because the agent is still connected to another node.
+        """
         if not self._restricted_nodes.is_caught_up:
             raise ClusterUnavailable("the identities are not known here yet")
         if not self._restricted_nodes.is_restricted(node):
             raise Refused(f"{node} has no identity any more", 4000)
-        claim, silent_s = decode_report(value)
-        known = None
-        if before is not None:
+        claim, silent_s = decode_status_and_silence_duration(encoded_status)
+        stored_status = None
+        if stored_entry is not None:
             try:
-                known = decode_report(before.value)[0]
+                stored_status = decode_status_and_silence_duration(stored_entry.value)[0]
             except PeerError:  # the stored status is damaged, so any other one is better
-                known = None
-        checked = claims.validate_claim(known, claim, self._clock.now().timestamp())
-        holder = claims.former_holder(known, claim)
+                stored_status = None
+        validated = claims.validate_reported_status(stored_status, claim, self._clock.now().timestamp())
+        holder = claims.find_previous_node(stored_status, claim)
         if holder and not await self._try_release_agent(holder, claim.id):
             raise Refused(f"agent {claim.id} is connected to {holder}", 4000)
-        return encode_status(checked, silent_s)
+        return encode_status(validated, silent_s)
 
-    async def _try_release_agent(self, holder: str, identity: str) -> bool:
-        if self._restricted_nodes.is_restricted(holder) or not self._is_live(holder):
+    async def _try_release_agent(self, serving_node: str, agent_id: str) -> bool:
+        if self._restricted_nodes.is_restricted(serving_node) or not self._is_live(serving_node):
             return True
-        if holder == self._link.node_name:
-            return await self._release(identity)
-        return await _request_agent_release(self._link, holder, identity, RELEASED_WITHIN_S)
+        if serving_node == self._link.node_name:
+            return await self._release(agent_id)
+        return await _ask_node_to_release_agent(self._link, serving_node, agent_id, RELEASE_TIMEOUT_S)
 
 
-async def _request_agent_release(link: ClusterLink, holder: str, identity: str, within_s: float) -> bool:
+async def _ask_node_to_release_agent(
+    link: ClusterLink, serving_node: str, agent_id: str, timeout_s: float
+) -> bool:
     try:
-        return (await call_node(link, holder, ReleaseAgent(identity), within_s)).free
+        return (await call_node(link, serving_node, ReleaseAgent(agent_id), timeout_s)).free
     except (CoordinationError, Refused):
-        return True  # a node without a valid answer cannot serve the agent well
+        return True  # a node that gives no valid response cannot serve the agent well

@@ -1,1 +1,1 @@
-"""Manages the members of the cluster engine."""
+"""Manages which nodes are members of the cluster engine (NATS JetStream)."""

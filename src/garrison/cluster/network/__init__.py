@@ -1,1 +1,1 @@
-"""The place of a node in the network: its own entry of `<nodes>`, and the checks of `garrison cluster doctor`."""
+"""Finds a node's own entry in `<nodes>`, and runs the network checks of `garrison cluster doctor`."""

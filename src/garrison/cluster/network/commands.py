@@ -1,4 +1,4 @@
-"""Answers `garrison cluster doctor` of another node with the network as this node sees it."""
+"""Probes the network from this node when `garrison cluster doctor` on another node requests it."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ from collections.abc import Callable
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.network.placement import Placement
 from garrison.cluster.network.survey import Survey, SurveyNetwork
-from garrison.cluster.network.survey_client import survey_members, with_agent_ports
+from garrison.cluster.network.survey_client import add_agent_port_probes, probe_engine_member_ports
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.certificates import IdentityFiles
 from garrison.coordination.nats.probe_client import Prober
 
 
 class NetworkCommands:
-    """Runs one survey at a time. `placement` returns the present one."""
+    """Handles requests to probe the network from this node, one at a time.
+
+    `placement` returns the node's current addresses and member list.
+    """
 
     def __init__(
         self, deps: CommandDependencies, placement: Callable[[], Placement], files: IdentityFiles
@@ -23,16 +26,18 @@ class NetworkCommands:
         self._deps = deps
         self._placement = placement
         self._files = files
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     @handler
-    async def _survey_network(self, request: SurveyNetwork) -> Survey:
+    async def _probe_ports_of_other_nodes(self, request: SurveyNetwork) -> Survey:
         deps, placement = self._deps, self._placement()
-        live, absent = deps.presence.nodes(), tuple(deps.known_nodes.absent())
+        live, absent = deps.presence.list_live_nodes(), tuple(deps.known_nodes.list_absent())
 
-        def survey() -> Survey:
+        def run_probes() -> Survey:
             prober = Prober(self._files)
-            return with_agent_ports(survey_members(deps.config, placement, prober), live, absent, prober)
+            return add_agent_port_probes(
+                probe_engine_member_ports(deps.config, placement, prober), live, absent, prober
+            )
 
-        async with self._turn:
-            return await asyncio.to_thread(survey)
+        async with self._lock:
+            return await asyncio.to_thread(run_probes)

@@ -1,7 +1,9 @@
-"""Collects the facts of `garrison cluster doctor`: this host's survey, those of all other nodes, and their clocks.
+"""Collects the data for `garrison cluster doctor`: network probes (surveys) from this host and from all other nodes,
+and the nodes' clock offsets.
 
-It needs neither a running node on this host nor a majority. It connects to each member that answers, and calls the
-nodes behind it. While this host's engine does not run, a stand-in answers the probes of the others.
+The collection works without a running local node and without a quorum. It connects to each reachable NATS server and
+queries the nodes through it. If this host's NATS server is stopped, a temporary listener responds to the other nodes'
+probes.
 """
 
 from __future__ import annotations
@@ -15,55 +17,67 @@ from functools import partial
 
 from garrison.cluster.network.findings import BalancerProbe, Examination
 from garrison.cluster.network.host_addresses import run_in_parallel
-from garrison.cluster.network.placement import Placement, stand_in_address, temporary_identity
+from garrison.cluster.network.placement import (
+    Placement,
+    get_probe_listener_address,
+    temporary_tls_certificate_files,
+)
 from garrison.cluster.network.survey import PortUse, Survey, SurveyNetwork
-from garrison.cluster.network.survey_client import survey_members, with_agent_ports
+from garrison.cluster.network.survey_client import add_agent_port_probes, probe_engine_member_ports
 from garrison.cluster.status.commands import measure_clock_offset
 from garrison.config.model import ManagerConfig
 from garrison.coordination.client import EngineLink
-from garrison.coordination.dispatcher import call_node, gather_answers
+from garrison.coordination.dispatcher import call_node, gather_responses
 from garrison.coordination.identity.certificates import IdentityFiles
-from garrison.coordination.nats.probe_client import STEP_TIMEOUT_S, Prober, Reach, try_port
+from garrison.coordination.nats.probe_client import STEP_TIMEOUT_S, Prober, Reach, probe_tcp_port
 from garrison.coordination.session import CONNECT_TIMEOUT_S
 from garrison.core.clock import Clock
 from garrison.core.connect import resolve_blocking
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
-from garrison.core.tasks import Stop, first_of, start
-from garrison.ingest.probe_client import probe_node
+from garrison.core.tasks import Stop, start_task, wait_for_first
+from garrison.ingest.probe_client import probe_node_name
 
 TRIES_PER_NODE = 4
-"""Connections through a balancer for each live node, so that one that takes turns reaches every node."""
+"""Number of test connections through a load balancer per live node, enough for round robin to reach every node."""
 
 
-def examine_cluster(
+def collect_network_diagnostics(
     config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy
 ) -> Examination:
-    """Return all that this host can find out. A node that cannot be asked is named in `unasked`."""
-    return asyncio.run(_collect_surveys(config, placement, clock, entropy))
+    """Collect network probe results and clock offsets from this host and every reachable node.
+
+    The result's `unasked` field lists the nodes that could not be queried.
+    """
+    return asyncio.run(_collect_probe_results_from_nodes(config, placement, clock, entropy))
 
 
-async def _collect_surveys(
+async def _collect_probe_results_from_nodes(
     config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy
 ) -> Examination:
     cluster = placement.cluster
     async with contextlib.AsyncExitStack() as stack:
-        files = stack.enter_context(temporary_identity(placement, entropy))
+        files = stack.enter_context(temporary_tls_certificate_files(placement, entropy))
         prober = Prober(files)
-        own = await asyncio.to_thread(survey_members, config, placement, prober)
+        local_survey = await asyncio.to_thread(probe_engine_member_ports, config, placement, prober)
         engines = {
             path.probe.node: path.probe.address
-            for path in own.paths
+            for path in local_survey.paths
             if path.use is PortUse.NODES and path.probe.reach is Reach.ANSWERS and not path.probe.is_stand_in
         }
         is_stopped = False
         if (local := placement.engine_addresses(placement.members)[1]) is not None:
-            stand_in = partial(prober.answering_probes, stand_in_address(placement), name=cluster.node_name)
+            stand_in = partial(
+                prober.serve_probes, get_probe_listener_address(placement), node_name=cluster.node_name
+            )
             if is_stopped := stack.enter_context(stand_in(cluster.port)):
                 stack.enter_context(stand_in(cluster.engine_port))
             else:
                 probe = await asyncio.to_thread(prober.probe_engine, local, cluster.port)
-                own = replace(own, faults=[*own.faults, *_own_port_faults(probe.reach, cluster.port)])
+                local_survey = replace(
+                    local_survey,
+                    faults=[*local_survey.faults, *_describe_local_port_errors(probe.reach, cluster.port)],
+                )
                 engines |= {probe.node: local} if probe.node else {}
         is_restricted = placement.bundle is not None and placement.bundle.is_issued
         links = {
@@ -72,18 +86,18 @@ async def _collect_surveys(
             )
             for node, address in ({} if is_restricted else engines).items()
         }
-        examination = await _request_node_surveys(own, links, clock)
+        examination = await _request_node_surveys(local_survey, links, clock)
         live, absent = examination.live_nodes(), examination.absent_nodes()
-        own = await asyncio.to_thread(with_agent_ports, own, live, absent, prober)
-    return replace(examination, own=own, is_stopped=is_stopped, is_restricted=is_restricted)
+        local_survey = await asyncio.to_thread(add_agent_port_probes, local_survey, live, absent, prober)
+    return replace(examination, own=local_survey, is_stopped=is_stopped, is_restricted=is_restricted)
 
 
-def _own_port_faults(reach: Reach, port: int) -> list[str]:
-    if reach is Reach.OTHER_KEY:
+def _describe_local_port_errors(reachability: Reach, port: int) -> list[str]:
+    if reachability is Reach.OTHER_KEY:
         return [
             f"its engine at port {port} has another <key> or <name> than etc/ossec.conf: restart the node"
         ]
-    if reach is not Reach.ANSWERS:
+    if reachability is not Reach.ANSWERS:
         return [f"port {port} is taken, and no engine answers there: end the program that 'ss -ltnp' shows"]
     return []
 
@@ -92,49 +106,71 @@ def _own_port_faults(reach: Reach, port: int) -> list[str]:
 async def _open_member_link(
     address: str, port: int, files: IdentityFiles, clock: Clock, entropy: Entropy
 ) -> AsyncIterator[EngineLink]:
-    """Yield a link to one member. If it is not connected in time, its calls fail with the reason."""
+    """Yield a connection to one cluster engine member.
+
+    If connecting times out, calls on the connection fail with the reason.
+    """
     name, stop = f"doctor-{entropy.bytes(4).hex()}", Stop()
     link = EngineLink(name, [address], port, files, replicas=1, clock=clock, entropy=entropy)
-    running = start(link.run(stop), name="doctor")
+    running = start_task(link.run(stop), name="doctor")
     try:
-        await first_of(link.connected.wait(), clock.sleep(CONNECT_TIMEOUT_S))
+        await wait_for_first(link.connected.wait(), clock.sleep(CONNECT_TIMEOUT_S))
         yield link
     finally:
         stop.set()
         await running
 
 
-async def _request_node_surveys(own: Survey, members: Mapping[str, EngineLink], clock: Clock) -> Examination:
-    """Ask each member through its own engine, and then the nodes that the members know."""
-    first = await gather_answers(
+async def _request_node_surveys(
+    local_survey: Survey, members: Mapping[str, EngineLink], clock: Clock
+) -> Examination:
+    """Request the network probe results (survey) from each cluster engine member, then from the other live nodes that
+    the members report.
+
+    Also measure each node's clock offset.
+    """
+    first = await gather_responses(
         {node: call_node(link, node, SurveyNetwork()) for node, link in members.items()}
     )
-    known = {node.name: members[member] for member, survey in first.answers.items() for node in survey.live}
-    second = await gather_answers(
-        {node: call_node(link, node, SurveyNetwork()) for node, link in known.items() if node not in members}
+    links_by_node = {
+        node.name: members[member] for member, survey in first.answers.items() for node in survey.live
+    }
+    second = await gather_responses(
+        {
+            node: call_node(link, node, SurveyNetwork())
+            for node, link in links_by_node.items()
+            if node not in members
+        }
     )
-    links = {**known, **members}
+    links = {**links_by_node, **members}
     surveys = {**first.answers, **second.answers}
-    clocks = await gather_answers(
+    clocks = await gather_responses(
         {node: measure_clock_offset(partial(call_node, links[node], node), clock) for node in surveys}
     )
     failures = {**clocks.failures, **first.failures, **second.failures}
     return Examination(
-        own=own,
+        own=local_survey,
         surveys=[replace(survey, node=node) for node, survey in sorted(surveys.items())],
         offsets_s=clocks.answers,
         unasked={node: str(error) for node, error in sorted(failures.items())},
     )
 
 
-def probe_balancer(host: str, agent_port: int, enroll_port: int, key: str, nodes: int) -> list[BalancerProbe]:
-    """Return which of about `nodes` nodes answer through each address of `host`; nothing for an unknown name."""
+def probe_balancer(
+    host: str, agent_port: int, enroll_port: int, cluster_key: str, node_count: int
+) -> list[BalancerProbe]:
+    """Connect repeatedly through each address of the load balancer `host`, and report which nodes respond.
 
-    async def through(address: str) -> BalancerProbe:
-        ports = [await asyncio.to_thread(try_port, address, port) for port in (agent_port, enroll_port)]
-        tries = TRIES_PER_NODE * max(nodes, 1) if ports[0].reach is Reach.ANSWERS else 0
-        asked = (probe_node(address, agent_port, key, 2 * STEP_TIMEOUT_S) for _ in range(tries))
-        outcomes = await asyncio.gather(*asked, return_exceptions=True)
+    Return an empty list if the name does not resolve.
+    """
+
+    async def probe_address(address: str) -> BalancerProbe:
+        ports = [await asyncio.to_thread(probe_tcp_port, address, port) for port in (agent_port, enroll_port)]
+        tries = TRIES_PER_NODE * max(node_count, 1) if ports[0].reach is Reach.ANSWERS else 0
+        attempts = (
+            probe_node_name(address, agent_port, cluster_key, 2 * STEP_TIMEOUT_S) for _ in range(tries)
+        )
+        outcomes = await asyncio.gather(*attempts, return_exceptions=True)
         for outcome in outcomes:
             if isinstance(outcome, BaseException) and not isinstance(outcome, OSError | PeerError):
                 raise outcome
@@ -149,5 +185,5 @@ def probe_balancer(host: str, agent_port: int, enroll_port: int, key: str, nodes
         )
 
     return list(
-        run_in_parallel(lambda address: asyncio.run(through(address)), resolve_blocking(host)).values()
+        run_in_parallel(lambda address: asyncio.run(probe_address(address)), resolve_blocking(host)).values()
     )

@@ -1,4 +1,7 @@
-"""Loads the addresses of this host and of names. All calls may block, and none sends a packet to another node."""
+"""Looks up this host's interface addresses and resolves host names.
+
+All calls may block, and none sends a packet to another node.
+"""
 
 from __future__ import annotations
 
@@ -16,40 +19,46 @@ from garrison.core.connect import resolve_blocking
 
 LOOPBACK = "127.0.0.1"
 DISTANT_ADDRESSES = ("198.51.100.1", "2001:db8:ffff::1")
-"""Addresses that no host has. The route to one shows the address with which this host reaches other networks."""
+"""Reserved addresses that no host has. Looking up the route to one reveals this host's outward source address."""
 
-MAX_AT_ONCE = 64
-"""Names or ports that are asked at the same time; the others wait."""
+MAX_PARALLEL_CALLS = 64
+"""Maximum number of name lookups or port probes that run in parallel."""
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 
 def run_in_parallel(call: Callable[[Item], Result], items: Iterable[Item]) -> dict[Item, Result]:
-    """Return the result of a blocking `call` for each different item, so that a silent peer delays no other."""
+    """Run the blocking `call` for each distinct item in a thread pool, and return the results by item.
+
+    One unresponsive host therefore does not delay the calls for the other hosts.
+    """
     distinct = list(dict.fromkeys(items))
-    with ThreadPoolExecutor(MAX_AT_ONCE) as pool:
+    with ThreadPoolExecutor(MAX_PARALLEL_CALLS) as pool:
         return dict(zip(distinct, pool.map(call, distinct), strict=True))
 
 
-def load_host_view(names: Iterable[str]) -> HostView:
-    """Return this host's interfaces, and the addresses that it has for `names` now."""
-    return HostView(interface_addresses(), run_in_parallel(resolve_blocking, names))
+def resolve_interfaces_and_host_names(names: Iterable[str]) -> HostView:
+    """Return this host's interface addresses, and the addresses that the given host names currently resolve to."""
+    return HostView(list_interface_addresses(), run_in_parallel(resolve_blocking, names))
 
 
-def interface_addresses() -> tuple[str, ...]:
+def list_interface_addresses() -> tuple[str, ...]:
     """Return the addresses of all interfaces, IPv4 first. A link-local address has its zone, as in `fe80::1%eth0`."""
     rows = [row for interface in psutil.net_if_addrs().values() for row in interface]
     families = (socket.AF_INET, socket.AF_INET6)
     return tuple(row.address for family in families for row in rows if row.family == family)
 
 
-def outward_address(towards: Iterable[str] = ()) -> str:
-    """Return this host's address on the route to the first of the addresses `towards` that has one.
+def find_outbound_source_address(destinations: Iterable[str] = ()) -> str:
+    """Return this host's source IP address for the first destination that has a route.
 
-    Without any route it is the address of the first interface that reaches other hosts, and else 127.0.0.1.
+    If no destination has a route, return the source address that this host uses to reach other networks.
+
+    Without any route, return the first interface address that is neither loopback nor link-local. The last resort is
+    127.0.0.1.
     """
-    for target in (*towards, *DISTANT_ADDRESSES):
+    for target in (*destinations, *DISTANT_ADDRESSES):
         try:
             with socket.socket(
                 socket.AF_INET6 if ":" in target else socket.AF_INET, socket.SOCK_DGRAM
@@ -58,7 +67,7 @@ def outward_address(towards: Iterable[str] = ()) -> str:
                 return str(probe.getsockname()[0])
         except OSError:
             continue
-    return next(filter(_is_routable, interface_addresses()), LOOPBACK)
+    return next(filter(_is_routable, list_interface_addresses()), LOOPBACK)
 
 
 def _is_routable(address: str) -> bool:

@@ -1,52 +1,63 @@
-"""Finds the entries of `<nodes>` that are this host, from its interfaces and its names. Pure."""
+"""Finds the entries of `<nodes>` that refer to this host, from its interface addresses and resolved names. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from garrison.config.model import EVERYWHERE, ManagerConfig
-from garrison.config.sections.checks import is_address, is_loopback
+from garrison.config.model import WILDCARD_ADDRESSES, ManagerConfig
+from garrison.config.sections.checks import is_ip_address, is_loopback
 
 
 @dataclass(frozen=True, slots=True)
 class HostView:
-    """The addresses of the host's interfaces, and those of each name of its `<cluster>`; none for an unknown name."""
+    """This host's interface addresses, and the resolved addresses of each host name in `<cluster>`.
+
+    An unresolvable name has no addresses.
+    """
 
     interfaces: tuple[str, ...]
     resolved: Mapping[str, tuple[str, ...]]
 
     def is_local(self, host: str) -> bool:
-        """True when `host` has an address of this host."""
+        """Return True if `host` resolves to a loopback or interface address of this machine."""
         return any(is_loopback(address) or address in self.interfaces for address in self.resolved[host])
 
     def is_loopback(self, host: str) -> bool:
-        """True when `host` has loopback addresses only."""
+        """Return True if `host` resolves only to loopback addresses."""
         return bool(self.resolved[host]) and all(map(is_loopback, self.resolved[host]))
 
-    def are_same(self, host: str, other: str) -> bool:
-        """True when both names are equal or share an address."""
+    def is_same_host(self, host: str, other: str) -> bool:
+        """Return True if two host names are equal or resolve to a common address."""
         return host == other or not set(self.resolved[host]).isdisjoint(self.resolved[other])
 
 
-def local_entries(members: Iterable[str], listens_on: str, view: HostView) -> list[str]:
-    """Return the entries that lead to a node which listens on `listens_on`.
+def find_node_entries_of_this_host(
+    members: Iterable[str], bind_address: str, host_view: HostView
+) -> list[str]:
+    """Return the `<nodes>` entries that refer to this host, for a node that listens on `bind_address`.
 
-    Debian resolves a host's own name to 127.0.1.1. Such a name means this host, whatever address the others have for
-    it. Nodes that listen on loopback share one host, so only equal addresses count there.
+    Debian resolves a host's own name to 127.0.1.1. A name that resolves to loopback therefore counts as this host. If
+    the node itself listens on loopback, several nodes share the host, so only an entry with the same address matches.
     """
-    if listens_on in EVERYWHERE:
-        return [entry for entry in members if view.is_local(entry)]
+    if bind_address in WILDCARD_ADDRESSES:
+        return [entry for entry in members if host_view.is_local(entry)]
     return [
         entry
         for entry in members
-        if view.are_same(entry, listens_on)
-        or (not is_address(entry) and view.is_loopback(entry) and not view.is_loopback(listens_on))
+        if host_view.is_same_host(entry, bind_address)
+        or (
+            not is_ip_address(entry)
+            and host_view.is_loopback(entry)
+            and not host_view.is_loopback(bind_address)
+        )
     ]
 
 
-def closed_ipv6_ports(config: ManagerConfig, address: str) -> str:
-    """Return "fault: remedy" for a node that announces an IPv6 `address` and takes agents on IPv4 only; else empty."""
+def describe_ipv6_port_problem(config: ManagerConfig, address: str) -> str:
+    """Return a "problem: remedy" text if the node announces an IPv6 `address` but listens for agents only on IPv4;
+    otherwise an empty string.
+    """
     listeners = (config.secure_remote, None if config.auth.disabled else config.auth)
     ports = [str(block.port) for block in listeners if block and not block.ipv6 and not block.local_ip]
     if ":" not in address or not ports:
@@ -57,10 +68,19 @@ def closed_ipv6_ports(config: ManagerConfig, address: str) -> str:
     )
 
 
-def announced_address(config: ManagerConfig, guessed: str, connected_from: str) -> str:
-    """Return the address of the connection to the engine, unless agents reach only the `guessed` one.
+def choose_announced_address(config: ManagerConfig, guessed_address: str, source_address: str) -> str:
+    """Return the address that this node advertises to the cluster.
 
-    A name with addresses of both families may be reached over IPv6 by a node that takes agents on IPv4 only.
+    This is normally `source_address`, the local address of its NATS connection. It is `guessed_address` if agents can
+    reach the node at that address but not at `source_address`.
+
+    That happens when the NATS connection uses IPv6 but the node listens for agents only on IPv4.
     """
-    is_guess_open = not is_loopback(guessed) and not closed_ipv6_ports(config, guessed)
-    return guessed if is_guess_open and closed_ipv6_ports(config, connected_from) else connected_from
+    is_guess_open = not is_loopback(guessed_address) and not describe_ipv6_port_problem(
+        config, guessed_address
+    )
+    return (
+        guessed_address
+        if is_guess_open and describe_ipv6_port_problem(config, source_address)
+        else source_address
+    )

@@ -1,4 +1,4 @@
-"""Keeps looking for the own entry of `<nodes>` on a node that found none at its start.
+"""Keeps checking whether an entry of `<nodes>` refers to this host, if none did when the node started.
 
 A headless service of Kubernetes publishes the name of a pod some seconds after its start, and an interface may get its
 address late. The node restarts as a member when its entry appears.
@@ -12,32 +12,48 @@ from collections.abc import Callable
 
 from garrison.cluster.network.placement import Placement
 from garrison.core.clock import Clock
-from garrison.core.tasks import Stop, pause
+from garrison.core.tasks import Stop, sleep_or_stop
 
 log = logging.getLogger(__name__)
 
 FIRST_PAUSE_S = 2.0
 MAX_PAUSE_S = 20.0
-"""Pause between two searches, at first and at most. A late member joins at most this long after its name appears."""
+"""Maximum pause between two searches for this host in `<nodes>`.
+
+A late member joins at most this long after its name resolves.
+"""
 
 
 class OwnEntryWatch:
-    """Repeats `search`, which may block, while the placement is not final. `placement` is the last one found."""
+    """Periodically checks whether an address in `<nodes>` now refers to this host.
+
+    If so, it restarts the node as a cluster engine member.
+
+    `resolve_placement` is the blocking function that performs one check, and `placement` holds its latest result.
+    """
 
     def __init__(
-        self, placement: Placement, search: Callable[[], Placement], clock: Clock, restart: Callable[[], None]
+        self,
+        placement: Placement,
+        resolve_placement: Callable[[], Placement],
+        clock: Clock,
+        restart_node: Callable[[], None],
     ) -> None:
         self.placement = placement
-        self._search = search
+        self._search = resolve_placement
         self._clock = clock
-        self._restart = restart
+        self._restart = restart_node
 
     async def run(self, stop: Stop) -> None:
-        """Search until `stop`, or until the placement is final."""
+        """Retry finding this host's entry in `<nodes>` with exponential backoff, until it is certain whether there is
+        one, or `stop` is set.
+
+        Restart the node as a cluster engine member if an entry is found.
+        """
         pause_s = FIRST_PAUSE_S
-        if self.placement.doubt:
-            log.error("%s", self.placement.doubt)
-        while not self.placement.is_final and await pause(self._clock, pause_s, stop):
+        if self.placement.membership_problem:
+            log.error("%s", self.placement.membership_problem)
+        while not self.placement.is_final and await sleep_or_stop(self._clock, pause_s, stop):
             self.placement = await asyncio.to_thread(self._search)
             if self.placement.own is not None:
                 log.warning(

@@ -1,7 +1,9 @@
-"""Loads the place of a node in its cluster: its credentials, its own entry of `<nodes>`, and its addresses.
+"""Determines a node's placement in its cluster: its credentials, which entry of `<nodes>` refers to it, and its
+addresses.
 
-The own entry is the one that `<advertised_addr>` names, or else the one that leads to an interface of this host. A
-candidate that finds none asks who answers at each entry, which finds an address that a router forwards to it.
+This node's entry is the one that matches `<advertised_addr>`, or else the one that resolves to a local interface. A
+master candidate that finds no such entry connects to every entry to see whether it reaches itself, as it does behind
+NAT.
 Source: docs/decisions/042-the-own-entry.md.
 """
 
@@ -13,17 +15,22 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from garrison.cluster.network.host_addresses import LOOPBACK, load_host_view, outward_address, run_in_parallel
-from garrison.cluster.network.own_entry import HostView, local_entries
+from garrison.cluster.network.host_addresses import (
+    LOOPBACK,
+    find_outbound_source_address,
+    resolve_interfaces_and_host_names,
+    run_in_parallel,
+)
+from garrison.cluster.network.own_entry import HostView, find_node_entries_of_this_host
 from garrison.config.home import Home
-from garrison.config.model import EVERYWHERE, OWN_NODE, ClusterConfig, ManagerConfig
-from garrison.config.sections.checks import is_address
+from garrison.config.model import OWN_NODE, WILDCARD_ADDRESSES, ClusterConfig, ManagerConfig
+from garrison.config.sections.checks import is_ip_address
 from garrison.coordination.identity.bundle import MAX_BYTES, IdentityBundle, decode_bundle
 from garrison.coordination.identity.certificates import (
     IdentityFiles,
     derive_authorities,
-    issue_leaf,
-    write_identity,
+    issue_node_certificate,
+    write_identity_files,
 )
 from garrison.coordination.nats.probe_client import Prober, Reach
 from garrison.coordination.nats.server import has_replicated_data
@@ -34,9 +41,10 @@ from garrison.core.listener import wildcard_address
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Placement:
-    """The credentials of this node, the engine's members, and this node's own entry among them.
+    """This node's credentials, the addresses of the cluster engine's members, and which of them (`own`) is this node.
 
-    Either `key` or `bundle` is set. A node with the key is trusted with everything; `bundle` is an issued identity.
+    A node has either `key`, the cluster key that grants full trust, or `bundle`, a certificate issued to it instead of
+    the key.
     """
 
     key: str
@@ -47,41 +55,54 @@ class Placement:
     address: str
     """The address that this node announces."""
     listens_on: str = LOOPBACK
-    """The address of its engine member; 0.0.0.0 for all addresses, those of IPv6 too."""
+    """The address on which this node's cluster engine member listens; 0.0.0.0 means all IPv4 and IPv6 addresses."""
     follows_route: bool = False
-    """True when `address` is a guess, which the address of the connection to the engine replaces."""
+    """True if `address` is only a guess, to be replaced by the source address of the cluster engine connection."""
     is_own_forwarded: bool = False
-    """True when only `<advertised_addr>` says that the own entry is this host."""
+    """True if this node's `<nodes>` entry is not a local address and is known only from `<advertised_addr>`, as behind
+    NAT.
+    """
     unanswered: tuple[str, ...] = ()
-    """The entries that may be this candidate or former member, which found no own one: no other node answers there."""
+    """The `<nodes>` entries at which no other node responds, and which may therefore be this host.
+
+    Set only for a candidate or former member that found no entry for itself.
+    """
     is_final: bool = True
-    """False while a later search may find the own entry."""
+    """False while a later search may still find this host in `<nodes>`."""
 
     @property
-    def doubt(self) -> str:
-        """Why it is unclear whether this node is a member, as "fault: remedy"; empty when it is clear."""
+    def membership_problem(self) -> str:
+        """A "problem: remedy" message if the node cannot tell whether it is listed in `<nodes>`; otherwise an empty
+        string.
+        """
         if not self.unanswered:
             return ""
         return (
             f"no entry of <nodes> is this host ({self.address}), and no node answers at {', '.join(self.unanswered)}: "
-            f"if that is this host, correct line {self.cluster.line_of('nodes')} of etc/ossec.conf on all nodes, "
+            f"if that is this host, correct line {self.cluster.get_line_number('nodes')} of etc/ossec.conf on all nodes, "
             "or behind NAT name the entry in <advertised_addr>"
         )
 
     def engine_addresses(self, members: tuple[str, ...]) -> tuple[tuple[str, ...], str | None]:
-        """Return the addresses at which this node reaches `members`, and that of its own member among them.
+        """Return two values: the addresses for connecting to the NATS servers of `members`, and the address of this
+        node's own NATS server.
 
-        The own member is reached inside the host, because its entry may be the address of a router.
+        The second is None if this node is not a member.
+
+        This node's own server is reached at a local address, because its `<nodes>` entry may be the address of a NAT
+        router.
         """
-        local = LOOPBACK if self.listens_on in EVERYWHERE else self.listens_on
+        local = LOOPBACK if self.listens_on in WILDCARD_ADDRESSES else self.listens_on
         addresses = tuple(local if member == self.own else member for member in members)
         return addresses, local if self.own in members else None
 
 
 def resolve_placement(config: ManagerConfig, home: Home, entropy: Entropy) -> Placement:
-    """Return the placement; `ConfigError` names the line that contradicts this host. May block for some seconds.
+    """Determine this node's addresses and cluster engine membership, probing other hosts for some seconds if needed.
 
-    A node without a cluster is the only member of its own one, on loopback and with its own key.
+    Raises `ConfigError` if `<cluster>` contradicts this host.
+
+    A standalone node forms a single-member cluster on loopback, with a generated key.
     """
     cluster = config.cluster
     if not cluster.present or cluster.disabled:
@@ -89,25 +110,35 @@ def resolve_placement(config: ManagerConfig, home: Home, entropy: Entropy) -> Pl
         return Placement(key=key, cluster=cluster, members=(LOOPBACK,), own=LOOPBACK, address=LOOPBACK)
     placement = resolve_placement_locally(cluster, home)
     if placement.is_own_forwarded:
-        _require_unique_address(placement, home, entropy)
-    return _place_by_asking(placement, entropy) if placement.unanswered else placement
+        _require_advertised_address_unused(placement, home, entropy)
+    return _resolve_placement_by_probing(placement, entropy) if placement.unanswered else placement
 
 
 def resolve_placement_locally(cluster: ClusterConfig, home: Home) -> Placement:
-    """Return the placement of a node in a cluster as far as this host knows it, without asking any other."""
+    """Determine this node's addresses and cluster engine membership from its configuration, interfaces and DNS, without
+    contacting other nodes.
+    """
     named = [entry for entry in cluster.nodes if entry != OWN_NODE]
-    view = load_host_view([*named, cluster.bind_addr, *filter(None, [cluster.advertised_addr])])
-    listens_on = _resolve_listen_address(cluster, home, view)
-    stated = cluster.advertised_addr or (None if listens_on in EVERYWHERE else listens_on)
-    targets = [address for entry in named for address in view.resolved[entry]]
-    address = stated or outward_address(sorted(targets, key=lambda target: ":" in target))  # IPv4 first
+    host_view = resolve_interfaces_and_host_names(
+        [*named, cluster.bind_addr, *filter(None, [cluster.advertised_addr])]
+    )
+    listens_on = _resolve_listen_address(cluster, home, host_view)
+    stated = cluster.advertised_addr or (None if listens_on in WILDCARD_ADDRESSES else listens_on)
+    targets = [address for entry in named for address in host_view.resolved[entry]]
+    address = stated or find_outbound_source_address(
+        sorted(targets, key=lambda target: ":" in target)
+    )  # IPv4 first
     members = tuple(dict.fromkeys(address if entry == OWN_NODE else entry for entry in cluster.nodes))
-    own = address if OWN_NODE in cluster.nodes else _find_own_entry(cluster, home, listens_on, view)
+    own = (
+        address
+        if OWN_NODE in cluster.nodes
+        else _find_local_nodes_entry(cluster, home, listens_on, host_view)
+    )
     bundle = _read_identity_bundle(home, cluster) if cluster.identity else None
     is_restricted = bundle is not None and bundle.is_issued
     if is_restricted and own is not None:
         message, expected = f"{own} is listed in <nodes>", "members have the key or a master's identity"
-        raise ConfigError([_make_identity_diagnostic(home, cluster, message, expected)])
+        raise ConfigError([_make_identity_file_diagnostic(home, cluster, message, expected)])
     if members == (own,) and cluster.node_type == "worker":
         message = f"the only entry of <nodes>, {own}, is this worker itself"
         expected = (
@@ -125,29 +156,38 @@ def resolve_placement_locally(cluster: ClusterConfig, home: Home) -> Placement:
         address=own or address,
         listens_on=listens_on,
         follows_route=own is None and stated is None,
-        is_own_forwarded=own in view.resolved and not view.is_local(str(own)),
+        is_own_forwarded=own in host_view.resolved and not host_view.is_local(str(own)),
         unanswered=members if is_in_doubt else (),
-        is_final=own is not None or is_restricted or (not is_in_doubt and all(map(is_address, members))),
+        is_final=own is not None or is_restricted or (not is_in_doubt and all(map(is_ip_address, members))),
     )
 
 
-def _resolve_listen_address(cluster: ClusterConfig, home: Home, view: HostView) -> str:
-    """A worker may have the `<bind_addr>` of its master, because 4.x reads the option on the master only."""
+def _resolve_listen_address(cluster: ClusterConfig, home: Home, host_view: HostView) -> str:
+    """Return the address on which the cluster engine listens.
+
+    A worker whose `<bind_addr>` is not local listens on all addresses, because Wazuh 4.x reads that option only on the
+    master.
+    """
     bind = cluster.bind_addr
-    if bind not in EVERYWHERE and view.is_local(bind):
+    if bind not in WILDCARD_ADDRESSES and host_view.is_local(bind):
         return bind
-    if bind in EVERYWHERE or cluster.node_type == "worker":
-        return EVERYWHERE[0]
+    if bind in WILDCARD_ADDRESSES or cluster.node_type == "worker":
+        return WILDCARD_ADDRESSES[0]
     message = f"<bind_addr> {bind} is no address of this host"
     raise _make_config_error(
         home, cluster, "bind_addr", message, "write one of its addresses, or 0.0.0.0 for all"
     )
 
 
-def _find_own_entry(cluster: ClusterConfig, home: Home, listens_on: str, view: HostView) -> str | None:
-    entries, advertised = local_entries(cluster.nodes, listens_on, view), cluster.advertised_addr
+def _find_local_nodes_entry(
+    cluster: ClusterConfig, home: Home, listen_address: str, host_view: HostView
+) -> str | None:
+    entries, advertised = (
+        find_node_entries_of_this_host(cluster.nodes, listen_address, host_view),
+        cluster.advertised_addr,
+    )
     if advertised is not None:
-        named = [entry for entry in cluster.nodes if view.are_same(entry, advertised)]
+        named = [entry for entry in cluster.nodes if host_view.is_same_host(entry, advertised)]
         if entries and not named:
             message = f"<advertised_addr> is {advertised}, but <nodes> lists this host as {entries[0]}"
             raise _make_config_error(
@@ -158,24 +198,36 @@ def _find_own_entry(cluster: ClusterConfig, home: Home, listens_on: str, view: H
         message = f"{' and '.join(entries)} under <nodes> are all this host"
         expected = "list each host once; for several nodes on one host, give each its <bind_addr>"
         raise _make_config_error(home, cluster, "nodes", message, expected)
-    distant = [entry for entry in cluster.nodes if view.resolved[entry] and not view.is_local(entry)]
-    if entries and distant and listens_on not in EVERYWHERE and view.is_loopback(listens_on):
-        message = f"<bind_addr> {listens_on} is on loopback, where {distant[0]} cannot reach it"
+    distant = [
+        entry for entry in cluster.nodes if host_view.resolved[entry] and not host_view.is_local(entry)
+    ]
+    if (
+        entries
+        and distant
+        and listen_address not in WILDCARD_ADDRESSES
+        and host_view.is_loopback(listen_address)
+    ):
+        message = f"<bind_addr> {listen_address} is on loopback, where {distant[0]} cannot reach it"
         raise _make_config_error(home, cluster, "bind_addr", message, "write 0.0.0.0 for all addresses")
     return entries[0] if entries else None
 
 
 def _make_config_error(
-    home: Home, cluster: ClusterConfig, option: str, found: str, expected: str
+    home: Home, cluster: ClusterConfig, option: str, message: str, expected: str
 ) -> ConfigError:
-    fault = Diagnostic(path=str(home.conf), line=cluster.line_of(option), found=found, expected=expected)
-    return ConfigError([fault])
+    diagnostic = Diagnostic(
+        path=str(home.conf), line=cluster.get_line_number(option), found=message, expected=expected
+    )
+    return ConfigError([diagnostic])
 
 
-def _require_unique_address(placement: Placement, home: Home, entropy: Entropy) -> None:
-    """A node that has the `<advertised_addr>` of another one would start a second engine under the same entry."""
+def _require_advertised_address_unused(placement: Placement, home: Home, entropy: Entropy) -> None:
+    """Raise `ConfigError` if another node responds at this node's `<advertised_addr>`.
+
+    Two NATS servers would otherwise share one address in `<nodes>`.
+    """
     cluster = placement.cluster
-    with temporary_identity(placement, entropy) as files:
+    with temporary_tls_certificate_files(placement, entropy) as files:
         other = Prober(files).probe_engine(placement.address, cluster.port).node
     if other not in ("", cluster.node_name):
         message = f"<advertised_addr> is {placement.address}, but the node {other} answers there"
@@ -184,12 +236,16 @@ def _require_unique_address(placement: Placement, home: Home, entropy: Entropy) 
         )
 
 
-def _place_by_asking(placement: Placement, entropy: Entropy) -> Placement:
-    """Listen on the engine's port under a random name, and ask every entry for its name."""
+def _resolve_placement_by_probing(placement: Placement, entropy: Entropy) -> Placement:
+    """Find this host's `<nodes>` entry when the host is behind NAT.
+
+    A temporary server with a random name listens on the cluster port, and the entry at which that name responds is this
+    host's.
+    """
     cluster, token = placement.cluster, entropy.bytes(16).hex()
-    with temporary_identity(placement, entropy) as files:
+    with temporary_tls_certificate_files(placement, entropy) as files:
         prober = Prober(files)
-    with prober.answering_probes(stand_in_address(placement), cluster.port, token) as is_standing_in:
+    with prober.serve_probes(get_probe_listener_address(placement), cluster.port, token) as is_standing_in:
         probes = run_in_parallel(lambda entry: prober.probe_engine(entry, cluster.port), placement.members)
     own_name = token if is_standing_in else cluster.node_name  # then this node's engine runs already
     if own := next((entry for entry, probe in probes.items() if probe.node == own_name), None):
@@ -200,27 +256,35 @@ def _place_by_asking(placement: Placement, entropy: Entropy) -> Placement:
     return replace(placement, unanswered=tuple(unanswered), is_final=not unanswered)
 
 
-def stand_in_address(placement: Placement) -> str:
-    """Return the address on which a stand-in for this node's engine listens."""
-    return wildcard_address(ipv6=True) if placement.listens_on in EVERYWHERE else placement.listens_on
+def get_probe_listener_address(placement: Placement) -> str:
+    """Return the listen address for the temporary server that responds to probes while this node's cluster engine is
+    not running.
+    """
+    return wildcard_address(ipv6=True) if placement.listens_on in WILDCARD_ADDRESSES else placement.listens_on
 
 
 @contextmanager
-def temporary_identity(placement: Placement, entropy: Entropy) -> Iterator[IdentityFiles]:
-    """Yield the files of this node's identity. They lie outside of the home, where a node may run."""
+def temporary_tls_certificate_files(placement: Placement, entropy: Entropy) -> Iterator[IdentityFiles]:
+    """Write this node's TLS certificate files to a temporary folder and yield their paths.
+
+    The files of a node that is already running stay untouched.
+    """
     cluster, bundle = placement.cluster, placement.bundle
     if bundle is not None:
         identity = bundle.authority_pem, bundle.issued_pem, bundle.leaf
     else:
         both = derive_authorities(placement.key, cluster.name)
-        leaf = issue_leaf(both.nodes, cluster.node_name, cluster.node_type, (), entropy)
-        identity = both.nodes.pem(), both.issued.pem(), leaf
+        leaf = issue_node_certificate(both.nodes, cluster.node_name, cluster.node_type, (), entropy)
+        identity = both.nodes.certificate_pem(), both.issued.certificate_pem(), leaf
     with tempfile.TemporaryDirectory(prefix="garrison-probe.") as folder:
-        yield write_identity(Path(folder), *identity)
+        yield write_identity_files(Path(folder), *identity)
 
 
 def _read_identity_bundle(home: Home, cluster: ClusterConfig) -> IdentityBundle:
-    """Return the identity that the configuration names; `ConfigError` when it belongs to another node."""
+    """Read the issued identity file that `<cluster>` names.
+
+    Raises `ConfigError` if it is unreadable or was issued for another cluster, node or role.
+    """
     path = home.root / str(cluster.identity)
     try:
         with path.open("rb") as file:
@@ -228,27 +292,32 @@ def _read_identity_bundle(home: Home, cluster: ClusterConfig) -> IdentityBundle:
     except OSError as error:
         expected = "garrison cluster issue makes one"
         raise ConfigError(
-            [_make_identity_diagnostic(home, cluster, error.strerror or str(error), expected)]
+            [_make_identity_file_diagnostic(home, cluster, error.strerror or str(error), expected)]
         ) from error
     except PeerError as error:
         raise ConfigError(
-            [_make_identity_diagnostic(home, cluster, error.reason, "garrison cluster issue makes one")]
+            [_make_identity_file_diagnostic(home, cluster, error.reason, "garrison cluster issue makes one")]
         ) from error
-    wanted = {"cluster": cluster.name, "node": cluster.node_name, "role": cluster.node_type}
-    faults = [
-        _make_identity_diagnostic(
-            home, cluster, f"it is for the {what} '{actual}'", f"the {what} '{wanted[what]}' of {home.conf}"
+    configured = {"cluster": cluster.name, "node": cluster.node_name, "role": cluster.node_type}
+    diagnostics = [
+        _make_identity_file_diagnostic(
+            home,
+            cluster,
+            f"it is for the {attribute} '{actual}'",
+            f"the {attribute} '{configured[attribute]}' of {home.conf}",
         )
-        for what in wanted
-        if (actual := getattr(bundle, what)) != wanted[what]
+        for attribute in configured
+        if (actual := getattr(bundle, attribute)) != configured[attribute]
     ]
-    if faults:
-        raise ConfigError(faults)
+    if diagnostics:
+        raise ConfigError(diagnostics)
     return bundle
 
 
-def _make_identity_diagnostic(home: Home, cluster: ClusterConfig, found: str, expected: str) -> Diagnostic:
-    return Diagnostic(path=str(home.root / str(cluster.identity)), line=0, found=found, expected=expected)
+def _make_identity_file_diagnostic(
+    home: Home, cluster: ClusterConfig, message: str, expected: str
+) -> Diagnostic:
+    return Diagnostic(path=str(home.root / str(cluster.identity)), line=0, found=message, expected=expected)
 
 
 def _load_or_create_standalone_key(home: Home, entropy: Entropy) -> str:

@@ -1,4 +1,4 @@
-"""The network as one node sees it: its place, its names, and the outcome of each probe. Pure."""
+"""A network survey: one node's addresses, name resolutions and port probe results. Pure."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.probe_client import PortProbe
 from garrison.core.rpc import Request, Via, rpc
 
-SURVEY_WITHIN_S = 40.0
-"""Time for a node's survey, in which names may time out and then every step of a probe."""
+SURVEY_TIMEOUT_S = 40.0
+"""Timeout for a node to finish probing the network.
+
+It is long enough for the DNS lookups and all probe steps to time out one after another.
+"""
 
 Text = Annotated[str, Meta(max_length=1000, pattern=r"\A[^\x00-\x1f\x7f-\x9f]*\Z")]
 
 
 class PortUse(Enum):
-    """The purpose of a port."""
+    """The purpose of a probed port: traffic between nodes, between cluster engine members, from agents, or enrollment."""
 
     NODES = "nodes"
     MEMBERS = "members"
@@ -30,7 +33,7 @@ class PortUse(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Path:
-    """One probe towards `target`, which is an entry of `<nodes>` or the address that a node announces."""
+    """The result of probing one port of `target`, which is an entry of `<nodes>` or a node's announced address."""
 
     target: Text
     use: PortUse
@@ -39,7 +42,10 @@ class Path:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Survey:
-    """The view of one node. `resolved` has the addresses of each target; none for a name that does not resolve."""
+    """The network as one node sees it.
+
+    `resolved` holds the addresses of each probed host name; an unresolvable name has none.
+    """
 
     node: Text
     version: Text
@@ -50,12 +56,15 @@ class Survey:
     resolved: Mapping[Text, Sequence[Text]]
     paths: Sequence[Path]
     faults: Sequence[Text] = ()
-    """Mistakes in the node's own configuration, each as "fault: remedy"."""
+    """Errors in the node's own configuration, each as "problem: remedy"."""
     live: Sequence[NodeInfo] = ()
     absent: Sequence[NodeInfo] = ()
     """The nodes that belong to the cluster and are not connected."""
 
 
-@rpc("survey_network", Via.CALL, SURVEY_WITHIN_S)
+@rpc("survey_network", Via.CALL, SURVEY_TIMEOUT_S)
 class SurveyNetwork(Request[Survey], frozen=True):
-    """Return the asked node's survey. It probes only its own `<nodes>` and the nodes that it knows."""
+    """Request that a node probes the network and returns its survey.
+
+    The node probes only the addresses in its own `<nodes>` and the other nodes that it knows.
+    """

@@ -10,120 +10,131 @@ from garrison.cluster.rpc.recovery import ExportRegistry, ImportAgents, ImportOu
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused, StoreError
-from garrison.core.tasks import Stop, pause
+from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.registry.importing import ImportPlan
-from garrison.registry.keys_view import client_keys_text
-from garrison.registry.takeover_store import Takeover, drop_takeover, keys_text, load_takeover
+from garrison.registry.keys_view import format_client_keys
+from garrison.registry.takeover_store import Takeover, delete_staged_takeover, key_file_to_text, load_takeover
 
 log = logging.getLogger(__name__)
 
-MAX_FAULTS = 1000
-"""Faults that one answer and one log name; the rest is a count."""
+MAX_REPORTED_ERRORS = 1000
+"""Maximum number of import errors listed in a response or in the log; further errors are only counted."""
 
 RETRY_S = 5.0
 
 
 class BackupCommands:
-    """Exports agents with their groups, and imports them."""
+    """Handles the requests that export the agent registry for a backup and import agents with their groups."""
 
-    def __init__(self, deps: CommandDependencies, clock: Clock, *, may_write: bool) -> None:
-        """`may_write` is False on a node with an issued identity, because it cannot add agents."""
+    def __init__(self, deps: CommandDependencies, clock: Clock, *, may_add_agents: bool) -> None:
+        """Set up agent export and import.
+
+        `may_add_agents` is False on a node with an issued identity, which cannot add agents.
+        """
         self._deps = deps
-        self._may_write = may_write
+        self._may_write = may_add_agents
         self._clock = clock
         self._lock = asyncio.Lock()
-        self.fault = ""
-        """Why agents that wait for import are not imported yet."""
-        self.left = ""
-        """A note about a key file whose agents the cluster does not know."""
+        self.import_error = ""
+        """The reason why the staged agents have not been imported yet; empty if there is none."""
+        self.unimported_keys_warning = ""
+        """A warning about a key file whose agents are not registered in the cluster; empty if there is none."""
 
-    def problems(self) -> list[str]:
-        """Return the faults for `garrison cluster status`."""
-        return [text for text in (self.fault, self.left) if text]
+    def list_agent_import_problems(self) -> list[str]:
+        """Return the agent import problems to show in `garrison cluster status`."""
+        return [text for text in (self.import_error, self.unimported_keys_warning) if text]
 
     @handler
     async def _export_registry(self, request: ExportRegistry) -> RegistryExport:
-        agents = self._deps.registry.records()
+        agents = self._deps.registry.list_including_removed()
         cluster = self._deps.config.cluster
         return RegistryExport(
             cluster=cluster.name,
             node=self._deps.link.node_name,
-            client_keys=client_keys_text(agents),
+            client_keys=format_client_keys(agents),
             groups={agent.id: list(agent.groups) for agent in agents if agent.groups and not agent.removed},
         )
 
     @handler
-    async def _handle_import_request(self, request: ImportAgents) -> ImportOutcome:
-        is_tried = request.is_tried
+    async def _import_staged_agents_on_request(self, request: ImportAgents) -> ImportOutcome:
+        is_dry_run = request.is_tried
         async with self._lock:
             takeover = await asyncio.to_thread(load_takeover, self._deps.home)
             if takeover is None:
                 raise Refused(f"No agents wait in {self._deps.home.takeover}", 1000)
             try:
-                plan = await self._import_keys(takeover, is_tried=is_tried)
+                plan = await self._import_agent_keys_and_groups(takeover, is_dry_run=is_dry_run)
             finally:
-                await asyncio.to_thread(drop_takeover, self._deps.home)
+                await asyncio.to_thread(delete_staged_takeover, self._deps.home)
         return ImportOutcome(
-            added=len(plan.live),
+            added=len(plan.live_agents),
             present=plan.present,
             regrouped=len(plan.regroup),
-            faults=plan.faults[:MAX_FAULTS],
+            faults=plan.faults[:MAX_REPORTED_ERRORS],
             fault_count=len(plan.faults),
         )
 
     async def import_pending_agents(self, stop: Stop) -> None:
-        """Import agents that were there before the start. Return when they are in the registry, or at `stop`.
+        """Import the agents that were staged or left in `client.keys` before the node started.
 
-        The agents' ports open afterwards, because an agent with an unknown key would enroll again.
+        Retry until they are registered or `stop` is set.
+
+        The node opens its agent ports only afterwards, because an agent whose key is not yet known would enroll again.
         """
         while self._may_write and not stop.is_set():
             try:
                 async with self._lock:
-                    await self._import_staged_agents()
+                    await self._import_staged_agents_at_startup()
                     await self._import_existing_key_file()
-                self.fault = ""
+                self.import_error = ""
                 return
             except (CoordinationError, StoreError) as error:
-                self.fault = f"agents of another key file are not taken over yet: {error}"
-                log.error("%s; the agents' ports stay closed until then", self.fault)
-                await pause(self._clock, RETRY_S, stop)
+                self.import_error = f"agents of another key file are not taken over yet: {error}"
+                log.error("%s; the agents' ports stay closed until then", self.import_error)
+                await sleep_or_stop(self._clock, RETRY_S, stop)
 
-    async def _import_staged_agents(self) -> None:
+    async def _import_staged_agents_at_startup(self) -> None:
         takeover = await asyncio.to_thread(load_takeover, self._deps.home)
         if takeover is not None:
-            _log_import_result(await self._import_keys(takeover, is_tried=False))
-            await asyncio.to_thread(drop_takeover, self._deps.home)
+            _log_import_result(await self._import_agent_keys_and_groups(takeover, is_dry_run=False))
+            await asyncio.to_thread(delete_staged_takeover, self._deps.home)
 
     async def _import_existing_key_file(self) -> None:
-        """Import a key file from before the first start into a new cluster.
+        """Import the agents of a `client.keys` file that existed before this node's first start, but only if the
+        cluster has no agents yet.
 
-        An existing cluster may have removed some of these agents on purpose, so there the operator decides.
+        Otherwise only warn the operator, because some of these agents may have been removed from the cluster on purpose.
         """
-        path, is_new = self._deps.registry.found_keys, not self._deps.registry.records()
+        path, is_new = (
+            self._deps.registry.preexisting_keys_backup,
+            not self._deps.registry.list_including_removed(),
+        )
         if path is None:
             return
-        takeover = Takeover(keys=keys_text(await asyncio.to_thread(path.read_bytes)), groups={})
-        plan = await self._import_keys(takeover, is_tried=not is_new)
+        takeover = Takeover(keys=key_file_to_text(await asyncio.to_thread(path.read_bytes)), groups={})
+        plan = await self._import_agent_keys_and_groups(takeover, is_dry_run=not is_new)
         if is_new:
             _log_import_result(plan)
             if not plan.faults:
                 await asyncio.to_thread(path.unlink, missing_ok=True)
-        elif plan.live:
-            self.left = (
-                f"{path} holds {len(plan.live)} agents that this cluster does not know: garrison import-keys "
+        elif plan.live_agents:
+            self.unimported_keys_warning = (
+                f"{path} holds {len(plan.live_agents)} agents that this cluster does not know: garrison import-keys "
                 f"{path} takes them over; remove the file if they are not wanted"
             )
-            log.warning("%s", self.left)
+            log.warning("%s", self.unimported_keys_warning)
 
-    async def _import_keys(self, takeover: Takeover, *, is_tried: bool) -> ImportPlan:
+    async def _import_agent_keys_and_groups(self, staged_agents: Takeover, *, is_dry_run: bool) -> ImportPlan:
         return await self._deps.registry.import_keys(
-            takeover.keys, "client.keys", takeover.groups, is_tried=is_tried
+            staged_agents.keys, "client.keys", staged_agents.groups, dry_run=is_dry_run
         )
 
 
 def _log_import_result(plan: ImportPlan) -> None:
-    log.info("Took over %d agents; %d were registered already.", len(plan.live), plan.present)
-    for fault in plan.faults[:MAX_FAULTS]:
-        log.warning("%s", fault)
-    if len(plan.faults) > MAX_FAULTS:
-        log.warning("%d further lines of the key file were not taken.", len(plan.faults) - MAX_FAULTS)
+    log.info("Took over %d agents; %d were registered already.", len(plan.live_agents), plan.present)
+    for error in plan.faults[:MAX_REPORTED_ERRORS]:
+        log.warning("%s", error)
+    if len(plan.faults) > MAX_REPORTED_ERRORS:
+        log.warning(
+            "%d further lines of the key file were not taken.", len(plan.faults) - MAX_REPORTED_ERRORS
+        )

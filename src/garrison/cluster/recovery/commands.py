@@ -1,4 +1,4 @@
-"""`garrison cluster recover`: restores an engine that lost its data from the best snapshot of a node."""
+"""`garrison cluster recover`: restores the cluster engine's lost data from the best local copy that any node holds."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.recovery.plan import (
     PushedCopy,
     Snapshot,
-    build_restored_version,
     choose_restore_source,
     find_copies_of_lost_tables,
     has_data_lost_by_engine,
+    rebuild_pushed_config_from_copies,
 )
 from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
 from garrison.cluster.rpc.recovery import (
@@ -38,59 +38,65 @@ from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import BUCKET, encode_version
 from garrison.coordination.dispatcher import Gathered, handler
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
-from garrison.coordination.table_id import TableCopy, renew_table
+from garrison.coordination.table_id import TableCopy, supersede_table_copies
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, GarrisonError, KeyTaken, Refused, StoreError
 from garrison.core.rpc import Acknowledged
 from garrison.filesync.manifest import COMPLETE
-from garrison.registry.recovery_store import plan_from_bucket, restore_agents
+from garrison.registry.recovery_store import plan_recovery_from_bucket, restore_agents
 from garrison.registry.sync import TABLE_KEY
 
-TAKEN_WITHIN_S = 60.0
+LOAD_TIMEOUT_S = 60.0
 """Time for all nodes to load the restored data."""
 
-CHECK_EVERY_S = 0.5
+POLL_INTERVAL_S = 0.5
 
-MAX_LEFT = 1000
-"""Agents that are named because they were not restored."""
+MAX_LISTED_UNRESTORED = 1000
+"""Maximum number of unrestored agents that a recovery result lists by name."""
 
 
 class Users(Protocol):
-    """The API's users on this node."""
+    """This node's copy of the REST API's users and roles, as backup and recovery use it."""
 
     copy: TableCopy
 
-    def alarm(self) -> str: ...
+    def data_loss_alarm(self) -> str: ...
 
-    async def is_in_engine(self) -> bool: ...
+    async def are_users_stored_in_cluster(self) -> bool: ...
 
-    async def restore(self) -> None: ...
+    async def restore_local_users_to_cluster(self) -> None: ...
 
-    async def give_up(self) -> None: ...
+    async def replace_local_users_with_cluster_users(self) -> None: ...
 
-    def export(self) -> bytes: ...
+    def export_security_json(self) -> bytes: ...
 
-    async def import_saved(self, *, is_tried: bool, is_replacing: bool) -> ImportedUsers: ...
+    async def import_backup_users(
+        self, *, is_dry_run: bool, should_replace_existing: bool
+    ) -> ImportedUsers: ...
 
 
 @dataclass(slots=True)
 class _Recovery:
-    """One run of the command, and its results so far."""
+    """The request, node snapshots and partial results of one `garrison cluster recover` run."""
 
     asked: RecoverCluster
     snapshots: list[Snapshot]
     agents: RestoredAgents | None = None
     files: RestoredFiles | None = None
 
-    def source(self, store: DataStore) -> str:
-        """Return the name of the node that restores the store; empty when none does."""
+    def find_source_node(self, store: DataStore) -> str:
+        """Return the name of the node whose local copy will restore this data store; empty if nothing needs restoring."""
         snapshot = choose_restore_source(store, self.snapshots)
         return snapshot.node if snapshot is not None else ""
 
 
 class RecoveryCommands:
-    """Leads a recovery on the asked node, and restores data on the nodes with the chosen snapshots."""
+    """Handles `garrison cluster recover`.
+
+    The node that receives the command coordinates it. The nodes with the newest local copies write the lost data back
+    to NATS JetStream.
+    """
 
     def __init__(
         self,
@@ -103,147 +109,164 @@ class RecoveryCommands:
         *,
         may_write: bool,
     ) -> None:
-        """`users` returns None on a node without the API. `may_write` is False on a node with an issued identity."""
+        """Set up recovery. `users` returns the API user store, or None on a node without the API.
+
+        `may_write_bucket_entry` is False on a node with an issued identity.
+        """
         self._users = users
         self._clock = clock
         self._pushed = pushed
         self._deps = deps
-        self._ask = deps.dispatcher.ask
+        self._call_node = deps.dispatcher.send_request
         self._restricted_nodes = restricted_nodes
         self._entropy = entropy
         self._may_write = may_write
         self._restored: Snapshot | None = None
         self.steps: dict[DataStore, Callable[[_Recovery], Awaitable[None]]] = {
-            AGENTS: self._recover_agents,
-            FILES: self._recover_files,
-            USERS: self._recover_users,
+            AGENTS: self._coordinate_agent_recovery,
+            FILES: self._coordinate_shared_file_recovery,
+            USERS: self._coordinate_api_user_recovery,
             PUSHED: self._recover_pushed_config,
         }
 
     @handler
-    async def _recover(self, request: RecoverCluster) -> RecoveryOutcome:
+    async def _recover_lost_cluster_data(self, request: RecoverCluster) -> RecoveryOutcome:
         if not self._may_write:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
-        answers, silent = await self._gather_snapshots()
-        recovery = _Recovery(request, list(answers.values()))
-        await self._recover_stores(recovery)
+        snapshots_by_node, unreachable = await self._request_data_summaries_from_nodes()
+        recovery = _Recovery(request, list(snapshots_by_node.values()))
+        await self._recover_all_data_stores(recovery)
         return RecoveryOutcome(
             snapshots=recovery.snapshots,
-            silent=sorted(silent),
-            agents_from=recovery.source(AGENTS),
-            files_from=recovery.source(FILES),
-            users_from=recovery.source(USERS),
+            silent=sorted(unreachable),
+            agents_from=recovery.find_source_node(AGENTS),
+            files_from=recovery.find_source_node(FILES),
+            users_from=recovery.find_source_node(USERS),
             agents=recovery.agents,
             files=recovery.files,
             pushed=max((snapshot.pushed for snapshot in recovery.snapshots), default=0),
-            late=[] if request.is_tried else await self._wait_for_nodes_to_load(),
+            late=[] if request.is_tried else await self._wait_until_nodes_load_restored_data(),
         )
 
-    async def _recover_stores(self, recovery: _Recovery) -> None:
+    async def _recover_all_data_stores(self, recovery: _Recovery) -> None:
         for store in STORES:
             if store.is_recovered:
                 await self.steps[store](recovery)
-        if not recovery.asked.is_tried:  # last, because the nodes give up their copies now
+        if not recovery.asked.is_tried:  # last, because this makes the nodes discard their local copies
             for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
                 if lost := find_copies_of_lost_tables(store, recovery.snapshots):
-                    await renew_table(
-                        await self._deps.link.bucket(store.buckets[0]), key, lost, self._entropy
+                    await supersede_table_copies(
+                        await self._deps.link.open_bucket(store.buckets[0]), key, lost, self._entropy
                     )
 
-    async def restore_own(self) -> bool:
-        """Fill a new engine with this node's copies alone. Return True once this node follows it in every store.
+    async def seed_engine_from_local_data(self) -> bool:
+        """Fill a new, empty NATS JetStream cluster with this node's local agents, shared files, API users and pushed
+        configuration.
 
-        The node's parts notice the engine's state one after the other, so the caller repeats this until it is True.
+        Return True once the node is in sync with the engine for every data store.
+
+        The node's components notice the new data at different times, so call this method repeatedly until it returns
+        True.
         """
         deps, users = self._deps, self._users()
         has_compared = deps.registry.caught_up.is_set() and self._pushed.is_known
         if not (has_compared and deps.shared.manifest.table and deps.shared.settled.is_set()):
             return False
-        has_users = users is None or await users.is_in_engine()
-        snapshot = await self._build_local_snapshot(ShowOwnSnapshot())
+        has_users = users is None or await users.are_users_stored_in_cluster()
+        snapshot = await self._summarize_local_cluster_data(ShowOwnSnapshot())
         if not has_data_lost_by_engine(snapshot):
             return has_users and deps.shared.planner.copy.table.id == deps.shared.manifest.table.id
-        if snapshot != self._restored:  # else the parts have not read the restored tables yet
-            await self._recover_stores(_Recovery(RecoverCluster(asked_by="founder"), [snapshot]))
+        if (
+            snapshot != self._restored
+        ):  # otherwise the node's components have not read the restored tables yet
+            await self._recover_all_data_stores(_Recovery(RecoverCluster(asked_by="founder"), [snapshot]))
             self._restored = snapshot
         return False
 
-    async def _recover_agents(self, recovery: _Recovery) -> None:
-        if (node := recovery.source(AGENTS)) and not recovery.asked.accept_loss:
-            recovery.agents = await self._ask(node, RestoreAgents(recovery.asked.is_tried))
+    async def _coordinate_agent_recovery(self, recovery: _Recovery) -> None:
+        if (node := recovery.find_source_node(AGENTS)) and not recovery.asked.accept_loss:
+            recovery.agents = await self._call_node(node, RestoreAgents(recovery.asked.is_tried))
 
-    async def _recover_files(self, recovery: _Recovery) -> None:
+    async def _coordinate_shared_file_recovery(self, recovery: _Recovery) -> None:
         if not recovery.asked.accept_loss:
-            if node := recovery.source(FILES):
-                recovery.files = await self._ask(node, RestoreFiles(recovery.asked.is_tried))
+            if node := recovery.find_source_node(FILES):
+                recovery.files = await self._call_node(node, RestoreFiles(recovery.asked.is_tried))
         elif not recovery.asked.is_tried:
             for snapshot in recovery.snapshots:
                 if snapshot.files_alarm:
-                    await self._ask(snapshot.node, AcceptRemovals())
+                    await self._call_node(snapshot.node, AcceptRemovals())
 
-    async def _recover_users(self, recovery: _Recovery) -> None:
+    async def _coordinate_api_user_recovery(self, recovery: _Recovery) -> None:
         if recovery.asked.is_tried:
             return
-        source = "" if recovery.asked.accept_loss else recovery.source(USERS)
+        source = "" if recovery.asked.accept_loss else recovery.find_source_node(USERS)
         if source:
-            await self._ask(source, RestoreUsers())
+            await self._call_node(source, RestoreUsers())
         for snapshot in recovery.snapshots:
             if snapshot.users_alarm and snapshot.node != source:
-                await self._ask(snapshot.node, GiveUpUsers())
+                await self._call_node(snapshot.node, GiveUpUsers())
         if recovery.asked.accept_loss:  # the node with the newer copy may be gone for good
-            bucket = await self._deps.link.bucket(USERS.buckets[0])
+            bucket = await self._deps.link.open_bucket(USERS.buckets[0])
             if await bucket.get(NEWER_USERS_KEY) is not None:
                 await bucket.put(NEWER_USERS_KEY, b"{}")
 
-    async def _wait_for_nodes_to_load(self) -> list[str]:
-        """Return the nodes that have not loaded the engine's data in time. Usually it takes two seconds."""
-        until = self._clock.monotonic() + TAKEN_WITHIN_S
+    async def _wait_until_nodes_load_restored_data(self) -> list[str]:
+        """Wait until all nodes have loaded the restored data, which usually takes two seconds.
+
+        Return the nodes that timed out.
+        """
+        deadline = self._clock.monotonic() + LOAD_TIMEOUT_S
         while True:
-            snapshots, _ = await self._gather_snapshots()
+            snapshots, _ = await self._request_data_summaries_from_nodes()
             late = sorted(name for name, snapshot in snapshots.items() if has_data_lost_by_engine(snapshot))
-            if not late or self._clock.monotonic() >= until:
+            if not late or self._clock.monotonic() >= deadline:
                 return late
-            await self._clock.sleep(CHECK_EVERY_S)
+            await self._clock.sleep(POLL_INTERVAL_S)
 
     async def _recover_pushed_config(self, recovery: _Recovery) -> None:
-        """Restore the newest pushed configuration. An accepted loss gives the engine's version a higher number."""
+        """Restore the newest pushed configuration from the nodes' copies.
+
+        With `accept_loss`, keep the configuration that NATS JetStream holds now. It is stored under a higher version
+        number, so that it replaces the nodes' copies.
+        """
         nodes = [snapshot.node for snapshot in recovery.snapshots if snapshot.pushed]
         if not nodes or recovery.asked.is_tried:
             return
-        copies = [await self._ask(node, ShowOwnPushed()) for node in nodes]
-        who = f"{recovery.asked.asked_by}@{self._deps.link.node_name}"
-        version = build_restored_version(copies, who, self._clock.now().timestamp())
+        copies = [await self._call_node(node, ShowOwnPushed()) for node in nodes]
+        author = f"{recovery.asked.asked_by}@{self._deps.link.node_name}"
+        version = rebuild_pushed_config_from_copies(copies, author, self._clock.now().timestamp())
         if recovery.asked.accept_loss:
-            kept = self._pushed.newest()
+            engine_version = self._pushed.newest_version()
             version = replace(
                 version,
                 number=version.number + 1,
-                text=kept.text,
-                nodes=kept.nodes,
+                text=engine_version.text,
+                nodes=engine_version.nodes,
                 message="the loss accepted",
             )
-        bucket = await self._deps.link.bucket(BUCKET)
+        bucket = await self._deps.link.open_bucket(BUCKET)
         with suppress(KeyTaken):  # the command was given twice
             await bucket.create(f"{version.number:06d}", encode_version(version))
 
-    async def _gather_snapshots(self) -> Gathered[Snapshot]:
-        """Return the snapshots of the live nodes.
+    async def _request_data_summaries_from_nodes(self) -> Gathered[Snapshot]:
+        """Request from each live node a description (snapshot) of the cluster data on its disk.
 
-        Nodes with an issued identity are not asked, because they may not provide the keys of other nodes' agents.
+        Nodes that have an issued certificate instead of the cluster key are skipped, because they are not trusted as a
+        source of agent keys.
         """
         names = [
             node_info.name
-            for node_info in self._deps.presence.nodes()
-            if not self._restricted_nodes.of_node(node_info.name)
+            for node_info in self._deps.presence.list_live_nodes()
+            if not self._restricted_nodes.list_node_identities(node_info.name)
         ]
-        return await self._deps.dispatcher.call_all(names, ShowOwnSnapshot())
+        return await self._deps.dispatcher.call_nodes_concurrently(names, ShowOwnSnapshot())
 
     # -- on the node with the snapshot ----------------------------------------------------------------------------
 
     @handler
-    async def _build_local_snapshot(self, request: ShowOwnSnapshot) -> Snapshot:
+    async def _summarize_local_cluster_data(self, request: ShowOwnSnapshot) -> Snapshot:
         registry, shared = self._deps.registry, self._deps.shared
-        agents, users = registry.sync.copy(), self._users()
+        agents, users = registry.sync.get_table_origin(), self._users()
         copies = {
             AGENTS: agents,
             FILES: shared.planner.copy,
@@ -253,62 +276,72 @@ class RecoveryCommands:
         return Snapshot(
             node=self._deps.link.node_name,
             agents=registry.count(),
-            files=len(await shared.on_disk()),
+            files=len(await shared.scan_local_digests()),
             agents_table=agents.table.id,
             files_table=shared.planner.copy.table.id,
             position=agents.position,
             copies={store.name: copy for store, copy in copies.items() if copy is not None},
             former={store.name: copy for store, copy in former.items() if copy is not None},
-            pushed=self._pushed.state().number if self._pushed.is_lost() else 0,
-            agents_alarm=registry.alarm(),
-            files_alarm=shared.alarm(),
-            users_alarm=users.alarm() if users is not None else "",
+            pushed=self._pushed.used_version().number if self._pushed.is_lost_by_engine() else 0,
+            agents_alarm=registry.data_loss_alarm(),
+            files_alarm=shared.data_loss_alarm(),
+            users_alarm=users.data_loss_alarm() if users is not None else "",
         )
 
     @handler
     async def _get_local_pushed_config(self, request: ShowOwnPushed) -> PushedCopy:
-        return await self._pushed.copy()
+        return await self._pushed.read_local_copy()
 
     @handler
-    async def _restore_agents(self, request: RestoreAgents) -> RestoredAgents:
+    async def _restore_agents_from_local_copy(self, request: RestoreAgents) -> RestoredAgents:
         try:
-            bucket, records = await self._deps.link.bucket("agents"), self._deps.registry.records()
-            plan = await (plan_from_bucket if request.is_tried else restore_agents)(
-                bucket, records, self._deps.registry.sync.copy()
+            bucket, records = (
+                await self._deps.link.open_bucket("agents"),
+                self._deps.registry.list_including_removed(),
+            )
+            plan = await (plan_recovery_from_bucket if request.is_tried else restore_agents)(
+                bucket, records, self._deps.registry.sync.get_table_origin()
             )
         except CoordinationError as error:
-            raise self._to_refusal(error) from error
+            raise self._wrap_error_for_remote_caller(error) from error
         return RestoredAgents(
             restored=sum(not agent.removed for agent in plan.add),
             present=plan.present,
             removed=sum(not agent.removed for agent in plan.outdated),
-            left=list(plan.left[:MAX_LEFT]),
+            left=list(plan.left[:MAX_LISTED_UNRESTORED]),
             left_count=len(plan.left),
         )
 
     @handler
-    async def _restore_files(self, request: RestoreFiles) -> RestoredFiles:
+    async def _restore_files_from_local_copy(self, request: RestoreFiles) -> RestoredFiles:
         try:
-            return RestoredFiles(restored=await self._deps.shared.publish_all(is_tried=request.is_tried))
+            return RestoredFiles(
+                restored=await self._deps.shared.publish_all_local_files(dry_run=request.is_tried)
+            )
         except (CoordinationError, StoreError) as error:
-            raise self._to_refusal(error) from error
+            raise self._wrap_error_for_remote_caller(error) from error
 
     @handler
-    async def _restore_users(self, request: RestoreUsers) -> Acknowledged:
-        return await self._run_on_user_store(lambda users: users.restore())
+    async def _restore_users_from_local_copy(self, request: RestoreUsers) -> Acknowledged:
+        return await self._run_action_on_api_user_store(lambda users: users.restore_local_users_to_cluster())
 
     @handler
-    async def _give_up_users(self, request: GiveUpUsers) -> Acknowledged:
-        return await self._run_on_user_store(lambda users: users.give_up())
+    async def _discard_local_api_users_copy(self, request: GiveUpUsers) -> Acknowledged:
+        return await self._run_action_on_api_user_store(
+            lambda users: users.replace_local_users_with_cluster_users()
+        )
 
     @handler
     async def _export_users(self, request: ExportUsers) -> UsersExport:
-        """A node without the API has no copy, so it reads the engine."""
-        if (users := self._users()) is not None and (document := users.export()):
+        """Return the API's users and roles as JSON for a backup.
+
+        A node without a local copy reads them from the cluster engine.
+        """
+        if (users := self._users()) is not None and (document := users.export_security_json()):
             return UsersExport(document.decode())
         if not self._may_write:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
-        entry = await (await self._deps.link.bucket(USERS.buckets[0])).get("document")
+        entry = await (await self._deps.link.open_bucket(USERS.buckets[0])).get("document")
         return UsersExport(entry.value.decode() if entry is not None else "")
 
     @handler
@@ -316,24 +349,26 @@ class RecoveryCommands:
         if (users := self._users()) is None:
             raise Refused("This node has no API", 1000)
         try:
-            return await users.import_saved(is_tried=request.is_tried, is_replacing=request.is_replacing)
+            return await users.import_backup_users(
+                is_dry_run=request.is_tried, should_replace_existing=request.is_replacing
+            )
         except (CoordinationError, StoreError) as error:
-            raise self._to_refusal(error) from error
+            raise self._wrap_error_for_remote_caller(error) from error
 
-    async def _run_on_user_store(self, work: Callable[[Users], Awaitable[None]]) -> Acknowledged:
+    async def _run_action_on_api_user_store(self, action: Callable[[Users], Awaitable[None]]) -> Acknowledged:
         try:
             if (users := self._users()) is not None:
-                await work(users)
+                await action(users)
         except CoordinationError as error:
-            raise self._to_refusal(error) from error
+            raise self._wrap_error_for_remote_caller(error) from error
         return Acknowledged()
 
-    def _to_refusal(self, error: GarrisonError) -> Refused:
-        """Return a refusal, because only the text of a refusal reaches another node."""
+    def _wrap_error_for_remote_caller(self, error: GarrisonError) -> Refused:
+        """Wrap an error in `Refused`, because only that exception's message is passed on to the calling node."""
         return Refused(f"{self._deps.link.node_name}: {error}: run the command again", 3018)
 
     @handler
-    async def _accept_removals(self, request: AcceptRemovals) -> Acknowledged:
+    async def _accept_loss_of_shared_files(self, request: AcceptRemovals) -> Acknowledged:
         if self._deps.lease.is_held():
-            await self._deps.shared.accept_removals()
+            await self._deps.shared.confirm_local_file_deletions()
         return Acknowledged()

@@ -1,7 +1,7 @@
-"""Chooses the snapshots that restore a cluster whose engine lost its data. Pure.
+"""Chooses which node's local data restores a cluster after NATS JetStream lost its data. Pure.
 
-Each live node reports its snapshots. Each store comes from the node with its newest copy. Among copies of unrelated
-tables, the table of the node with the most agents counts.
+Each live node reports a summary (snapshot) of its local data. Each data store is restored from the node that has the
+newest copy. If the copies have unrelated origins, the origin of the node with the most agents wins.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from garrison.coordination.table_id import TableCopy, TableId
 from garrison.core.rpc import Count
 
 MAX_TEXT = 400
-"""Characters of a text in a snapshot."""
+"""Maximum length of a text field in a node's recovery snapshot."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 _Copies = Annotated[Mapping[_Text, TableCopy], Meta(max_length=100)]
@@ -26,7 +26,9 @@ _Copies = Annotated[Mapping[_Text, TableCopy], Meta(max_length=100)]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Snapshot:
-    """The data on one node's disk. `agents_alarm` and `files_alarm` say why the engine does not update it.
+    """A description of the cluster data on one node's disk.
+
+    `agents_alarm` and `files_alarm` say why that data is no longer synchronized from the cluster engine.
 
     `agents_table` and `files_table` are the ids of the copied tables. `position` is the last copied revision of the
     table of agents.
@@ -39,22 +41,29 @@ class Snapshot:
     files_table: _Text = ""
     position: Count = 0
     pushed: Count = 0
-    """The version of the pushed configuration, when the engine lost it."""
+    """The version of the node's pushed configuration if the cluster engine has lost it; otherwise 0."""
     agents_alarm: _Text = ""
     files_alarm: _Text = ""
     users_alarm: _Text = ""
-    """Why the engine does not update the API's users."""
+    """Why the node's API users are no longer synchronized from the cluster engine; empty if they are."""
     copies: _Copies = field(default_factory=dict)
-    """The origin of each copy, by the name of its store. A node of 0.3.0 sends none."""
+    """The source table and revision of each local copy, by data store name. A node of release 0.3.0 sends none."""
     former: _Copies = field(default_factory=dict)
-    """Copies of lost tables that had nothing to restore. Older copies of them have only data that was deleted."""
+    """The node's copies of lost tables that had nothing to restore, by data store name.
 
-    def alarm_of(self, store: DataStore) -> str:
-        """Return why the engine does not update this node's copy of the store."""
+    Any older copy of these tables holds only deleted data.
+    """
+
+    def get_data_loss_alarm(self, store: DataStore) -> str:
+        """Return the alarm message that explains why the node stopped synchronizing this data store from NATS
+        JetStream.
+
+        Return an empty string if there is no alarm.
+        """
         return {AGENTS: self.agents_alarm, FILES: self.files_alarm, USERS: self.users_alarm}[store]
 
-    def copy_of(self, store: DataStore) -> TableCopy:
-        """Return the origin of this node's copy of the store."""
+    def get_local_copy_origin(self, store: DataStore) -> TableCopy:
+        """Return the table id and revision that the node's copy of a data store came from."""
         of_0_3_0 = {
             AGENTS: TableCopy(TableId(id=self.agents_table), self.position),
             FILES: TableCopy(TableId(id=self.files_table)),
@@ -73,48 +82,65 @@ class PushedCopy:
 
 
 def has_data_lost_by_engine(snapshot: Snapshot) -> bool:
-    """Return True when the node has data that the engine lost."""
+    """Return True if the node's disk holds data that the cluster engine has lost."""
     return bool(snapshot.agents_alarm or snapshot.files_alarm or snapshot.users_alarm or snapshot.pushed)
 
 
 def choose_restore_source(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | None:
-    """Return the node with the newest copy of a lost store; None when there is nothing to restore."""
-    kept = [snapshot for snapshot in snapshots if snapshot.alarm_of(store)]
-    rivals = find_copies_of_lost_tables(store, snapshots)
+    """Return the snapshot of the node with the newest copy of a lost data store, or None if there is nothing to
+    restore.
+    """
+    candidates = [snapshot for snapshot in snapshots if snapshot.get_data_loss_alarm(store)]
+    all_copies = find_copies_of_lost_tables(store, snapshots)
     largest: dict[str, int] = {}
-    for snapshot in kept:
-        table = snapshot.copy_of(store).table.id
+    for snapshot in candidates:
+        table = snapshot.get_local_copy_origin(store).table.id
         largest[table] = max(snapshot.agents, largest.get(table, 0))
 
-    def rank(snapshot: Snapshot) -> tuple[int, str, int, int, str]:
-        """Copies of 0.3.0 have no position, so the position of the node's agents decides among them."""
-        table = snapshot.copy_of(store).table.id
+    def sort_key(snapshot: Snapshot) -> tuple[int, str, int, int, str]:
+        """Return the key that ranks a node as a restore source; the node with the highest key is chosen.
+
+        Copies made by release 0.3.0 carry no revision of their own, so they are ranked by the revision of the node's
+        agent list.
+        """
+        table = snapshot.get_local_copy_origin(store).table.id
         return largest[table], table, snapshot.position, snapshot.files, snapshot.node
 
     newest = [
         snapshot
-        for snapshot in kept
-        if not any(rival.is_newer_than(snapshot.copy_of(store)) for rival in rivals)
+        for snapshot in candidates
+        if not any(rival.is_newer_than(snapshot.get_local_copy_origin(store)) for rival in all_copies)
     ]
-    return max(newest, key=rank, default=None)
+    return max(newest, key=sort_key, default=None)
 
 
 def find_copies_of_lost_tables(store: DataStore, snapshots: Sequence[Snapshot]) -> list[TableCopy]:
-    """Return the origins of all copies of the store that come from a lost table; empty without any alarm."""
-    kept = [snapshot.copy_of(store) for snapshot in snapshots if snapshot.alarm_of(store)]
+    """For a data store that NATS JetStream lost, return the origin (table id and revision) of each node's local copy.
+
+    The list is empty if no node reports a loss.
+    """
+    alarmed_copies = [
+        snapshot.get_local_copy_origin(store) for snapshot in snapshots if snapshot.get_data_loss_alarm(store)
+    ]
     former = [snapshot.former[store.name] for snapshot in snapshots if store.name in snapshot.former]
-    return kept + former if kept else []
+    return alarmed_copies + former if alarmed_copies else []
 
 
-def build_restored_version(copies: Iterable[PushedCopy], who: str, at: float) -> ConfigVersion:
-    """Return the newest version of all copies, with the texts of all nodes that have it. `copies` is not empty."""
+def rebuild_pushed_config_from_copies(
+    copies: Iterable[PushedCopy], author: str, created_at: float
+) -> ConfigVersion:
+    """Rebuild the newest version of the pushed configuration from the nodes' copies, including their node-specific
+    texts.
+
+    `copies` must not be empty.
+    """
     newest = max(copies := list(copies), key=lambda copy: copy.number)
     same = sorted((copy for copy in copies if copy.number == newest.number), key=lambda copy: copy.node)
     return ConfigVersion(
         number=newest.number,
         text=newest.text,
-        who=who,
-        at=at,
+        who=author,
+        at=created_at,
         message="restored from the nodes",
         nodes={copy.node: copy.own for copy in same if copy.own},
     )

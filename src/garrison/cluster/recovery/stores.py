@@ -1,7 +1,7 @@
-"""The list of all data that a node keeps. Backup, restore and recovery go through this list. Pure.
+"""The inventory of all data that a node stores. Backup, restore and recovery work through this list. Pure.
 
-A test fails when the code names a bucket or a path that no store on this list has. Each store either takes part in
-backup and recovery, or says what its loss means.
+A test fails when the code names a bucket or a path that no store on this list has. Each store is covered by backup and
+recovery, or has advice for the operator in case it is lost.
 """
 
 from __future__ import annotations
@@ -11,20 +11,23 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataStore:
-    """One kind of data: its `buckets` in the cluster engine, and its `paths` below a node's home."""
+    """One kind of stored data: its `buckets` in the cluster engine, and its `paths` in a node's home folder."""
 
     name: str
-    """The name for operators, and between nodes."""
+    """The name of the data store, shown to operators and used in messages between nodes."""
     buckets: tuple[str, ...] = ()
     paths: tuple[str, ...] = ()
     is_saved: bool = False
-    """`garrison backup` saves it, and `garrison restore` handles it."""
+    """True if `garrison backup` saves this data and `garrison restore` handles it."""
     is_recovered: bool = False
-    """`garrison cluster recover` writes the newest copy of a node back into an engine that lost it."""
+    """True if `garrison cluster recover` can restore this data to the cluster engine from a node's local copy."""
     is_of_cluster: bool = False
-    """Its paths hold data of one cluster. A node that joins another cluster sets them aside."""
+    """True if the paths hold data of one particular cluster. A node that joins another cluster moves them aside."""
     remedy: str = ""
-    """The operator's task when the data is lost; both commands print it. Empty for data that returns by itself."""
+    """Advice for the operator if this data is lost, printed by backup and recovery.
+
+    Empty for data that is rebuilt automatically.
+    """
 
 
 AGENTS = DataStore(
@@ -160,20 +163,27 @@ STORES = (
 )
 
 
-def cluster_paths() -> list[str]:
-    """Return the paths that a node sets aside when it joins another cluster."""
+def list_cluster_data_paths() -> list[str]:
+    """Return the paths in a node's home folder that hold the data of one particular cluster.
+
+    A node archives them when it joins another cluster.
+    """
     return [path for store in STORES if store.is_of_cluster for path in store.paths]
 
 
 def list_stores_without_backup() -> list[DataStore]:
-    """Return the stores that matter to an operator and that a backup lacks."""
+    """Return the data stores that a backup omits and whose loss requires operator action."""
     return [store for store in STORES if store.remedy and not store.is_saved]
 
 
 def list_unrecoverable_stores() -> list[DataStore]:
-    """Return the stores that matter to an operator and that are gone with the engine's data."""
+    """Return the data stores in NATS JetStream that `garrison cluster recover` cannot restore and that are not rebuilt
+    automatically.
+    """
     return [store for store in STORES if store.remedy and store.buckets and not store.is_recovered]
 
 
 NEWER_USERS_KEY = "newer"
-"""The entry in the bucket of `USERS` by which a node says that its copy is newer than the engine's."""
+"""The key in the `USERS` bucket with which a node reports that its copy of the API users is newer than the cluster
+engine's.
+"""

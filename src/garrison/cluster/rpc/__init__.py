@@ -1,1 +1,4 @@
-"""The questions of tools and nodes with their answers, by topic. `garrison.core.rpc` describes a row."""
+"""The request and response types that CLI tools and nodes exchange, by topic.
+
+`garrison.core.rpc` describes how a request is registered.
+"""

@@ -1,4 +1,4 @@
-"""Questions about registered agents, and orders to connected ones. Pure."""
+"""Request and response types for querying registered agents and sending commands to connected agents. Pure."""
 
 from __future__ import annotations
 
@@ -8,26 +8,29 @@ from typing import Annotated
 from msgspec import Meta, Struct, field
 
 from garrison.core.errors import Refused
-from garrison.core.rpc import Acknowledged, Document, PlainNames, Request, Via, rpc, text_limit
+from garrison.core.rpc import Acknowledged, Document, PlainNames, Request, Via, max_length_constraint, rpc
 from garrison.ingest.ports import AgentTraffic
 
-REQUEST_WITHIN_S = 70.0
-"""Time for an agent's answer that another node passes on."""
+AGENT_REQUEST_TIMEOUT_S = 70.0
+"""Timeout for an agent's response that is relayed through another node."""
 
 MAX_ORDERED_AGENTS = 100_000
-"""Agents of one order."""
+"""Maximum number of agents that one command may address."""
 
-MAX_IN_A_CALL = 500
-"""Agents of one order between nodes."""
+MAX_AGENTS_PER_CALL = 500
+"""Maximum number of agents in one node-to-node call that forwards a command."""
 
 
-AgentId = Annotated[str, text_limit(8)]
-"""An id as a person typed it; `normalize_agent_id` returns its usual form."""
+AgentId = Annotated[str, max_length_constraint(8)]
+"""An agent id as the user typed it; `normalize_agent_id` converts it to the canonical form."""
 Seconds = Annotated[int, Meta(ge=0, le=10**9)]
 
 
 def normalize_agent_id(text: str) -> str:
-    """Return the id with at least three digits; `Refused` with the stock tools' text when it is no number."""
+    """Pad an agent id with zeros to at least three digits.
+
+    Raises `Refused`, with Wazuh's error text, if it is not a number.
+    """
     if not (text.isascii() and text.isdigit()):
         raise Refused(f"invalid literal for int() with base 10: '{text}'")
     return text.zfill(3)
@@ -46,7 +49,7 @@ class ListedAgent(Struct, frozen=True):
 
 @rpc("agents", Via.SOCKET)
 class ListAgents(Request[Sequence[ListedAgent]], frozen=True):
-    """Return the agents on one of `nodes` with one of `statuses`; an empty list does not filter."""
+    """Request the list of agents, filtered by node name and by connection status. An empty filter matches all agents."""
 
     nodes: PlainNames = ()
     statuses: PlainNames = ()
@@ -78,13 +81,17 @@ class KeyLine(Struct, frozen=True):
 
 @rpc("agent_line", Via.SOCKET)
 class ShowKeyLine(Request[KeyLine], frozen=True):
-    """Return the agent's key."""
+    """Request an agent's line of `client.keys`, which includes its key."""
 
     id: AgentId
 
 
 class ReplaceAfter(Struct, frozen=True):
-    """The times after which a new agent may replace an old one; None stands for the configured time."""
+    """The conditions under which a new agent may replace an existing one: the minimum time since that agent
+    disconnected, and since it was registered.
+
+    A field that is None takes its value from the manager's configuration.
+    """
 
     disconnected_time_s: Seconds | None = None
     after_registration_time_s: Seconds | None = None
@@ -99,12 +106,12 @@ class AddedAgent(Struct, frozen=True):
 
 @rpc("add_agent", Via.SOCKET)
 class AddAgent(Request[AddedAgent], frozen=True):
-    """Register an agent. Without `force` it replaces no other agent."""
+    """Request to register a new agent. An existing agent with conflicting details is replaced only if `force` is set."""
 
-    name: Annotated[str, text_limit(256)]
-    ip: Annotated[str, text_limit(80)] = "any"
+    name: Annotated[str, max_length_constraint(256)]
+    ip: Annotated[str, max_length_constraint(80)] = "any"
     id: AgentId | None = None
-    key: Annotated[str, text_limit(128)] | None = None
+    key: Annotated[str, max_length_constraint(128)] | None = None
     force: ReplaceAfter | None = None
 
 
@@ -117,14 +124,17 @@ class RemoveAgent(Request[Acknowledged], frozen=True):
 
 
 class OrderOutcome(Struct, frozen=True):
-    """The ids of the agents that an order reached, and of those that it missed."""
+    """The ids of the agents that a command was sent to, and of those that could not be reached."""
 
     reached: Sequence[str]
     missed: Sequence[str]
 
 
 class OrderToAgents(Request[OrderOutcome], kw_only=True, frozen=True):
-    """An order without an answer of the agent. `id` is one agent or `all`; `ids` replaces it with many agents."""
+    """The base class of one-way commands to agents.
+
+    `id` is one agent id or `all`; `ids`, if given, lists several agents instead.
+    """
 
     id: AgentId = ""
     ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_ORDERED_AGENTS)] | None = None
@@ -142,28 +152,31 @@ class ScanAgents(OrderToAgents, frozen=True):
 
 @rpc("reconnect_agent", Via.SOCKET)
 class ReconnectAgents(OrderToAgents, frozen=True):
-    """Make agents connect anew."""
+    """Make agents close their connection and reconnect."""
 
 
 @rpc("respond", Via.SOCKET)
 class BlockAddress(OrderToAgents, frozen=True):
     """Run a configured active response against an IP address."""
 
-    response: Annotated[str, text_limit(128)]
-    ip: Annotated[str, text_limit(80)]
+    response: Annotated[str, max_length_constraint(128)]
+    ip: Annotated[str, max_length_constraint(80)]
 
 
 @rpc("order_response", Via.SOCKET)
 class OrderResponse(OrderToAgents, frozen=True):
-    """Run a response of `ar.conf`, or a script as `!name`, with the caller's arguments and alert."""
+    """Request to run an active response on agents, with the caller's arguments and alert.
 
-    response: Annotated[str, text_limit(255)]
+    `response` is a name from `ar.conf`, or `!name` for a script.
+    """
+
+    response: Annotated[str, max_length_constraint(255)]
     arguments: Sequence[str] = ()
     alert: Document = field(default_factory=dict)
 
 
 class ListedResponse(Struct, frozen=True):
-    """One line of `ar.conf`."""
+    """One configured active response: a line of `ar.conf`."""
 
     name: str
     command: str
@@ -175,35 +188,38 @@ class ListResponses(Request[Sequence[ListedResponse]], frozen=True):
 
 
 class RelayedReply(Struct, frozen=True):
-    """An agent's answer to a request, unchanged."""
+    """An agent's unmodified response to a relayed request."""
 
     answer: str
 
 
 @rpc("request_agent", Via.SOCKET)
 class AskAgent(Request[RelayedReply], frozen=True):
-    """Send a request to the module `target` of an agent on any node."""
+    """Relay a request to an agent, whichever node it is connected to.
+
+    `target` names the agent component that receives `payload`.
+    """
 
     id: AgentId
-    target: Annotated[str, text_limit(64)]
-    payload: Annotated[str, text_limit(60_000)]
+    target: Annotated[str, max_length_constraint(64)]
+    payload: Annotated[str, max_length_constraint(60_000)]
 
 
-@rpc("send_request", Via.CALL, REQUEST_WITHIN_S)
+@rpc("send_request", Via.CALL, AGENT_REQUEST_TIMEOUT_S)
 class AskOwnAgent(AskAgent, frozen=True):
-    """Send the request to an agent that is connected to the asked node."""
+    """Send a request to an agent that is connected to the receiving node."""
 
 
 @rpc("agent_traffic", Via.SOCKET)
 class ShowAgentTraffic(Request[AgentTraffic], frozen=True):
-    """Return the numbers of messages on the present connection of an agent, on any node."""
+    """Return the message counts of an agent's current connection, on whichever node serves it."""
 
     id: AgentId
 
 
 @rpc("own_agent_traffic", Via.CALL)
 class ShowOwnAgentTraffic(ShowAgentTraffic, frozen=True):
-    """Return the same for an agent that is connected to the asked node."""
+    """Return the message counts of an agent that is connected to the receiving node."""
 
 
 class SentToAgents(Struct, frozen=True):
@@ -214,20 +230,20 @@ class SentToAgents(Struct, frozen=True):
 
 @rpc("send_controls", Via.CALL)
 class SendToOwnAgents(Request[SentToAgents], frozen=True):
-    """Send a control message, as Latin-1 text, to agents that are connected to the asked node."""
+    """Send a control message, encoded as Latin-1 text, to agents that are connected to the receiving node."""
 
-    ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_IN_A_CALL)]
-    message: Annotated[str, text_limit(60_000)]
+    ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_AGENTS_PER_CALL)]
+    message: Annotated[str, max_length_constraint(60_000)]
 
 
 class ReleaseOutcome(Struct, frozen=True):
-    """`free` is True when the agent has no fresh connection to the asked node."""
+    """The response to `ReleaseAgent`. `free` is True if the agent has no active connection to the responding node."""
 
     free: bool
 
 
 @rpc("release", Via.CALL)
 class ReleaseAgent(Request[ReleaseOutcome], frozen=True):
-    """Return whether another node may take the agent."""
+    """Ask a node whether another node may take over one of its agents."""
 
     id: AgentId

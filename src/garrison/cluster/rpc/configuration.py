@@ -1,4 +1,4 @@
-"""Questions about the pushed configuration, and about differences between nodes. Pure."""
+"""Request and response types for centrally pushed configuration and for configuration drift between nodes. Pure."""
 
 from __future__ import annotations
 
@@ -9,27 +9,31 @@ from msgspec import Meta, Struct
 
 from garrison.cluster.drift.compare import Drift, NodeSettings
 from garrison.cluster.settings.versions import (
-    MAX_MESSAGE,
+    MAX_MESSAGE_CHARS,
     ConfigCheckResult,
     ConfigVersion,
     PushedText,
     UsedVersion,
 )
-from garrison.core.rpc import Name, PlainNames, Request, SignedRequest, Via, rpc, text_limit
+from garrison.core.rpc import Name, PlainNames, Request, SignedRequest, Via, max_length_constraint, rpc
 
-CHECKED_WITHIN_S = 15.0
-"""Time for a node to check a text."""
+CONFIG_CHECK_TIMEOUT_S = 15.0
+"""Timeout for a node to validate a configuration before it is pushed."""
 
-PUSHED_WITHIN_S = 80.0
-"""Time for the master's answer."""
+CONFIG_PUSH_TIMEOUT_S = 80.0
+"""Timeout for the master to complete a configuration push or rollback."""
 
 
-_Message = Annotated[str, text_limit(MAX_MESSAGE)]
-_Path = Annotated[str, text_limit(1000)]
+_Message = Annotated[str, max_length_constraint(MAX_MESSAGE_CHARS)]
+_Path = Annotated[str, max_length_constraint(1000)]
 
 
 class PushOutcome(Struct, frozen=True):
-    """The version in use, None after a dry run; and node -> sections that need a restart."""
+    """The result of a configuration push.
+
+    `version` is the version now in use, or None after a dry run. `needs_restart` lists, for each node, the sections
+    that take effect only after a restart.
+    """
 
     version: int | None
     changed: bool
@@ -38,7 +42,11 @@ class PushOutcome(Struct, frozen=True):
 
 @rpc("config_push", Via.SOCKET)
 class PushConfig(SignedRequest[PushOutcome], frozen=True):
-    """Push a text to all nodes, or to `nodes`. Answer when every live node uses it; `Refused` has all faults."""
+    """Push configuration text to all nodes, or to `nodes`.
+
+    The response arrives once every live node uses the new configuration. An invalid configuration raises `Refused` with
+    all validation errors.
+    """
 
     text: PushedText = ""
     nodes: PlainNames = ()
@@ -49,23 +57,31 @@ class PushConfig(SignedRequest[PushOutcome], frozen=True):
 
 @rpc("config_rollback", Via.SOCKET)
 class RollBackConfig(SignedRequest[PushOutcome], frozen=True, omit_defaults=True):
-    """Store an earlier version under a new number; by default the one before the last push. It may be repeated."""
+    """Request to roll the pushed configuration back to an earlier version, which is stored under a new version number.
+
+    The default is the version before the last push.
+
+    The request is idempotent.
+    """
 
     version: int | None = None
     message: _Message = ""
 
 
-@rpc("config_push", Via.CALL, PUSHED_WITHIN_S)
+@rpc("config_push", Via.CALL, CONFIG_PUSH_TIMEOUT_S)
 class StoreConfig(PushConfig, frozen=True):
-    """A push or a rollback as the master gets it. `who` is the account and its node."""
+    """A configuration push or rollback, as forwarded to the master. `who` is the author, as `account@node`."""
 
-    who: Annotated[str, text_limit(300)] = "?"
+    who: Annotated[str, max_length_constraint(300)] = "?"
     back_to: int | None = None
 
 
-@rpc("config_check", Via.CALL, CHECKED_WITHIN_S)
+@rpc("config_check", Via.CALL, CONFIG_CHECK_TIMEOUT_S)
 class CheckConfig(Request[ConfigCheckResult], frozen=True):
-    """Return the faults that the text for all nodes and the asked node's `own` text would have there."""
+    """Validate a candidate configuration on the receiving node and return its errors.
+
+    `text` is the cluster-wide configuration, and `own` is the additional configuration for the receiving node only.
+    """
 
     text: PushedText
     own: PushedText = ""
@@ -73,11 +89,11 @@ class CheckConfig(Request[ConfigCheckResult], frozen=True):
 
 @rpc("config_taken", Via.CALL)
 class ShowUsedVersion(Request[UsedVersion], frozen=True):
-    """Return the version that the asked node uses."""
+    """Return the version of the pushed configuration that the receiving node uses."""
 
 
 class ListedVersion(Struct, frozen=True):
-    """A `ConfigVersion` without its texts."""
+    """The metadata of one version of the pushed configuration, without its texts."""
 
     number: int
     who: str
@@ -90,25 +106,25 @@ class ListedVersion(Struct, frozen=True):
 
 @rpc("config_history", Via.SOCKET)
 class ListConfigVersions(Request[Sequence[ListedVersion]], frozen=True):
-    """Return all stored versions, the newest first."""
+    """Return all stored versions of the pushed configuration, newest first."""
 
 
 @rpc("config_show", Via.SOCKET)
 class ShowConfig(Request[ConfigVersion], frozen=True, omit_defaults=True):
-    """Return one version; by default the newest."""
+    """Return one version of the pushed configuration; by default the newest."""
 
     version: int | None = None
 
 
 class VersionDifference(Struct, frozen=True):
-    """A unified difference; empty for equal versions."""
+    """A unified diff of two versions of the pushed configuration; empty if they are equal."""
 
     text: str
 
 
 @rpc("config_diff", Via.SOCKET)
 class CompareVersions(Request[VersionDifference], frozen=True, omit_defaults=True):
-    """Return the difference of two versions; by default of the newest and the one before."""
+    """Return the diff of two versions of the pushed configuration; by default the newest and its predecessor."""
 
     old: int | None = None
     new: int | None = None
@@ -116,18 +132,21 @@ class CompareVersions(Request[VersionDifference], frozen=True, omit_defaults=Tru
 
 @rpc("drift", Via.SOCKET)
 class ShowDrift(Request[Drift], frozen=True):
-    """Return all differences between the live nodes."""
+    """Return all configuration differences between the live nodes."""
 
 
 @rpc("own_settings", Via.CALL)
 class ShowOwnSettings(Request[NodeSettings], frozen=True):
-    """Return the asked node's settings. `nonce` has 16 to 32 bytes in hex, and is the key for the HMACs of secrets."""
+    """Return the receiving node's settings for drift detection.
+
+    `nonce` is 16 to 32 bytes in hex, and is the HMAC key that masks secrets.
+    """
 
     nonce: Annotated[str, Meta(pattern=r"\A([0-9a-fA-F]{2}){16,32}\Z")]
 
 
 class FileDifference(Struct, frozen=True):
-    """A unified difference from the file on `node` to that on `against`."""
+    """A unified diff from the file on `node` to the same file on the node `against`."""
 
     file: str
     node: str
@@ -137,7 +156,7 @@ class FileDifference(Struct, frozen=True):
 
 @rpc("drift_diff", Via.SOCKET)
 class CompareFile(Request[FileDifference], frozen=True):
-    """Return the changes that would make the file of `node` equal to the expected one."""
+    """Return the diff between a file on `node` and the cluster's or another node's copy of that file."""
 
     node: Name
     file: _Path
@@ -151,6 +170,6 @@ class OwnFile(Struct, frozen=True):
 
 @rpc("own_file", Via.CALL)
 class ShowOwnFile(Request[OwnFile], frozen=True):
-    """Return a shared file or a configuration file of the asked node."""
+    """Return the text of a shared file or configuration file of the receiving node."""
 
     file: _Path

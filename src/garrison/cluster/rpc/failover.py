@@ -1,4 +1,4 @@
-"""Questions that move the master's role or agents between nodes. Pure."""
+"""Request and response types for changing the master, draining nodes and rebalancing agents. Pure."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from msgspec import Meta, Struct, field
 from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.rpc.agents import AgentId
 from garrison.cluster.status.lost_agents import StrandedAgents
-from garrison.coordination.lease import LEASE_S
+from garrison.coordination.lease import LEASE_TTL_S
 from garrison.coordination.terms import MasterTerm
-from garrison.core.rpc import ANSWER_WITHIN_S, Name, Request, Via, rpc
+from garrison.core.rpc import DEFAULT_RPC_TIMEOUT_S, Name, Request, Via, rpc
 
-MASTER_ANSWERS_WITHIN_S = 15.0
-"""Time for the master to store a change."""
+MASTER_RESPONSE_TIMEOUT_S = 15.0
+"""Timeout for the master to store a change and respond."""
 
-HAND_OVER_WITHIN_S = LEASE_S
-"""Time for the next master to take over."""
+HANDOVER_TIMEOUT_S = LEASE_TTL_S
+"""Timeout for another node to become master after a step-down."""
 
-MAX_MOVED = 500
-"""Agents of one call."""
+MAX_MOVES_PER_CALL = 500
+"""Maximum number of agents that one request may move off a node."""
 
 MAX_REFUSED_S = 3600
 """Longest time that a node may refuse a moved agent."""
@@ -29,11 +29,14 @@ MAX_REFUSED_S = 3600
 
 @rpc("terms", Via.SOCKET)
 class ListTerms(Request[Sequence[MasterTerm]], frozen=True):
-    """Return the last terms of masters, the newest first."""
+    """Return the recent master terms (which node was master, and since when), newest first."""
 
 
 class MasterChange(Struct, frozen=True):
-    """The former and the present master; they are equal when nothing changed."""
+    """The result of a master handover: the names of the former and the current master.
+
+    The names are equal if the master did not change.
+    """
 
     former: Name
     master: Name
@@ -41,48 +44,51 @@ class MasterChange(Struct, frozen=True):
 
 @rpc("step_down", Via.SOCKET)
 class StepDown(Request[MasterChange], frozen=True):
-    """Make the master hand over, and answer when another node is the master."""
+    """Make the master step down. The response comes when another node has become master."""
 
     former: Name | None = field(default=None, name="from")
-    """The master that shall hand over. A repeated call after a lost answer therefore changes nothing."""
+    """The master that should step down. Naming it makes a retry after a lost response harmless."""
 
 
-@rpc("step_down", Via.CALL, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
+@rpc("step_down", Via.CALL, HANDOVER_TIMEOUT_S + DEFAULT_RPC_TIMEOUT_S)
 class HandOverLease(StepDown, frozen=True):
-    """The same question to the master, after the asked node has named it."""
+    """A step-down request as forwarded to the master, with the expected master's name filled in."""
 
 
-@rpc("promote", Via.MASTER, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
+@rpc("promote", Via.MASTER, HANDOVER_TIMEOUT_S + DEFAULT_RPC_TIMEOUT_S)
 class PromoteNode(Request[MasterChange], frozen=True):
-    """Make a candidate the master. Nothing changes when it is the master already."""
+    """Request to make the named master candidate the master. Nothing changes if that node is already the master."""
 
     node: Name
 
 
 class DrainOutcome(Struct, frozen=True):
-    """`was_drained` is the state of the node before the command."""
+    """The response to a drain request. `was_drained` is True if the node was already drained before it."""
 
     node: Name
     was_drained: bool
 
 
-@rpc("drain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+@rpc("drain", Via.MASTER, MASTER_RESPONSE_TIMEOUT_S)
 class DrainNode(Request[DrainOutcome], frozen=True):
-    """Close a node to new agents and move its own away; without `force` the other nodes must have room for them."""
+    """Close a node to new agents and move its connected agents away.
+
+    Without `force`, the other nodes must have room for them.
+    """
 
     node: Name
     force: bool = False
 
 
 class UndrainOutcome(DrainOutcome, frozen=True):
-    """A node that is not live takes agents from its next start on."""
+    """The response to an undrain request. If `is_live` is False, the node accepts agents from its next start."""
 
     is_live: bool
 
 
-@rpc("undrain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+@rpc("undrain", Via.MASTER, MASTER_RESPONSE_TIMEOUT_S)
 class UndrainNode(Request[UndrainOutcome], frozen=True):
-    """Open a node to agents again."""
+    """Request to end a node's drain, so that the node accepts agent connections again."""
 
     node: Name
 
@@ -93,8 +99,8 @@ DrainPhase = Literal["open", "draining", "drained"]
 class DrainProgress(Struct, kw_only=True, frozen=True):
     """The progress of a drain.
 
-    `strayed` has some of the agents that were not seen on another node for two minutes. `stranded` has all agents without
-    a node, also those under way, once the node is drained.
+    `strayed` is a sample of the agents that left but reached no other node within two minutes. Once the node is
+    drained, `stranded` holds all agents that are connected to no node, including those still reconnecting.
     """
 
     node: Name = ""
@@ -117,11 +123,11 @@ class ShowDrain(Request[DrainProgress], frozen=True):
 
 @rpc("drain_progress", Via.CALL)
 class ShowOwnDrain(Request[DrainProgress], frozen=True):
-    """Return the progress of the asked node's drain."""
+    """Return the drain progress of the receiving node."""
 
 
 class LoadShare(Struct, frozen=True):
-    """The load of one node."""
+    """The load of one node for agent rebalancing: its connected agents, its event rate, and the resulting load figure."""
 
     agents: int
     events_per_s: float
@@ -129,14 +135,17 @@ class LoadShare(Struct, frozen=True):
 
 
 class PlannedShare(LoadShare, frozen=True):
-    """The load of the node `name`, and the number of agents that it gives away next."""
+    """The load of the node `name`, and the number of agents that the next rebalance batch moves off it."""
 
     name: str
     gives: int
 
 
 class RebalancePreview(Struct, kw_only=True, frozen=True):
-    """The plan for now. `why_not` says why no agent may move; `pinned` agents came back after a move."""
+    """The current rebalance plan.
+
+    `why_not` says why no agent may move; `pinned` counts agents that are excluded after a failed move.
+    """
 
     balanced: bool
     tolerance_percent: int
@@ -149,14 +158,17 @@ class RebalancePreview(Struct, kw_only=True, frozen=True):
 
 @rpc("rebalance", Via.MASTER)
 class Rebalance(Request[RebalancePreview], frozen=True):
-    """Start to move agents until the nodes are within `tolerance` percent. With `dry_run`, only return the plan."""
+    """Request to move agents between nodes until the nodes' loads are balanced to within `tolerance` percent.
+
+    With `dry_run`, only return the plan.
+    """
 
     dry_run: bool = False
     tolerance: Annotated[int, Meta(ge=1, le=100)] | None = None
 
 
 class RebalanceProgress(Struct, kw_only=True, frozen=True):
-    """The progress of requested balancing; `outcome` says how the last request ended."""
+    """The progress of a requested agent rebalance; `outcome` says how the last one ended."""
 
     running: bool
     outcome: str
@@ -168,7 +180,7 @@ class RebalanceProgress(Struct, kw_only=True, frozen=True):
 
 @rpc("rebalance_progress", Via.MASTER)
 class ShowRebalance(Request[RebalanceProgress], frozen=True):
-    """Return the progress of the balancing that was requested."""
+    """Return the progress of the requested agent rebalance."""
 
 
 class MovedAgents(Struct, frozen=True):
@@ -179,14 +191,20 @@ class MovedAgents(Struct, frozen=True):
 
 @rpc("move_agents", Via.CALL)
 class MoveOwnAgents(Request[MovedAgents], frozen=True):
-    """Ask agents to leave the asked node, and refuse them for some time."""
+    """Request that the receiving node moves the given agents to other nodes.
 
-    ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_MOVED)]
+    It asks them to reconnect, and refuses their connections for up to `refused_for_s` seconds.
+    """
+
+    ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_MOVES_PER_CALL)]
     refused_for_s: Annotated[int, Meta(ge=0, le=MAX_REFUSED_S)] = 0
 
 
 class ListedDrain(Struct, frozen=True):
-    """A drain that began at `at`. `progress` is None when the node does not answer."""
+    """A drained node in the failover report, drained since the Unix time `at`.
+
+    `progress` is None if the node does not respond.
+    """
 
     node: str
     at: float
@@ -195,7 +213,7 @@ class ListedDrain(Struct, frozen=True):
 
 
 class PlannedMove(Struct, rename={"node": "from"}, frozen=True):
-    """The number of agents that a node should give away."""
+    """The number of agents that a rebalance would move off one node."""
 
     node: str
     count: int
@@ -214,7 +232,10 @@ class BalanceReport(Struct, kw_only=True, frozen=True):
 
 
 class FailoverReport(Struct, frozen=True):
-    """Terms, drains, balance and events. A missing part is None, and `unknown` has the reason."""
+    """A report of master terms, drained nodes, agent balance and node events.
+
+    A part that could not be fetched is None, and `unknown` holds the reason.
+    """
 
     at: float
     master: str | None
@@ -227,4 +248,4 @@ class FailoverReport(Struct, frozen=True):
 
 @rpc("failover", Via.SOCKET)
 class ShowFailover(Request[FailoverReport], frozen=True):
-    """Return everything about moving masters and agents, even while a node is down."""
+    """Return the failover report (master terms, drains, agent balance and node events), even while a node is down."""

@@ -1,4 +1,4 @@
-"""Questions about groups: their agents and files, and the groups of one agent. Pure."""
+"""Request and response types for agent groups: their agents, their shared files and group assignment. Pure."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Annotated
 from msgspec import Struct
 
 from garrison.cluster.rpc.agents import AgentId
-from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc, text_limit
+from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, max_length_constraint, rpc
 
-GroupName = Annotated[str, text_limit(255)]
+GroupName = Annotated[str, max_length_constraint(255)]
 
 
 class ListedGroup(Struct, frozen=True):
@@ -53,7 +53,7 @@ class ShowMembership(Request[GroupMember], frozen=True):
 
 
 class SentFile(Struct, frozen=True):
-    """A file that agents receive."""
+    """A shared file that the agents of a group receive, with its MD5 checksum."""
 
     name: str
     md5: str
@@ -75,20 +75,20 @@ class LeftOutFile(Struct, frozen=True):
 
 @rpc("group_left_out", Via.SOCKET)
 class ListLeftOutFiles(Request[Sequence[LeftOutFile]], frozen=True):
-    """Return the other files in the folder of one group."""
+    """Return the files in a group's folder that are not sent to agents."""
 
     group: GroupName
 
 
 class GroupSync(Struct, frozen=True):
-    """`synced` is True when the agent has the current files of its groups."""
+    """The sync state of an agent's shared files. `synced` is True if it has the current files of its groups."""
 
     synced: bool
 
 
 @rpc("group_synced", Via.SOCKET)
 class ShowGroupSync(Request[GroupSync], frozen=True):
-    """Return the state of one agent's shared files."""
+    """Return whether an agent has the current shared files of its groups."""
 
     id: AgentId
 

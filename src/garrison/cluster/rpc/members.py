@@ -1,4 +1,4 @@
-"""Questions about the engine's members, the cluster's key, and restricted nodes. Pure."""
+"""Request and response types for cluster engine membership, cluster key rotation and issued node identities. Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from msgspec import Meta, Struct, field
 
 from garrison.cluster.members.plan import MemberPlan
 from garrison.cluster.rpc.agents import AgentId
-from garrison.cluster.rpc.failover import MASTER_ANSWERS_WITHIN_S
+from garrison.cluster.rpc.failover import MASTER_RESPONSE_TIMEOUT_S
 from garrison.coordination.identity.restricted_nodes import RestrictedNode
 from garrison.coordination.nats.conf import MAX_MEMBERS
 from garrison.core.rpc import (
@@ -19,38 +19,41 @@ from garrison.core.rpc import (
     Request,
     SignedRequest,
     Via,
+    max_length_constraint,
     rpc,
-    text_limit,
 )
 
-STEP_WITHIN_S = 10.0
+ROTATION_STEP_TIMEOUT_S = 10.0
 """Time for one step of a key rotation."""
 
-ROTATED_WITHIN_S = 120.0
-"""Time for the whole rotation."""
+ROTATION_TIMEOUT_S = 120.0
+"""Timeout for a complete rotation of the cluster key."""
 
-ENROLLED_WITHIN_S = 8.0
-"""Time for the master's answer."""
+ENROLL_TIMEOUT_S = 8.0
+"""Timeout for the master's response to an enrollment request that a restricted node forwards."""
 
 
 _Hosts = Annotated[
     tuple[Annotated[str, Meta(min_length=1, max_length=253)], ...], Meta(max_length=MAX_MEMBERS)
 ]
-_Key = Annotated[str, text_limit(64)]
+_Key = Annotated[str, max_length_constraint(64)]
 _Line = Annotated[str, Meta(pattern=r"\A[^\r\n]*\Z")]
 
 
-@rpc("plan_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+@rpc("plan_members", Via.MASTER, MASTER_RESPONSE_TIMEOUT_S)
 class PlanMembers(Request[MemberPlan], frozen=True):
-    """Return the result of a change without making it. `join` has addresses, `leave` names or addresses."""
+    """Preview a change of the cluster engine's members without applying it.
+
+    `join` holds addresses, and `leave` holds names or addresses.
+    """
 
     join: _Hosts = ()
     leave: _Hosts = ()
 
 
-@rpc("change_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+@rpc("change_members", Via.MASTER, MASTER_RESPONSE_TIMEOUT_S)
 class ChangeMembers(SignedRequest[MemberPlan], frozen=True):
-    """Make that change. A repeated call changes nothing."""
+    """Add or remove cluster engine members. The request is idempotent."""
 
     asked_by: Name = field(default="?", name="who")
     join: _Hosts = ()
@@ -58,29 +61,38 @@ class ChangeMembers(SignedRequest[MemberPlan], frozen=True):
 
 
 class MemberProgress(Struct, frozen=True):
-    """The members' addresses, the number of checks since the last change, and the fault of the master's own list."""
+    """The progress of a change of the cluster engine's members.
+
+    `looks` counts the checks since the change; `fault` is any problem with the master's own member list.
+    """
 
     members: Sequence[str]
     waits: str | None
-    """Why the engine has not applied the list yet; empty when it has, None before the first check."""
+    """Why the cluster engine does not match the member list yet; empty if it matches, None before the first check."""
     looks: int
     fault: str
 
 
-@rpc("members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+@rpc("members", Via.MASTER, MASTER_RESPONSE_TIMEOUT_S)
 class ShowMembers(Request[MemberProgress], frozen=True):
-    """Return the members, and the progress of their last change."""
+    """Return the cluster engine's members and the progress of the last membership change."""
 
 
 @rpc("dismiss", Via.SOCKET)
 class DismissNode(Request[Acknowledged], frozen=True):
-    """Remove a node that is gone for good, so that searches and the status no longer expect it."""
+    """Request to remove a permanently stopped node from the list of known nodes.
+
+    Searches and status reports then no longer expect a response from that node.
+    """
 
     node: Name
 
 
 class RotationOutcome(Struct, frozen=True):
-    """The nodes with the new key. The restricted nodes in `waiting` still depend on the former key."""
+    """The result of a cluster key rotation.
+
+    `nodes` have the new key; the restricted nodes in `waiting` still depend on the former key.
+    """
 
     nodes: Sequence[str]
     finished: bool
@@ -89,47 +101,54 @@ class RotationOutcome(Struct, frozen=True):
 
 @rpc("rotate_key", Via.SOCKET)
 class RotateKey(Request[RotationOutcome], frozen=True):
-    """Give every node a new key, or finish an interrupted change. Without `key` it is a random one."""
+    """Rotate the cluster key on every node, or finish an interrupted rotation.
+
+    Without `key`, a random key is generated.
+    """
 
     key: _Key = ""
     finish: bool = False
     force: bool = False
 
 
-@rpc("rotate_key", Via.CALL, ROTATED_WITHIN_S)
+@rpc("rotate_key", Via.CALL, ROTATION_TIMEOUT_S)
 class LeadRotation(RotateKey, frozen=True):
-    """The same question to the master. `fresh` is the random key, so that a repeated call changes nothing twice."""
+    """A key rotation request as forwarded to the master.
+
+    `fresh` is a random key that the caller generated. It is used if `key` is empty, so a retried request rotates to the
+    same key.
+    """
 
     fresh: _Key = ""
 
 
-@rpc("trust_key", Via.CALL, STEP_WITHIN_S)
+@rpc("trust_key", Via.CALL, ROTATION_STEP_TIMEOUT_S)
 class TrustKey(Request[Acknowledged], frozen=True):
-    """Step 1: accept the new key beside the present one."""
+    """Step 1 of a key rotation: accept the new cluster key in addition to the current key."""
 
     key: _Key
 
 
-@rpc("use_key", Via.CALL, STEP_WITHIN_S)
+@rpc("use_key", Via.CALL, ROTATION_STEP_TIMEOUT_S)
 class UseKey(Request[Acknowledged], frozen=True):
-    """Step 2: connect with the new key."""
+    """Step 2 of a key rotation: authenticate with the new cluster key."""
 
     key: _Key
 
 
 class KeyForgotten(Struct, frozen=True):
-    """`settled` is False while the node's engine member restarts."""
+    """The response to `ForgetKey`. `settled` is False while the node's cluster engine member restarts."""
 
     settled: bool = True
 
 
-@rpc("forget_key", Via.CALL, STEP_WITHIN_S)
+@rpc("forget_key", Via.CALL, ROTATION_STEP_TIMEOUT_S)
 class ForgetKey(Request[KeyForgotten], frozen=True):
-    """Step 3: accept only the key in use."""
+    """Step 3 of a key rotation: accept only the cluster key that is in use."""
 
 
 class IssuedIdentity(Struct, frozen=True):
-    """The id of a new identity, and the text of its file."""
+    """A newly issued node identity: its id, and the text of its certificate bundle file."""
 
     id: str
     bundle: str
@@ -137,17 +156,20 @@ class IssuedIdentity(Struct, frozen=True):
 
 @rpc("issue", Via.SOCKET)
 class IssueIdentity(Request[IssuedIdentity], frozen=True):
-    """Issue an identity. With `replace`, revoke the former identities of the node."""
+    """Issue a certificate identity that lets a node join without the cluster key.
+
+    With `replace`, revoke the node's earlier identities.
+    """
 
     node: Name
-    role: Annotated[str, text_limit(16)]
+    role: Annotated[str, max_length_constraint(16)]
     addresses: PlainNames = ()
     replace: bool = False
 
 
 @rpc("identities", Via.SOCKET)
 class ListIdentities(Request[Sequence[RestrictedNode]], frozen=True):
-    """Return the valid identities."""
+    """Return the issued node identities that have not been revoked."""
 
 
 class RevokedIdentities(Struct, frozen=True):
@@ -158,7 +180,7 @@ class RevokedIdentities(Struct, frozen=True):
 
 @rpc("revoke", Via.SOCKET)
 class RevokeIdentities(Request[RevokedIdentities], frozen=True):
-    """Revoke all identities of a node, and discard the agents' statuses that it reported."""
+    """Request to revoke all certificates issued to a node, and to discard the agent statuses that this node reported."""
 
     node: Name
 
@@ -174,27 +196,35 @@ class EnrolledRecord(Struct, frozen=True):
     added_at: float
 
 
-@rpc("enroll_for", Via.CALL, ENROLLED_WITHIN_S)
+@rpc("enroll_for", Via.CALL, ENROLL_TIMEOUT_S)
 class EnrollForWorker(Request[EnrolledRecord], frozen=True):
-    """Enroll an agent by the master's configuration, because that of a restricted node is not trusted."""
+    """Enroll an agent on behalf of a restricted node.
+
+    The master's configuration applies, because the restricted node's is not trusted.
+    """
 
     name: Name
-    ip: Annotated[str, text_limit(80)]
-    source: Annotated[str, text_limit(80)]
+    ip: Annotated[str, max_length_constraint(80)]
+    source: Annotated[str, max_length_constraint(80)]
     groups: PlainNames = ()
     key_hash: Annotated[str, Meta(max_length=128)] | None = None
 
 
-@rpc("confirm_for", Via.CALL, ENROLLED_WITHIN_S)
+@rpc("confirm_for", Via.CALL, ENROLL_TIMEOUT_S)
 class ConfirmForWorker(Request[Acknowledged], frozen=True):
-    """Record that the agent of a restricted node got its key."""
+    """Request from a restricted node (one without the cluster key) to record that a newly enrolled agent has received
+    its key.
+    """
 
     id: AgentId
 
 
-@rpc("default_group_for", Via.CALL, ENROLLED_WITHIN_S)
+@rpc("default_group_for", Via.CALL, ENROLL_TIMEOUT_S)
 class AssignForWorker(Request[Acknowledged], frozen=True):
-    """Give the agent of a restricted node its first groups. `merged_sum` is the MD5 sum of its files."""
+    """Assign initial groups to an agent on behalf of a restricted node.
+
+    `merged_sum` is the MD5 checksum of the agent's shared files.
+    """
 
     id: AgentId
-    merged_sum: Annotated[str, text_limit(64)] | None = None
+    merged_sum: Annotated[str, max_length_constraint(64)] | None = None

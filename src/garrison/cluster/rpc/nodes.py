@@ -1,4 +1,4 @@
-"""Questions about the asked node, and about the list of nodes. Pure."""
+"""Request and response types for a node's role, status and health, and for the node list. Pure."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _IsoTime = Annotated[str, Meta(pattern=r"\A[ -~]{0,40}\Z")]
 
 
 class NodeRole(Struct, frozen=True):
-    """A node's name and present type, and the number of nodes that may become the master."""
+    """A node's name and current role (master or worker), the master's address, and the number of master candidates."""
 
     node: str
     type: str
@@ -26,18 +26,18 @@ class NodeRole(Struct, frozen=True):
 
 @rpc("role", Via.SOCKET)
 class ShowRole(Request[NodeRole], frozen=True):
-    """Return the role of the asked node."""
+    """Return the current role (master or worker) of the receiving node."""
 
 
 class PartStatus(Struct, frozen=True):
-    """A part of a node, under the name of its 4.x daemon."""
+    """Whether one component of a node is running, under the name of the corresponding Wazuh 4.x daemon."""
 
     name: str
     running: bool
 
 
 class ProcessStatus(Struct, kw_only=True, frozen=True):
-    """A child process of a node. `pid` is None while it is restarted."""
+    """The status and counters of one child process of a node. `pid` is None while the process is restarting."""
 
     name: str
     pid: int | None
@@ -49,17 +49,17 @@ class ProcessStatus(Struct, kw_only=True, frozen=True):
 
 
 class OwnStatus(Struct, kw_only=True, frozen=True):
-    """A node's parts, its counters since the start, and its problems."""
+    """The status of one node: its components, its counters since startup, and its problems."""
 
     node: str
     version: str
     ready: bool
     awaits: Sequence[str]
-    """The engine members that a new node waits for."""
+    """The cluster engine members that a new node is still waiting for."""
     engine: str
     open: bool
     closed: Sequence[str]
-    """The reasons why the node takes no agents."""
+    """The reasons why the node refuses agents."""
     parts: Sequence[PartStatus]
     problems: Sequence[str]
     alarms: Sequence[str]
@@ -79,26 +79,33 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     processes: Sequence[ProcessStatus]
     outputs: Sequence[OutputStatus] = ()
     notices: Sequence[str] = ()
-    """Facts that an operator should know, and that are no problems."""
+    """Informational messages for the operator that are not problems."""
     refusal: str = ""
     """The reason why the node cannot join its cluster, with the remedy."""
     start_fault: str = ""
-    """The refusal of a node that finds neither its own entry nor a master. It does not count as started."""
+    """The startup error of a node that is not listed in `<nodes>` and cannot find a master.
+
+    Such a node does not count as started.
+    """
     lost: int
     host_drops: Mapping[str, int] = {}
-    """Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped, by reason."""
+    """The numbers of dropped host inventory messages, responses to them, and vulnerability alerts, by reason."""
     dropped: Mapping[str, int] = {}
-    """Things that the node dropped, cut or refused at a limit, by kind."""
+    """Counts of the messages and connections that the node dropped, truncated or refused because a limit was reached,
+    by kind.
+    """
     budget_waits: int = 0
 
 
 @rpc("status", Via.SOCKET)
 class ShowOwnStatus(Request[OwnStatus], frozen=True):
-    """Return the status of the asked node."""
+    """Return the status of the receiving node."""
 
 
 class ReloadOutcome(Struct, frozen=True):
-    """The reloaded sections, those that need a restart, and the faults of the ruleset."""
+    """The result of a configuration reload: the reloaded sections, the sections that need a restart, and any ruleset
+    errors.
+    """
 
     reloaded: Sequence[str]
     needs_restart: Sequence[str]
@@ -107,7 +114,7 @@ class ReloadOutcome(Struct, frozen=True):
 
 @rpc("reload", Via.SOCKET)
 class ReloadNode(Request[ReloadOutcome], frozen=True):
-    """Apply the changed configuration."""
+    """Make the receiving node reload its configuration."""
 
 
 class ListedNode(Struct, frozen=True):
@@ -128,11 +135,14 @@ class ListNodes(Request[Sequence[ListedNode]], frozen=True):
 
 @rpc("balanced_nodes", Via.SOCKET)
 class ListBalancedNodes(Request[Sequence[BalancedNode]], frozen=True):
-    """Return the nodes for a load balancer: workers first, nodes that are down last."""
+    """Return all known nodes as load balancer backends, sorted by name, including nodes that are down."""
 
 
 class SyncPeriod(Struct, frozen=True):
-    """One round over the shared files: its ISO times, and the numbers of updated, created and deleted files."""
+    """The timing and result of one integrity check or synchronization of the shared files.
+
+    `shared`, `missing` and `extra` count the updated, created and deleted files.
+    """
 
     start: _IsoTime
     end: _IsoTime
@@ -143,7 +153,7 @@ class SyncPeriod(Struct, frozen=True):
 
 
 class FileHealth(Struct, frozen=True):
-    """A node's last check and last change of the shared files; None before the first one."""
+    """A node's last integrity check and last synchronization of the shared files; each is None until it first happens."""
 
     integrity_check: SyncPeriod | None = None
     integrity_sync: SyncPeriod | None = None
@@ -151,11 +161,13 @@ class FileHealth(Struct, frozen=True):
 
 @rpc("own_health", Via.CALL)
 class ShowFileHealth(Request[FileHealth], frozen=True):
-    """Return the part of a node's health that only the node itself knows."""
+    """Return the receiving node's last integrity check and last synchronization of the shared files."""
 
 
 class NodeHealth(ListedNode, frozen=True):
-    """The health of one node."""
+    """One node's entry in the cluster health report: its active agents, its last keepalive, and its last check and
+    synchronization of the shared files.
+    """
 
     active_agents: int
     last_keep_alive: str | None

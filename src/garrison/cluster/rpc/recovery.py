@@ -1,4 +1,4 @@
-"""Questions for backups, imports, and the recovery of an engine that lost its data. Pure."""
+"""Request and response types for backups, imports, and recovery after the cluster engine lost its data. Pure."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from garrison.cluster.recovery.plan import PushedCopy, Snapshot
 from garrison.core.errors import Diagnostic
 from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc
 
-WRITTEN_WITHIN_S = 300.0
-"""Time to write the data back; 100,000 agents take about a minute."""
+RESTORE_TIMEOUT_S = 300.0
+"""Timeout for a node to write its local data back to the cluster engine; 100,000 agents take about a minute."""
 
 
 class RegistryExport(Struct, frozen=True):
-    """`client.keys`, and the groups of every agent by id."""
+    """The agent registry for a backup: the text of `client.keys`, and each agent's groups by agent id."""
 
     cluster: str
     node: str
@@ -25,11 +25,14 @@ class RegistryExport(Struct, frozen=True):
 
 @rpc("export_registry", Via.SOCKET)
 class ExportRegistry(Request[RegistryExport], frozen=True):
-    """Return all agents as of one moment."""
+    """Return a consistent snapshot of all registered agents, for a backup."""
 
 
 class ImportOutcome(Struct, frozen=True):
-    """The numbers of agents, and the first of `fault_count` faults."""
+    """The result of an agent import: how many agents were added, already existed, or changed groups.
+
+    `faults` holds the first errors, and `fault_count` is the total number of errors.
+    """
 
     added: int
     present: int
@@ -40,7 +43,7 @@ class ImportOutcome(Struct, frozen=True):
 
 @rpc("take_over", Via.SOCKET)
 class ImportAgents(Request[ImportOutcome], frozen=True):
-    """Import the agents in `queue/takeover`, and remove that folder. With `is_tried`, only return the plan."""
+    """Import the agents staged in `queue/takeover`, and remove that folder. `is_tried` requests a dry run."""
 
     is_tried: bool = False
 
@@ -53,7 +56,7 @@ class UsersExport(Struct, frozen=True):
 
 @rpc("export_users", Via.SOCKET)
 class ExportUsers(Request[UsersExport], frozen=True):
-    """Return the API's users, without the key of the tokens."""
+    """Return the REST API's users and roles, without the token signing key."""
 
 
 class ImportedUsers(Struct, frozen=True):
@@ -62,38 +65,48 @@ class ImportedUsers(Struct, frozen=True):
     users: int = 0
     roles: int = 0
     kept: Sequence[str] = ()
-    """Built-in users that were changed in this cluster, and that stay as they are."""
+    """The built-in users that were modified in this cluster, and that the import left unchanged."""
     differences: Sequence[str] = ()
-    """The cluster has users of its own, and these items differ."""
+    """The items in which the backup differs from the cluster, if the cluster already has users of its own."""
 
 
 @rpc("import_users", Via.SOCKET)
 class ImportUsers(SignedRequest[ImportedUsers], frozen=True):
-    """Import the users in `queue/restored-users.json`. `is_replacing` also replaces users that the cluster has."""
+    """Request to import the REST API users of a backup from `queue/restored-users.json`.
+
+    `is_replacing` also overwrites the cluster's existing users, and `is_tried` requests a dry run.
+    """
 
     is_tried: bool = False
     is_replacing: bool = False
 
 
 class RestoredAgents(Struct, frozen=True):
-    """The numbers of agents. `left` describes the first of `left_count` agents that were not restored."""
+    """The result of restoring agents to the cluster engine.
+
+    `left_count` is the number of agents that could not be restored, and `left` describes the first of them.
+    """
 
     restored: int
     present: int
     left: Sequence[str]
     left_count: int
     removed: int = 0
-    """Agents that an older copy had brought back."""
+    """The number of deleted agents that an older copy had brought back, and that were removed again."""
 
 
 class RestoredFiles(Struct, frozen=True):
-    """The number of shared files."""
+    """The number of shared files that were restored to the cluster engine."""
 
     restored: int
 
 
 class RecoveryOutcome(Struct, kw_only=True, frozen=True):
-    """The nodes' snapshots, and the node that each part came from; an empty name means that nothing was missing."""
+    """The result of `garrison cluster recover`: the nodes' snapshots, and the node from which each data store was
+    restored.
+
+    A `..._from` field is empty if that data store needed no restoring.
+    """
 
     snapshots: Sequence[Snapshot]
     silent: Sequence[str]
@@ -110,7 +123,12 @@ class RecoveryOutcome(Struct, kw_only=True, frozen=True):
 
 @rpc("recover", Via.SOCKET)
 class RecoverCluster(SignedRequest[RecoveryOutcome], frozen=True):
-    """Restore the engine's data, or nothing with `accept_loss`; every node then loads it. `is_tried` changes nothing."""
+    """Request to restore data that NATS JetStream has lost from the nodes' local copies.
+
+    With `accept_loss`, the nodes discard their copies instead.
+
+    `is_tried` requests a dry run.
+    """
 
     is_tried: bool = False
     accept_loss: bool = False
@@ -118,38 +136,42 @@ class RecoverCluster(SignedRequest[RecoveryOutcome], frozen=True):
 
 @rpc("own_snapshot", Via.CALL)
 class ShowOwnSnapshot(Request[Snapshot], frozen=True):
-    """Describe the data on the asked node's disk."""
+    """Return a description of the cluster data on the receiving node's disk."""
 
 
 @rpc("own_pushed", Via.CALL)
 class ShowOwnPushed(Request[PushedCopy], frozen=True):
-    """Return the pushed configuration on the asked node's disk."""
+    """Return the pushed configuration on the receiving node's disk."""
 
 
-@rpc("restore_agents", Via.CALL, WRITTEN_WITHIN_S)
+@rpc("restore_agents", Via.CALL, RESTORE_TIMEOUT_S)
 class RestoreAgents(Request[RestoredAgents], frozen=True):
-    """Write the asked node's agents to the engine."""
+    """Write the receiving node's copy of the agent registry to the cluster engine."""
 
     is_tried: bool = False
 
 
-@rpc("restore_files", Via.CALL, WRITTEN_WITHIN_S)
+@rpc("restore_files", Via.CALL, RESTORE_TIMEOUT_S)
 class RestoreFiles(Request[RestoredFiles], frozen=True):
-    """Write the asked node's shared files to the engine."""
+    """Write the receiving node's shared files to the cluster engine."""
 
     is_tried: bool = False
 
 
-@rpc("restore_users", Via.CALL, WRITTEN_WITHIN_S)
+@rpc("restore_users", Via.CALL, RESTORE_TIMEOUT_S)
 class RestoreUsers(Request[Acknowledged], frozen=True):
-    """Write the asked node's users of the API to the engine."""
+    """Write the receiving node's copy of the API users to the cluster engine."""
 
 
-@rpc("give_up_users", Via.CALL, WRITTEN_WITHIN_S)
+@rpc("give_up_users", Via.CALL, RESTORE_TIMEOUT_S)
 class GiveUpUsers(Request[Acknowledged], frozen=True):
-    """Replace the asked node's users of the API with those of the engine."""
+    """Request that the receiving node discards its local copy of the REST API users and adopts the users stored in NATS
+    JetStream.
+    """
 
 
-@rpc("accept_removals", Via.CALL, WRITTEN_WITHIN_S)
+@rpc("accept_removals", Via.CALL, RESTORE_TIMEOUT_S)
 class AcceptRemovals(Request[Acknowledged], frozen=True):
-    """Let the master accept the removal of shared files that it held back."""
+    """Request that the master applies the pending deletions of shared files, which it had held back as a possible data
+    loss.
+    """

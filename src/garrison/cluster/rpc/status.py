@@ -1,4 +1,4 @@
-"""Questions about the state of the whole cluster: problems, figures by the minute, and the journal. Pure."""
+"""Request and response types for the cluster's status, per-minute statistics and the audit journal. Pure."""
 
 from __future__ import annotations
 
@@ -13,22 +13,25 @@ from garrison.cluster.status.history import MAX_MINUTES, ClusterMinutes
 from garrison.cluster.status.report import NodeReport
 from garrison.core.rpc import Document, Request, Via, rpc
 
-REPORT_WITHIN_S = 2.0
-"""Time for a node's report."""
+REPORT_TIMEOUT_S = 2.0
+"""Timeout for a node to return its status report."""
 
 
 Minutes = Annotated[int, Meta(ge=1, le=MAX_MINUTES)]
 
 
 class AgentsByNode(Struct, frozen=True):
-    """The number of registered agents, and node -> state -> agents. The state `lost` has no connection."""
+    """The number of registered agents, and the agent counts by node and state.
+
+    The extra state `lost` counts agents whose connection broke.
+    """
 
     known: int
     by_node: Mapping[str, Mapping[str, int]]
 
 
 class ShownProblem(Struct, frozen=True):
-    """A problem with its severity as a word, and its remedy."""
+    """A cluster problem as tools receive it: severity name, node, description (`what`) and remedy (`do`)."""
 
     severity: str
     node: str
@@ -36,13 +39,15 @@ class ShownProblem(Struct, frozen=True):
     do: str
 
     @classmethod
-    def of(cls, problem: Problem) -> ShownProblem:
-        """Return the form of `problem` that tools get."""
+    def from_problem(cls, problem: Problem) -> ShownProblem:
+        """Convert a `Problem` to the form that is sent to tools, with the severity as a lowercase name."""
         return cls(problem.severity.name.lower(), problem.node, problem.what, problem.do)
 
 
 class ClusterStatus(Struct, frozen=True):
-    """The cluster as one node sees it at `at`, seconds since 1970."""
+    """The response of `garrison cluster status`: the nodes, agent counts and problems, as the queried node sees them at
+    the Unix time `at`.
+    """
 
     at: float
     view: ClusterView
@@ -53,35 +58,40 @@ class ClusterStatus(Struct, frozen=True):
 
 @rpc("cluster_status", Via.SOCKET)
 class ShowClusterStatus(Request[ClusterStatus], frozen=True):
-    """Return the status within a few seconds, even when nodes do not answer."""
+    """Return the cluster's status within a few seconds, even if some nodes do not respond."""
 
 
-@rpc("own_report", Via.CALL, REPORT_WITHIN_S)
+@rpc("own_report", Via.CALL, REPORT_TIMEOUT_S)
 class ShowOwnReport(Request[NodeReport], frozen=True):
-    """Return the asked node's part of the status."""
+    """Return the receiving node's report for the cluster status."""
 
 
 class ClockReading(Struct, frozen=True):
-    """Seconds since 1970."""
+    """A node's current wall-clock time, as Unix seconds."""
 
     at: float
 
 
-@rpc("clock", Via.CALL, REPORT_WITHIN_S)
+@rpc("clock", Via.CALL, REPORT_TIMEOUT_S)
 class ReadClock(Request[ClockReading], frozen=True):
-    """Return the time of the asked node."""
+    """Return the wall-clock time of the receiving node."""
 
 
 @rpc("history", Via.SOCKET)
 class ShowMinutes(Request[ClusterMinutes], frozen=True):
-    """Return the last complete minutes of every live node."""
+    """Return every live node's per-minute counts of events, alerts and agents for the last complete minutes."""
 
     minutes: Minutes = 60
 
 
-@rpc("own_history", Via.CALL, REPORT_WITHIN_S)
+@rpc("own_history", Via.CALL, REPORT_TIMEOUT_S)
 class ShowOwnMinutes(Request[Document], frozen=True):
-    """Return the asked node's series from the minute `first` on, by name; `decode_series` reads the known ones."""
+    """Request the receiving node's per-minute counts of events, alerts and agents.
+
+    The range is `count` minutes, starting at `first` (minutes since 1970).
+
+    `decode_per_minute_series` parses the response.
+    """
 
     first: Annotated[int, Meta(ge=0, le=10**9)] = 0
     count: Minutes = 60
@@ -89,4 +99,4 @@ class ShowOwnMinutes(Request[Document], frozen=True):
 
 @rpc("journal", Via.SOCKET)
 class ListChanges(Request[Sequence[AuditEntry]], frozen=True):
-    """Return the recorded changes, the newest first."""
+    """Return the entries of the audit journal, newest first."""

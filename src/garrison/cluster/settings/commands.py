@@ -1,6 +1,6 @@
 """Commands that push configuration to all nodes. Either every node uses a new version, or the former one is restored.
 
-1  each live node checks the text                             a fault: nothing changes
+1  each live node checks the text                             an error: nothing changes
 2  the master writes the version to the engine, and every node reads it there
 3  each node reports the version that it uses                 one fails: the former version is restored
 """
@@ -30,23 +30,23 @@ from garrison.cluster.rpc.configuration import (
 from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import (
     BUCKET,
+    EMPTY_VERSION,
     MAX_NODES,
-    MAX_TOGETHER,
-    NOTHING,
+    MAX_VERSION_BYTES,
     ConfigCheckResult,
     ConfigVersion,
     UsedVersion,
     decode_version,
     diff_versions,
     encode_version,
-    has_same_texts,
-    layers_for,
-    rollback_target,
-    versions_to_prune,
-    with_text,
+    find_rollback_target,
+    find_versions_to_prune,
+    have_same_config_content,
+    list_node_config_layers,
+    replace_config_text,
 )
 from garrison.config.model import ManagerConfig
-from garrison.config.reader import Loaded, load_candidate
+from garrison.config.reader import Loaded, load_config_with_layers
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
@@ -62,30 +62,33 @@ from garrison.core.errors import (
 from garrison.core.log import ClusterAdapter, printable
 from garrison.core.rpc import SignedRequest
 
-TAKEN_WITHIN_S = 20.0
-"""Time for all nodes to use a version."""
+ROLLOUT_TIMEOUT_S = 20.0
+"""Timeout for all nodes to start using a newly pushed configuration version."""
 
 
-CHECK_EVERY_S = 0.2
+POLL_INTERVAL_S = 0.2
 
 
 log = ClusterAdapter("Configuration", "Main")
 
 
 class ConfigCommands:
-    """Pushes configuration on the master, and checks it on every node."""
+    """Handles configuration pushes and rollbacks: the master stores each version, and every node validates it first."""
 
     def __init__(
         self,
         deps: CommandDependencies,
-        pushed: PushedConfig,
+        pushed_config: PushedConfig,
         clock: Clock,
-        ruleset_errors: Callable[[ManagerConfig], tuple[str, ...]],
+        find_ruleset_errors: Callable[[ManagerConfig], tuple[str, ...]],
     ) -> None:
-        """`ruleset_errors` compiles the ruleset that a configuration names. It blocks."""
-        self._ruleset_errors = ruleset_errors
+        """Set up the handlers for configuration pushes.
+
+        `find_ruleset_errors` is a blocking function that compiles a configuration's ruleset and returns its errors.
+        """
+        self._ruleset_errors = find_ruleset_errors
         self._deps = deps
-        self._pushed = pushed
+        self._pushed = pushed_config
         self._clock = clock
         self._lock = asyncio.Lock()
 
@@ -98,13 +101,13 @@ class ConfigCommands:
         )
 
     @handler
-    async def _rollback(self, request: RollBackConfig) -> PushOutcome:
+    async def _roll_back_to_earlier_version(self, request: RollBackConfig) -> PushOutcome:
         versions = await self._load_versions()
         if request.version is None and not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        number = _find_version(versions, request.version, rollback_target(versions)).number
-        question = StoreConfig(message=request.message, who=self._format_author(request), back_to=number)
-        return await self._deps.dispatcher.call_master(question)
+        number = _find_version(versions, request.version, find_rollback_target(versions)).number
+        store_request = StoreConfig(message=request.message, who=self._format_author(request), back_to=number)
+        return await self._deps.dispatcher.call_master(store_request)
 
     def _format_author(self, request: SignedRequest[PushOutcome]) -> str:
         return f"{request.asked_by}@{self._deps.link.node_name}"
@@ -141,7 +144,7 @@ class ConfigCommands:
 
     async def _load_versions(self) -> list[ConfigVersion]:
         versions = []
-        for entry in await (await self._deps.link.bucket(BUCKET)).entries():
+        for entry in await (await self._deps.link.open_bucket(BUCKET)).list_entries():
             try:
                 versions.append(decode_version(entry.key, entry.value))
             except PeerError as error:
@@ -151,74 +154,83 @@ class ConfigCommands:
     # -- the master --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _store_config(self, request: StoreConfig) -> PushOutcome:
+    async def _validate_store_and_roll_out_config(self, request: StoreConfig) -> PushOutcome:
         async with self._lock:
             self._deps.dispatcher.require_master()
             versions = await self._load_versions()
-            newest = versions[0] if versions else NOTHING
-            wanted = self._build_candidate_version(request, versions)
-            if has_same_texts(wanted, newest):
-                await self._wait_until_version_in_use(newest)
+            newest = versions[0] if versions else EMPTY_VERSION
+            candidate = self._build_candidate_version(request, versions)
+            if have_same_config_content(candidate, newest):
+                await self._require_all_nodes_use_version(newest)
                 return PushOutcome(newest.number, changed=False, needs_restart={})
-            needs = await self._check_everywhere(wanted)
+            needs_restart = await self._validate_on_all_nodes(candidate)
             if request.dry_run:
-                return PushOutcome(None, changed=True, needs_restart=needs)
-            version = await self._write(versions, wanted)
-            if late := await self._wait_until_used(version):
-                await self._restore_previous(newest, version, late)
+                return PushOutcome(None, changed=True, needs_restart=needs_restart)
+            version = await self._store_new_version(versions, candidate)
+            if errors := await self._wait_for_rollout(version):
+                await self._roll_back_failed_push(newest, version, errors)
             log.info("Configuration version %d pushed by %s", version.number, printable(version.who, 100))
-            return PushOutcome(version.number, changed=True, needs_restart=needs)
+            return PushOutcome(version.number, changed=True, needs_restart=needs_restart)
 
     def _build_candidate_version(self, request: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
-        """Return the requested version, still without a number."""
-        message, who = request.message, request.who
+        """Build the new configuration version for a push or rollback request. The result has no version number yet."""
+        message, author = request.message, request.who
         if request.back_to is not None:
-            wanted = _find_version(versions, request.back_to, 0)
+            candidate = _find_version(versions, request.back_to, 0)
             message = message or (
-                f"back to version {wanted.number}" if wanted.number else "nothing is pushed"
+                f"back to version {candidate.number}" if candidate.number else "nothing is pushed"
             )
-            return replace(wanted, number=0, who=who, message=message, back_to=wanted.number)
+            return replace(candidate, number=0, who=author, message=message, back_to=candidate.number)
         text, nodes, is_removed = request.text, request.nodes, request.remove
-        away = [name for name in nodes if not self._deps.presence.is_live(name)]
-        if away and not is_removed:
-            raise Refused(f"Nothing was changed: no node {', '.join(away)[:300]} is there", 1730)
+        offline = [name for name in nodes if not self._deps.presence.is_live(name)]
+        if offline and not is_removed:
+            raise Refused(f"Nothing was changed: no node {', '.join(offline)[:300]} is there", 1730)
         if not text.strip() and not is_removed:
             raise Refused("Nothing was changed: the text has no sections", 1000)
-        wanted = with_text(versions[0] if versions else NOTHING, "" if is_removed else text, nodes)
-        if len(encode_version(wanted)) > MAX_TOGETHER or len(wanted.nodes) > MAX_NODES:
-            raise Refused("Nothing was changed: all pushed texts together would be too long", 1000)
-        return replace(wanted, who=who, message=message)
-
-    async def _check_everywhere(self, wanted: ConfigVersion) -> dict[str, list[str]]:
-        """Return node -> sections that need a restart; `Refused` with the faults of all nodes."""
-        node_infos = self._deps.presence.nodes()
-        answers = await asyncio.gather(
-            *(self._validate_on_node(node_info.name, wanted) for node_info in node_infos)
+        candidate = replace_config_text(
+            versions[0] if versions else EMPTY_VERSION, "" if is_removed else text, nodes
         )
-        faults = [
-            f"{node_info.name}: {printable(fault, 1000)}"
-            for node_info, answer in zip(node_infos, answers, strict=True)
-            for fault in answer.faults
+        if len(encode_version(candidate)) > MAX_VERSION_BYTES or len(candidate.nodes) > MAX_NODES:
+            raise Refused("Nothing was changed: all pushed texts together would be too long", 1000)
+        return replace(candidate, who=author, message=message)
+
+    async def _validate_on_all_nodes(self, candidate: ConfigVersion) -> dict[str, list[str]]:
+        """Validate a candidate configuration on every live node, and return each node's sections that need a restart.
+
+        Raises `Refused` with the nodes' errors.
+        """
+        node_infos = self._deps.presence.list_live_nodes()
+        results = await asyncio.gather(
+            *(self._validate_on_node(node_info.name, candidate) for node_info in node_infos)
+        )
+        errors = [
+            f"{node_info.name}: {printable(error, 1000)}"
+            for node_info, result in zip(node_infos, results, strict=True)
+            for error in result.faults
         ]
-        if faults:
-            raise Refused("Nothing was changed:\n" + "\n".join(faults[:50]), 1000)
+        if errors:
+            raise Refused("Nothing was changed:\n" + "\n".join(errors[:50]), 1000)
         return {
-            node_info.name: [printable(name, 60) for name in answer.needs_restart]
-            for node_info, answer in zip(node_infos, answers, strict=True)
-            if answer.needs_restart
+            node_info.name: [printable(name, 60) for name in result.needs_restart]
+            for node_info, result in zip(node_infos, results, strict=True)
+            if result.needs_restart
         }
 
-    async def _validate_on_node(self, node: str, wanted: ConfigVersion) -> ConfigCheckResult:
+    async def _validate_on_node(self, node: str, candidate: ConfigVersion) -> ConfigCheckResult:
         try:
-            return await self._deps.dispatcher.ask(node, CheckConfig(wanted.text, wanted.nodes.get(node, "")))
+            return await self._deps.dispatcher.send_request(
+                node, CheckConfig(candidate.text, candidate.nodes.get(node, ""))
+            )
         except (CoordinationError, Refused) as error:
             return ConfigCheckResult(faults=(f"it did not check the configuration: {error}",))
 
-    async def _write(self, versions: list[ConfigVersion], wanted: ConfigVersion) -> ConfigVersion:
-        """Store the next version, and remove versions beyond the limits."""
-        bucket = await self._deps.link.bucket(BUCKET)
+    async def _store_new_version(
+        self, versions: list[ConfigVersion], candidate: ConfigVersion
+    ) -> ConfigVersion:
+        """Store the candidate as the next configuration version, and delete old versions beyond the retention limits."""
+        bucket = await self._deps.link.open_bucket(BUCKET)
         number = versions[0].number + 1 if versions else 1
-        version = replace(wanted, number=number, at=self._clock.now().timestamp())
+        version = replace(candidate, number=number, at=self._clock.now().timestamp())
         key, value = f"{number:06d}", encode_version(version)
         self._deps.dispatcher.require_master()
         try:
@@ -226,128 +238,145 @@ class ConfigCommands:
         except KeyTaken as error:
             raise Refused("Another push came first: look at the history and try again", 1000) from error
         except ClusterUnavailable:
-            entry = await bucket.get(key)  # the answer may be lost although the version is stored
+            entry = await bucket.get(key)  # the response may be lost although the version is stored
             if entry is None or entry.value != value:
                 raise
-        await self._delete_versions(versions_to_prune([version, *versions]))
+        await self._delete_versions(find_versions_to_prune([version, *versions]))
         return version
 
     async def _delete_versions(self, versions: list[ConfigVersion]) -> None:
-        """Remove versions. After an error, the next push removes them."""
+        """Delete stored configuration versions. A failure is logged, and the next push tries again."""
         try:
             for old in versions:
-                await (await self._deps.link.bucket(BUCKET)).delete(f"{old.number:06d}")
+                await (await self._deps.link.open_bucket(BUCKET)).delete(f"{old.number:06d}")
         except CoordinationError as error:
             log.warning("Old versions of the pushed configuration are still kept: %s", error)
 
-    async def _wait_until_version_in_use(self, newest: ConfigVersion) -> None:
-        """Wait until all nodes use the newest version, because an earlier push may have been interrupted. Nothing is
-        restored."""
-        if newest.number and (late := await self._wait_until_used(newest)):
+    async def _require_all_nodes_use_version(self, newest: ConfigVersion) -> None:
+        """Wait until all nodes use the newest configuration version, in case an earlier push was interrupted.
+
+        Raises `Refused` on failure, without a rollback.
+        """
+        if newest.number and (errors := await self._wait_for_rollout(newest)):
             raise Refused(
-                f"Version {newest.number} is the newest, but not every node uses it: {_format_node_errors(late)}",
+                f"Version {newest.number} is the newest, but not every node uses it: {_format_node_errors(errors)}",
                 1000,
             )
 
-    async def _wait_until_used(self, version: ConfigVersion) -> dict[str, str]:
-        """Return node -> reason for each live node that does not use the version in time."""
-        late = {
-            node_info.name: "it did not report its version in time"
-            for node_info in self._deps.presence.nodes()
-        }
-        until = self._clock.monotonic() + TAKEN_WITHIN_S
-        while late:
-            names = list(late)
-            words = await asyncio.gather(*(self._explain_unused_version(name, version) for name in names))
-            late = {name: why for name, why in zip(names, words, strict=True) if why}
-            is_over = self._clock.monotonic() >= until
-            if not late or is_over or any(why.startswith("version ") for why in late.values()):
-                break
-            await self._clock.sleep(CHECK_EVERY_S)
-        return {name: why for name, why in late.items() if self._deps.presence.is_live(name)}
+    async def _wait_for_rollout(self, version: ConfigVersion) -> dict[str, str]:
+        """Wait until every live node uses this configuration version.
 
-    async def _explain_unused_version(self, node: str, version: ConfigVersion) -> str:
-        """Return why the node does not use the version; empty when it does."""
+        Return an error message for each node that rejected the version or timed out.
+        """
+        pending = {
+            node_info.name: "it did not report its version in time"
+            for node_info in self._deps.presence.list_live_nodes()
+        }
+        deadline = self._clock.monotonic() + ROLLOUT_TIMEOUT_S
+        while pending:
+            names = list(pending)
+            reasons = await asyncio.gather(
+                *(self._ask_node_why_version_not_applied(name, version) for name in names)
+            )
+            pending = {name: reason for name, reason in zip(names, reasons, strict=True) if reason}
+            is_over = self._clock.monotonic() >= deadline
+            if not pending or is_over or any(reason.startswith("version ") for reason in pending.values()):
+                break
+            await self._clock.sleep(POLL_INTERVAL_S)
+        return {name: reason for name, reason in pending.items() if self._deps.presence.is_live(name)}
+
+    async def _ask_node_why_version_not_applied(self, node: str, version: ConfigVersion) -> str:
+        """Ask a node why it does not use this configuration version; return an empty string if it does."""
         try:
-            taken = await self._deps.dispatcher.ask(node, ShowUsedVersion())
+            used = await self._deps.dispatcher.send_request(node, ShowUsedVersion())
         except (CoordinationError, Refused) as error:
             return f"no answer: {error}"
-        if taken.refused and f"version {version.number} " in taken.refused:
-            return printable(taken.refused, 300)
-        return "" if taken.number == version.number else f"it still uses {taken.number or 'none'}"
+        if used.refused and f"version {version.number} " in used.refused:
+            return printable(used.refused, 300)
+        return "" if used.number == version.number else f"it still uses {used.number or 'none'}"
 
-    async def _restore_previous(
-        self, former: ConfigVersion, failed: ConfigVersion, late: Mapping[str, str]
+    async def _roll_back_failed_push(
+        self, former: ConfigVersion, failed: ConfigVersion, node_errors: Mapping[str, str]
     ) -> None:
-        """Restore the former version, unless another push came first. Always raises."""
+        """Restore the former configuration version after a failed push.
+
+        Always raises `Refused`, which reports whether the rollback worked.
+        """
         message = f"restored, because not every node used version {failed.number}"
-        wanted = replace(former, who="garrison", message=message, back_to=former.number)
+        candidate = replace(former, who="garrison", message=message, back_to=former.number)
         try:
-            back = await self._write(await self._load_versions(), wanted)
+            restored = await self._store_new_version(await self._load_versions(), candidate)
         except GarrisonError as error:
             raise Refused(
-                f"Not every node could take version {failed.number} ({_format_node_errors(late)}), "
+                f"Not every node could take version {failed.number} ({_format_node_errors(node_errors)}), "
                 "and the former one could not be "
                 f"restored: {error}. Run: garrison cluster config rollback {former.number}",
                 1000,
             ) from error
-        still = await self._wait_until_used(back)
-        more = f"; not yet back: {_format_node_errors(still)}" if still else ""
+        remaining_errors = await self._wait_for_rollout(restored)
+        more = f"; not yet back: {_format_node_errors(remaining_errors)}" if remaining_errors else ""
         raise Refused(
             f"The former version was restored, because not every node could take the new one: "
-            f"{_format_node_errors(late)}{more}",
+            f"{_format_node_errors(node_errors)}{more}",
             1000,
         )
 
     # -- every node --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _check(self, request: CheckConfig) -> ConfigCheckResult:
+    async def _validate_config_locally(self, request: CheckConfig) -> ConfigCheckResult:
         node = self._deps.link.node_name
-        candidate = replace(NOTHING, text=request.text, nodes={node: request.own})
+        candidate = replace(EMPTY_VERSION, text=request.text, nodes={node: request.own})
         try:
-            loaded = await asyncio.to_thread(load_candidate, self._deps.home, layers_for(candidate, node))
+            loaded = await asyncio.to_thread(
+                load_config_with_layers, self._deps.home, list_node_config_layers(candidate, node)
+            )
             pushed = [
-                fault
-                for fault in find_new_tolerated_errors(loaded.warnings)
-                if fault.path != str(self._deps.home.conf)
+                diagnostic
+                for diagnostic in find_new_tolerated_errors(loaded.warnings)
+                if diagnostic.path != str(self._deps.home.conf)
             ]
-            faults = loaded.refused or tuple(map(str, pushed))
-            faults = faults or await asyncio.to_thread(self._find_new_ruleset_errors, loaded)
+            errors = loaded.refused or tuple(map(str, pushed))
+            errors = errors or await asyncio.to_thread(self._find_new_ruleset_errors, loaded)
         except ConfigError as error:
-            faults = tuple(str(fault) for fault in error.faults if not fault.is_warning)
-        if faults:
-            return ConfigCheckResult(faults=tuple(fault[:1000] for fault in faults[:50]))
+            errors = tuple(str(diagnostic) for diagnostic in error.faults if not diagnostic.is_warning)
+        if errors:
+            return ConfigCheckResult(faults=tuple(diagnostic[:1000] for diagnostic in errors[:50]))
         names = ("global_", "rule_test", "auth")
-        needs = [
+        needs_restart = [
             name.rstrip("_")
             for name in names
             if getattr(loaded.config, name) != getattr(self._deps.config, name)
         ]
-        return ConfigCheckResult(faults=(), needs_restart=tuple(needs))
+        return ConfigCheckResult(faults=(), needs_restart=tuple(needs_restart))
 
-    def _find_new_ruleset_errors(self, loaded: Loaded[ManagerConfig]) -> tuple[str, ...]:
-        """Return the faults that the texts would add to the ruleset."""
-        there, here = loaded.config, self._deps.config
-        if (there.ruleset, there.alerts) == (here.ruleset, here.alerts):
+    def _find_new_ruleset_errors(self, loaded_candidate: Loaded[ManagerConfig]) -> tuple[str, ...]:
+        """Return the ruleset errors that the candidate configuration has and the current one does not."""
+        candidate, current = loaded_candidate.config, self._deps.config
+        if (candidate.ruleset, candidate.alerts) == (current.ruleset, current.alerts):
             return ()
-        faults = self._ruleset_errors(there)
-        known = self._ruleset_errors(here) if faults else ()
-        return tuple(fault for fault in faults if fault not in known)
+        errors = self._ruleset_errors(candidate)
+        existing_errors = self._ruleset_errors(current) if errors else ()
+        return tuple(error for error in errors if error not in existing_errors)
 
     @handler
-    async def _show_used_version(self, request: ShowUsedVersion) -> UsedVersion:
-        return self._pushed.state()
+    async def _get_config_version_in_use(self, request: ShowUsedVersion) -> UsedVersion:
+        return self._pushed.used_version()
 
 
-def _find_version(versions: list[ConfigVersion], number: int | None, default: int) -> ConfigVersion:
-    """Return the version with this number; 0 is the state before the first version."""
-    known = {version.number: version for version in (*versions, NOTHING)}
-    number = default if number is None else number
-    if number not in known:
+def _find_version(versions: list[ConfigVersion], number: int | None, default_number: int) -> ConfigVersion:
+    """Return the configuration version with the given `number`.
+
+    If `number` is None, use `default_number` instead. Raises `Refused` if that version does not exist.
+
+    Version 0 is the state before the first push.
+    """
+    by_number = {version.number: version for version in (*versions, EMPTY_VERSION)}
+    number = default_number if number is None else number
+    if number not in by_number:
         raise Refused(f"There is no version {printable(str(number), 20)}", 1000)
-    return known[number]
+    return by_number[number]
 
 
-def _format_node_errors(late: Mapping[str, str]) -> str:
-    return "; ".join(f"{name}: {reason}" for name, reason in sorted(late.items()))
+def _format_node_errors(errors_by_node: Mapping[str, str]) -> str:
+    return "; ".join(f"{name}: {reason}" for name, reason in sorted(errors_by_node.items()))

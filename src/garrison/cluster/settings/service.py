@@ -1,9 +1,12 @@
-"""Keeps this node at the newest pushed configuration, or at the last valid one when the newest has faults here.
+"""Applies the newest centrally pushed configuration on this node.
+
+If that version is invalid here, the node keeps the last valid version.
 
     bucket `pushed` ──newest──▶ valid with this node's own file?  yes ▶ etc/pushed/..., reload     no ▶ refused, no change
 
-The files on the disk are a copy, with which the node starts while the engine is away. Edits of them are reverted. When
-the engine returns without this node's version or a later one, it has lost them, and the files stay.
+The files on disk are a copy that lets the node start while the cluster engine is unavailable. Local edits to these
+files are reverted. If the cluster engine holds only older versions than this node, it has lost data, and the node keeps
+its files.
 """
 
 from __future__ import annotations
@@ -17,71 +20,84 @@ from pathlib import Path
 from garrison.cluster.recovery.plan import PushedCopy
 from garrison.cluster.settings.versions import (
     BUCKET,
-    NOTHING,
+    EMPTY_VERSION,
     ConfigVersion,
     UsedVersion,
     decode_version,
     encode_version,
-    layers_for,
+    list_node_config_layers,
 )
 from garrison.config.home import Home
-from garrison.config.reader import digest_of_texts, load_candidate, load_pushed_number, texts_on_disk
+from garrison.config.reader import hash_texts, load_config_with_layers, load_pushed_version, read_pushed_texts
 from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import ConfigError, GarrisonError, PeerError, StoreError
 from garrison.core.files import make_folder, write_atomic
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, every, follow
+from garrison.core.tasks import Stop, keep_bucket_watch_running, run_periodically
 
 log = logging.getLogger(__name__)
 
-RETRY_EVERY_S = 30.0
-"""Interval for retries of a refused version and for checks of the files."""
+RETRY_INTERVAL_S = 30.0
+"""Interval for retrying a rejected configuration version and for reverting local edits of the pushed files."""
 
 
 class PushedConfig:
     """Applies the pushed configuration on one node.
 
-    `apply` loads the changed files as far as the running node can, and returns the fault, or an empty text.
+    `reload_config` makes the running node load the changed files. It returns an error message, or an empty string on
+    success.
     """
 
     def __init__(
-        self, link: ClusterLink, home: Home, clock: Clock, apply: Callable[[], Awaitable[str]]
+        self, link: ClusterLink, home: Home, clock: Clock, reload_config: Callable[[], Awaitable[str]]
     ) -> None:
         self._link = link
         self._home = home
         self._clock = clock
-        self._apply = apply
+        self._apply = reload_config
         self._versions: dict[str, ConfigVersion] = {}
         self.is_known = False
-        """True once this node has read the engine's versions."""
+        """True once this node has read all configuration versions from the cluster engine."""
         self._lock = asyncio.Lock()
-        self._number = load_pushed_number(home)
-        self._used = self._number
+        self._stored_number = load_pushed_version(home)
+        self._used_number = self._stored_number
         self._refused = ""
 
-    def newest(self) -> ConfigVersion:
-        """Return the newest version that this node knows."""
-        return max(self._versions.values(), key=lambda version: version.number, default=NOTHING)
+    def newest_version(self) -> ConfigVersion:
+        """Return the newest version of the pushed configuration that this node has seen in the cluster engine."""
+        return max(self._versions.values(), key=lambda version: version.number, default=EMPTY_VERSION)
 
-    def state(self) -> UsedVersion:
-        """Return the version in use, and why it is not the newest."""
-        lost = f"the cluster engine lost it, and version {self._number} is kept: run garrison cluster recover"
-        return UsedVersion(number=self._used, refused=lost if self.is_lost() else self._refused)
+    def used_version(self) -> UsedVersion:
+        """Return the number of the configuration version that this node uses.
 
-    def is_lost(self) -> bool:
-        """Return True when this node has a newer version than the engine, which never removes its newest on purpose."""
-        return self.is_known and self.newest().number < self._number
+        If that is not the newest version, the result also says why.
+        """
+        lost = f"the cluster engine lost it, and version {self._stored_number} is kept: run garrison cluster recover"
+        return UsedVersion(
+            number=self._used_number, refused=lost if self.is_lost_by_engine() else self._refused
+        )
 
-    async def copy(self) -> PushedCopy:
-        """Return the version on this node's disk."""
-        text, own = await asyncio.to_thread(texts_on_disk, self._home)
-        return PushedCopy(node=self._link.node_name, number=self._number, text=text, own=own)
+    def is_lost_by_engine(self) -> bool:
+        """Return True if the cluster engine (NATS JetStream) has lost the pushed configuration.
 
-    async def take_over(self, former_name: str) -> None:
-        """Store a version in which this node has the own text of its former name, if there is one.
-        `CoordinationError`."""
-        newest, name = self.newest(), self._link.node_name
+        The loss is assumed if this node's disk holds a newer version than the engine does.
+        """
+        return self.is_known and self.newest_version().number < self._stored_number
+
+    async def read_local_copy(self) -> PushedCopy:
+        """Read the pushed configuration that is stored on this node's disk."""
+        text, own = await asyncio.to_thread(read_pushed_texts, self._home)
+        return PushedCopy(node=self._link.node_name, number=self._stored_number, text=text, own=own)
+
+    async def migrate_from_former_name(self, former_name: str) -> None:
+        """After this node was renamed, move its node-specific configuration from the former name to the new name.
+
+        This stores a new configuration version, unless the node has no such configuration.
+
+        Raises `CoordinationError`.
+        """
+        newest, name = self.newest_version(), self._link.node_name
         if former_name not in newest.nodes:
             return
         nodes = dict(newest.nodes)
@@ -94,109 +110,130 @@ class PushedConfig:
             at=self._clock.now().timestamp(),
             message=f"{former_name} is now named {name}",
         )
-        await (await self._link.bucket(BUCKET)).create(f"{version.number:06d}", encode_version(version))
+        await (await self._link.open_bucket(BUCKET)).create(f"{version.number:06d}", encode_version(version))
         self._versions[f"{version.number:06d}"] = version
 
     async def run(self, stop: Stop) -> None:
-        """Follow the versions until `stop`."""
-        await follow(self._clock, self._watch_table, stop, name="pushed configuration")
+        """Watch the pushed configuration in the cluster engine and apply each new version, until `stop` is set."""
+        await keep_bucket_watch_running(
+            self._clock, self._watch_and_apply_config_versions, stop, name="pushed configuration"
+        )
 
-    async def _watch_table(self, stop: Stop) -> None:
-        bucket = await self._link.bucket(BUCKET)
+    async def _watch_and_apply_config_versions(self, stop: Stop) -> None:
+        bucket = await self._link.open_bucket(BUCKET)
         seen: dict[str, ConfigVersion] = {}
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
                 self._versions, self.is_known = seen, True
             elif isinstance(change, BucketEntry):
-                self._add_version(seen, change)
+                self._decode_and_add_config_version(seen, change)
             else:
                 seen.pop(change.key, None)
             if self.is_known:
-                await self._apply_newest()
+                await self._apply_newest_config_version()
 
-    async def retry(self, stop: Stop) -> None:
-        """Retry refused versions and revert edits until `stop`."""
-        await every(self._clock, RETRY_EVERY_S, self._apply_newest, stop, name="pushed configuration")
+    async def run_retry_loop(self, stop: Stop) -> None:
+        """Periodically retry a rejected configuration version and revert local edits of the pushed files, until `stop`
+        is set.
+        """
+        await run_periodically(
+            self._clock,
+            RETRY_INTERVAL_S,
+            self._apply_newest_config_version,
+            stop,
+            name="pushed configuration",
+        )
 
-    def _add_version(self, versions: dict[str, ConfigVersion], entry: BucketEntry) -> None:
+    def _decode_and_add_config_version(self, versions: dict[str, ConfigVersion], entry: BucketEntry) -> None:
         try:
             versions[entry.key] = decode_version(entry.key, entry.value)
         except PeerError as error:
             log.warning("Pushed version %s ignored: %s", printable(entry.key, 20), error.reason)
 
-    async def _apply_newest(self) -> None:
-        if not await self.settle() and self._used == self._number:
+    async def _apply_newest_config_version(self) -> None:
+        if not await self.write_newest_to_disk() and self._used_number == self._stored_number:
             return
         try:
-            why = await self._apply()
+            reason = await self._apply()
         except GarrisonError as error:
-            why = str(error).splitlines()[0]
-        self._used = self._number
-        if why:
-            self._record_refusal(f"version {self._number} is here, but not in use: {why}")
+            reason = str(error).splitlines()[0]
+        self._used_number = self._stored_number
+        if reason:
+            self._record_why_version_was_rejected(
+                f"version {self._stored_number} is here, but not in use: {reason}"
+            )
         else:
-            log.info("Configuration version %d is used from now on", self._number)
+            log.info("Configuration version %d is used from now on", self._stored_number)
 
-    async def settle(self) -> bool:
-        """Write the newest version to the disk; return True when the files changed."""
-        if not self.is_known or self.is_lost():
+    async def write_newest_to_disk(self) -> bool:
+        """Write the newest pushed configuration to this node's disk if it is valid here.
+
+        Return True if the files changed.
+        """
+        if not self.is_known or self.is_lost_by_engine():
             return False
         async with self._lock:
-            return await asyncio.to_thread(self._sync_files, self.newest())
+            return await asyncio.to_thread(self._write_config_version_if_valid, self.newest_version())
 
-    def _sync_files(self, newest: ConfigVersion) -> bool:
+    def _write_config_version_if_valid(self, newest: ConfigVersion) -> bool:
         texts = (newest.text, newest.nodes.get(self._link.node_name, ""))
         files = (self._home.pushed_conf, self._home.pushed_own_conf)
-        if load_pushed_number(self._home) == newest.number and (
+        if load_pushed_version(self._home) == newest.number and (
             newest.number or not any(map(_exists, files))
         ):
-            if self._number != newest.number:
-                self._number = self._used = newest.number
+            if self._stored_number != newest.number:
+                self._stored_number = self._used_number = newest.number
                 self._refused = ""
             return False
         # only the texts of other nodes changed
-        if load_pushed_number(self._home) and texts_on_disk(self._home) == texts:
-            self._write_state(newest.number, texts)
-            self._number = self._used = newest.number
+        if load_pushed_version(self._home) and read_pushed_texts(self._home) == texts:
+            self._save_version_number_and_digest(newest.number, texts)
+            self._stored_number = self._used_number = newest.number
             self._refused = ""
             return False
         try:
-            faults = load_candidate(self._home, layers_for(newest, self._link.node_name)).refused
+            errors = load_config_with_layers(
+                self._home, list_node_config_layers(newest, self._link.node_name)
+            ).refused
         except ConfigError as error:  # this node's own file has faults
-            faults = tuple(map(str, error.faults))
-        used = f"version {self._number}" if self._number else "etc/ossec.conf alone"
+            errors = tuple(map(str, error.faults))
+        used = f"version {self._stored_number}" if self._stored_number else "etc/ossec.conf alone"
         try:
-            if not faults:
-                self._write(newest.number, files, texts)
+            if not errors:
+                self._write_config_files(newest.number, files, texts)
         except (OSError, StoreError) as error:
-            faults = (str(error),)
-        if faults:
-            self._record_refusal(f"version {newest.number} is not valid here, {used} is used: {faults[0]}")
+            errors = (str(error),)
+        if errors:
+            self._record_why_version_was_rejected(
+                f"version {newest.number} is not valid here, {used} is used: {errors[0]}"
+            )
             return False
-        self._number, self._refused = newest.number, ""
+        self._stored_number, self._refused = newest.number, ""
         return True
 
-    def _record_refusal(self, why: str) -> None:
-        refused = why[:900]
+    def _record_why_version_was_rejected(self, reason: str) -> None:
+        refused = reason[:900]
         if refused != self._refused:
             log.error("The pushed configuration: %s", refused)
         self._refused = refused
 
-    def _write(self, number: int, files: tuple[Path, ...], texts: tuple[str, ...]) -> None:
-        if self._number == number and number:
+    def _write_config_files(
+        self, version_number: int, files: tuple[Path, ...], config_texts: tuple[str, ...]
+    ) -> None:
+        if self._stored_number == version_number and version_number:
             log.warning(
                 "etc/pushed was changed on this node and is restored: use garrison cluster config push"
             )
-        for path, text in zip(files, texts, strict=True):
+        for path, text in zip(files, config_texts, strict=True):
             if text:
                 make_folder(path.parent)
                 write_atomic(path, text.encode())
             else:
                 path.unlink(missing_ok=True)
-        self._write_state(number, texts)
+        self._save_version_number_and_digest(version_number, config_texts)
 
-    def _write_state(self, number: int, texts: tuple[str, ...]) -> None:
-        state = {"number": number, "digest": digest_of_texts(texts)}
+    def _save_version_number_and_digest(self, version_number: int, config_texts: tuple[str, ...]) -> None:
+        state = {"number": version_number, "digest": hash_texts(config_texts)}
         make_folder(self._home.pushed_state.parent)
         write_atomic(self._home.pushed_state, json.dumps(state).encode())
 

@@ -4,7 +4,8 @@
     {"text": "<alerts>...", "nodes": {"w1": "..."}, "who": "root@m1", "at": 1764093197.2, "message": "", "back_to": null}
 
 Each version is complete: it has the text for all nodes and the texts for single nodes. A node therefore reads the
-newest version only. The master stores a version in one step: it creates the next number, unless that exists.
+newest version only. The master stores a version atomically by creating the key with the next number, which fails if
+that key exists.
 """
 
 from __future__ import annotations
@@ -16,123 +17,137 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from garrison.config.pushed import MAX_BYTES, PushedLayer, format_origin
+from garrison.config.pushed import MAX_BYTES, PushedLayer, format_pushed_config_label
 from garrison.coordination.records import Author, StoredName, decode_record, encode_record
 from garrison.core.errors import PeerError
-from garrison.core.rpc import text_limit
+from garrison.core.rpc import max_length_constraint
 
 BUCKET = "pushed"
-MAX_KEPT = 200
-"""Stored versions."""
+MAX_STORED_VERSIONS = 200
+"""Maximum number of pushed configuration versions to retain."""
 
-MAX_KEPT_BYTES = 4 << 20
-"""Size of all stored versions."""
+MAX_STORED_BYTES = 4 << 20
+"""Maximum total size of the retained configuration versions."""
 
-MAX_MESSAGE = 500
-"""Characters of a message."""
+MAX_MESSAGE_CHARS = 500
+"""Maximum length of the message that describes a configuration push."""
 
 MAX_NODES = 100
-"""Nodes with a text of their own."""
+"""Maximum number of nodes with node-specific pushed configuration."""
 
-MAX_TOGETHER = 4 * MAX_BYTES
-"""Size of all texts of one version."""
+MAX_VERSION_BYTES = 4 * MAX_BYTES
+"""Maximum size of one encoded configuration version, including all node-specific texts."""
 
 
-PushedText = Annotated[str, text_limit(MAX_BYTES)]
+PushedText = Annotated[str, max_length_constraint(MAX_BYTES)]
 VersionNumber = Annotated[int, Meta(ge=0, lt=10**9)]
 _Reason = Annotated[str, Meta(max_length=1000)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConfigVersion:
-    """One version. `at` is seconds since 1970; `who` is an account and its node.
+    """One version of the pushed configuration. `at` is its Unix time; `who` is its author, as `account@node`.
 
-    `nodes` has the texts for single nodes, which override `text`. `back_to` is the restored version: 0 for the state
-    before the first one, None for a new text.
+    `text` applies to all nodes, and `nodes` holds node-specific overrides. If a rollback created this version,
+    `back_to` is the number of the restored version (0 means no pushed configuration). Otherwise `back_to` is None.
     """
 
     number: int
     text: str
     who: Author
     at: float
-    message: Annotated[str, Meta(max_length=MAX_MESSAGE)] = ""
+    message: Annotated[str, Meta(max_length=MAX_MESSAGE_CHARS)] = ""
     nodes: Annotated[Mapping[StoredName, str], Meta(max_length=MAX_NODES)] = field(default_factory=dict)
     back_to: Annotated[int, Meta(ge=0, lt=10**9)] | None = None
 
 
-NOTHING = ConfigVersion(number=0, text="", who="", at=0.0)
-"""The state before the first version; `rollback 0` restores it."""
+EMPTY_VERSION = ConfigVersion(number=0, text="", who="", at=0.0)
+"""The empty configuration version that precedes the first push; `rollback 0` restores it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConfigCheckResult:
-    """A node's check of a text: the faults, and the sections that need a restart."""
+    """The result of validating a pushed configuration on one node: the errors, and the sections that need a restart."""
 
     faults: Annotated[tuple[_Reason, ...], Meta(max_length=50)]
-    needs_restart: Annotated[tuple[Annotated[str, text_limit(60)], ...], Meta(max_length=20)] = ()
+    needs_restart: Annotated[tuple[Annotated[str, max_length_constraint(60)], ...], Meta(max_length=20)] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UsedVersion:
-    """The version that a node uses, and why it does not use the newest; `refused` is empty when it does."""
+    """The number of the pushed configuration version that a node uses.
+
+    If the node rejected the newest version, `refused` holds the reason.
+    """
 
     number: VersionNumber
     refused: _Reason = ""
 
 
-def has_same_texts(one: ConfigVersion, other: ConfigVersion) -> bool:
-    """Return True when both versions have the same texts."""
-    return one.text == other.text and dict(one.nodes) == dict(other.nodes)
+def have_same_config_content(first: ConfigVersion, second: ConfigVersion) -> bool:
+    """Return True if two configuration versions have the same cluster-wide text and the same node-specific texts."""
+    return first.text == second.text and dict(first.nodes) == dict(second.nodes)
 
 
-def with_text(base: ConfigVersion, text: str, nodes: Sequence[str]) -> ConfigVersion:
-    """Return `base` with this text for all nodes, or for the named nodes alone. An empty text removes the former
-    one."""
+def replace_config_text(base: ConfigVersion, text: str, nodes: Sequence[str]) -> ConfigVersion:
+    """Return a copy of the configuration version `base` with new text for all nodes, or only for `nodes`.
+
+    Empty text removes the existing text.
+    """
     if not nodes:
         return ConfigVersion(number=0, text=text, nodes=base.nodes, who="", at=0.0)
-    kept = {node: had for node, had in base.nodes.items() if node not in nodes}
+    other_nodes = {node: node_text for node, node_text in base.nodes.items() if node not in nodes}
     added = dict.fromkeys(nodes, text) if text else {}
     return ConfigVersion(
-        number=0, text=base.text, nodes=dict(sorted({**kept, **added}.items())), who="", at=0.0
+        number=0, text=base.text, nodes=dict(sorted({**other_nodes, **added}.items())), who="", at=0.0
     )
 
 
-def layers_for(version: ConfigVersion, node: str) -> tuple[PushedLayer, ...]:
-    """Return the texts that the node reads after its own file, in this order."""
+def list_node_config_layers(version: ConfigVersion, node: str) -> tuple[PushedLayer, ...]:
+    """Return the pushed configuration texts that a node applies on top of its own file: the cluster-wide text, then its
+    node-specific text.
+    """
     both = ((version.text, ""), (version.nodes.get(node, ""), node))
     return tuple(
-        PushedLayer(text, format_origin(version.number, name)) for text, name in both if text.strip()
+        PushedLayer(text, format_pushed_config_label(version.number, name))
+        for text, name in both
+        if text.strip()
     )
 
 
-def rollback_target(versions: Sequence[ConfigVersion]) -> int:
-    """Return the version that `rollback` without a number restores. `versions` has the newest first.
+def find_rollback_target(versions: Sequence[ConfigVersion]) -> int:
+    """Return the number of the configuration version that `rollback` restores by default.
 
-    After a rollback this is the restored version itself, so that a repeated call changes nothing.
+    `versions` must be sorted newest first.
+
+    The target is normally the second newest version. If a rollback created the newest version, the target is the same
+    as for that rollback, so repeating the command changes nothing.
     """
     if versions and versions[0].back_to is not None:
         return versions[0].back_to
     return versions[1].number if len(versions) > 1 else 0
 
 
-def versions_to_prune(versions: Sequence[ConfigVersion]) -> list[ConfigVersion]:
-    """Return the versions beyond MAX_KEPT or MAX_KEPT_BYTES, but never the newest two. `versions` has the newest
-    first."""
+def find_versions_to_prune(versions: Sequence[ConfigVersion]) -> list[ConfigVersion]:
+    """Return the configuration versions beyond MAX_STORED_VERSIONS or MAX_STORED_BYTES, but never the newest two.
+
+    `versions` must be sorted newest first.
+    """
     total, prunable = 0, []
-    for place, version in enumerate(versions):
+    for index, version in enumerate(versions):
         total += len(encode_version(version))
-        if place >= 2 and (place >= MAX_KEPT or total > MAX_KEPT_BYTES):
+        if index >= 2 and (index >= MAX_STORED_VERSIONS or total > MAX_STORED_BYTES):
             prunable.append(version)
     return prunable
 
 
 def encode_version(version: ConfigVersion) -> bytes:
-    """Return the text of the entry; its key is the number."""
-    return encode_record(version, key="number")
+    """Encode a configuration version as JSON, without its number, which is the bucket key."""
+    return encode_record(version, key_field="number")
 
 
 def decode_version(key: str, text: bytes) -> ConfigVersion:
-    """Return the version; `PeerError` for anything else. Unknown members are ignored."""
+    """Decode a stored configuration version, ignoring unknown fields. Raises `PeerError` if it is invalid."""
     if not key.isascii() or not key.isdigit() or len(key) > 9 or int(key) == 0:
         raise PeerError("a version without its number")
     version = decode_record(text, ConfigVersion, number=int(key))
@@ -145,12 +160,12 @@ def decode_version(key: str, text: bytes) -> ConfigVersion:
 
 
 def diff_versions(old: ConfigVersion, new: ConfigVersion) -> str:
-    """Return a unified difference of two versions, node by node; empty when they are equal."""
+    """Return a unified diff of two configuration versions, node by node; empty if they are equal."""
     names = ["", *sorted({*old.nodes, *new.nodes})]
-    return "\n".join(line for name in names for line in _diff_node_text(old, new, name))
+    return "\n".join(line for name in names for line in _diff_config_text_of_node(old, new, name))
 
 
-def _diff_node_text(old: ConfigVersion, new: ConfigVersion, node: str) -> list[str]:
+def _diff_config_text_of_node(old: ConfigVersion, new: ConfigVersion, node: str) -> list[str]:
     texts = [version.nodes.get(node, "") if node else version.text for version in (old, new)]
     names = [(f"version {version.number}" if version.number else "nothing") for version in (old, new)]
     titles = [f"{name} for {node}" if node else name for name in names]

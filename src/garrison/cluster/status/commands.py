@@ -1,4 +1,6 @@
-"""The cluster's status as one node sees it. All nodes are asked at once, and `health` finds the problems."""
+"""Builds the cluster's status on one node: it queries all nodes concurrently, and the `health` module finds the
+problems.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from pathlib import Path
 from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.status import (
-    REPORT_WITHIN_S,
+    REPORT_TIMEOUT_S,
     AgentsByNode,
     ClockReading,
     ClusterStatus,
@@ -23,44 +25,52 @@ from garrison.cluster.rpc.status import (
 )
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
-from garrison.cluster.status.lost_agents import find_agent_losses, find_stranded_agents
-from garrison.cluster.status.report import NodeReport, truncate_report
+from garrison.cluster.status.lost_agents import find_stranded_agents, summarize_lost_agent_connections
+from garrison.cluster.status.report import NodeReport, truncate_and_sanitize_node_report
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.coordination.terms import read_terms
+from garrison.coordination.terms import read_master_term_history
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused
 from garrison.registry.statuses.model import AgentStatus
 
-PROBES = 3
-"""Questions about a node's clock."""
+CLOCK_PROBE_COUNT = 3
+"""Number of requests used to measure a node's clock offset."""
 
 
 # Matches the entries of `<nodes>` with the nodes that run as engine members.
 
 
-def member_views(
-    entries: Sequence[str], live: Sequence[NodeInfo], absent: Sequence[NodeInfo], lags: Mapping[str, int]
+def build_member_statuses(
+    configured_addresses: Sequence[str],
+    live_nodes: Sequence[NodeInfo],
+    absent_nodes: Sequence[NodeInfo],
+    lag_by_node: Mapping[str, int],
 ) -> tuple[MemberView, ...]:
-    """Return one view for each entry. `lags` has each node that the engine counts; -1 for one that is away.
+    """Return one cluster engine member status for each address in `<nodes>`.
 
-    A member announces the entry of its own list, and this node may spell it differently: a name instead of an address,
-    or the address of a router. So a member under an unlisted address takes the place of an entry that no member has.
+    `lag_by_node` holds each replica's lag by node name, or -1 if it is offline.
+
+    A member may advertise an address that differs from its `<nodes>` entry, for example a host name instead of an IP
+    address. Such a member is assigned to an entry that matches no other member.
     """
-    members = [node for node in (*live, *absent) if node.is_member]
+    members = [node for node in (*live_nodes, *absent_nodes) if node.is_member]
     listed = {node.address: node for node in reversed(members)}
     others = iter(
-        node for node in members if node.address not in entries and (len(entries) == 1 or node.name in lags)
+        node
+        for node in members
+        if node.address not in configured_addresses
+        and (len(configured_addresses) == 1 or node.name in lag_by_node)
     )
     views = []
-    for entry in entries:
+    for entry in configured_addresses:
         node = listed.get(entry) or next(others, None)
         if node is None:
             views.append(MemberView(address=entry, is_up=False))
             continue
-        lag = lags.get(node.name)
-        is_up = node in live and (lag or 0) >= 0
+        lag = lag_by_node.get(node.name)
+        is_up = node in live_nodes and (lag or 0) >= 0
         views.append(MemberView(address=node.address, node=node.name, is_up=is_up, lag=lag))
     return tuple(views)
 
@@ -68,14 +78,16 @@ def member_views(
 class StatusCommands:
     """Returns the cluster's status to tools, and this node's report to other nodes."""
 
-    def __init__(self, deps: CommandDependencies, clock: Clock, own_report: Callable[[], NodeReport]) -> None:
+    def __init__(
+        self, deps: CommandDependencies, clock: Clock, build_local_report: Callable[[], NodeReport]
+    ) -> None:
         self._deps = deps
         self._clock = clock
-        self._own_report = own_report
+        self._build_local_report = build_local_report
 
     @handler
-    async def _report(self, request: ShowOwnReport) -> NodeReport:
-        return self._own_report()
+    async def _show_local_node_report(self, request: ShowOwnReport) -> NodeReport:
+        return self._build_local_report()
 
     @handler
     async def _read_clock(self, request: ReadClock) -> ClockReading:
@@ -84,47 +96,57 @@ class StatusCommands:
     @handler
     async def _show_cluster_status(self, request: ShowClusterStatus) -> ClusterStatus:
         deps = self._deps
-        node_infos = membership.in_listing_order(deps.presence.nodes(), deps.lease.holder())
+        node_infos = membership.sort_master_first(deps.presence.list_live_nodes(), deps.lease.get_holder())
         nodes, members, term = await asyncio.gather(
-            asyncio.gather(*(self._build_node_view(node_info) for node_info in node_infos)),
-            self._list_members(node_infos),
-            self._read_current_term(),
+            asyncio.gather(*(self._build_node_status_entry(node_info) for node_info in node_infos)),
+            self._list_engine_member_statuses(node_infos),
+            self._read_current_master_term(),
         )
-        holder, statuses, absent = deps.lease.holder(), deps.status_table.all(), deps.known_nodes.absent()
-        at = self._clock.now().timestamp()
+        holder, statuses, absent = (
+            deps.lease.get_holder(),
+            deps.status_table.list_statuses(),
+            deps.known_nodes.list_absent(),
+        )
+        wall_time = self._clock.now().timestamp()
         is_cluster = deps.config.cluster.present and not deps.config.cluster.disabled
-        stranded = find_stranded_agents(deps.drains.all(), statuses, deps.registry.agent).values()
+        stranded = find_stranded_agents(
+            deps.drains.get_marks_by_node(), statuses, deps.registry.agent
+        ).values()
         view = ClusterView(
             asked=deps.link.node_name,
             cluster=deps.config.cluster.name if is_cluster else "",
             master=holder,
             master_since=term[1] if term is not None and term[2] == holder else None,
             term=term[0] if term is not None and term[2] == holder else None,
-            engine=engine_state(deps.link),
-            nodes=(*nodes, *map(_down_node_view, absent)),
+            engine=get_engine_state(deps.link),
+            nodes=(*nodes, *map(_build_status_entry_for_down_node, absent)),
             members=members,
-            losses=find_agent_losses(
+            losses=summarize_lost_agent_connections(
                 statuses,
                 {node_info.name for node_info in node_infos},
                 {absent_node.name: absent_node.left_at for absent_node in absent},
-                at,
+                wall_time,
             ),
             stranded=tuple(agents for agents in stranded if agents.count),
             refusal=deps.link.refusal,
         )
-        return build_cluster_status(view, statuses, deps.registry.count(), at)
+        return build_cluster_status(view, statuses, deps.registry.count(), wall_time)
 
-    async def _read_current_term(self) -> tuple[int, float, str] | None:
+    async def _read_current_master_term(self) -> tuple[int, float, str] | None:
         try:
-            async with asyncio.timeout(REPORT_WITHIN_S):
-                terms = await read_terms(self._deps.link)
+            async with asyncio.timeout(REPORT_TIMEOUT_S):
+                terms = await read_master_term_history(self._deps.link)
         except (CoordinationError, TimeoutError):
             return None
         return (terms[0].number, terms[0].since, terms[0].node) if terms else None
 
-    async def _build_node_view(self, node_info: NodeInfo) -> NodeView:
+    async def _build_node_status_entry(self, node_info: NodeInfo) -> NodeView:
         is_own = node_info.name == self._deps.link.node_name
-        report, offset_s = (self._own_report(), 0.0) if is_own else await self._request_report(node_info.name)
+        report, offset_s = (
+            (self._build_local_report(), 0.0)
+            if is_own
+            else await self._fetch_node_report_and_clock_offset(node_info.name)
+        )
         return NodeView(
             name=node_info.name,
             address=node_info.address,
@@ -134,47 +156,55 @@ class StatusCommands:
             offset_s=offset_s,
         )
 
-    async def _request_report(self, node: str) -> tuple[NodeReport | None, float | None]:
+    async def _fetch_node_report_and_clock_offset(self, node: str) -> tuple[NodeReport | None, float | None]:
         try:
-            report = await self._deps.dispatcher.ask(node, ShowOwnReport())
+            report = await self._deps.dispatcher.send_request(node, ShowOwnReport())
             if report.name != node:
                 return None, None
-            return truncate_report(report), await measure_clock_offset(
-                partial(self._deps.dispatcher.ask, node), self._clock
+            return truncate_and_sanitize_node_report(report), await measure_clock_offset(
+                partial(self._deps.dispatcher.send_request, node), self._clock
             )
         except (CoordinationError, Refused):
             return None, None
 
-    async def _list_members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
-        """Return the configured members, with the state that the engine reports."""
+    async def _list_engine_member_statuses(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
+        """Return the configured cluster engine members, with the replication state that the engine reports."""
         try:
-            async with asyncio.timeout(REPORT_WITHIN_S):
-                lags = await self._deps.link.replicas_of("agents")
+            async with asyncio.timeout(REPORT_TIMEOUT_S):
+                lags = await self._deps.link.get_replica_lags("agents")
         except (CoordinationError, TimeoutError):
             lags = {}
-        return member_views(self._deps.members(), node_infos, self._deps.known_nodes.absent(), lags)
+        return build_member_statuses(
+            self._deps.members(), node_infos, self._deps.known_nodes.list_absent(), lags
+        )
 
 
-async def measure_clock_offset(ask: Callable[[ReadClock], Awaitable[ClockReading]], clock: Clock) -> float:
-    """Return the clock of the node behind `ask` minus ours, in seconds.
+async def measure_clock_offset(
+    send_request: Callable[[ReadClock], Awaitable[ClockReading]], clock: Clock
+) -> float:
+    """Return how many seconds another node's clock is ahead of the local clock.
 
-    The fastest of several questions counts, with half of its time for each direction.
+    `send_request` sends a clock request to that node.
+
+    The result comes from the fastest of several requests, and assumes equal network delay in both directions.
     """
     probes = []
-    for _ in range(PROBES):
+    for _ in range(CLOCK_PROBE_COUNT):
         before, began = clock.now().timestamp(), clock.monotonic()
-        reading = await ask(ReadClock())
-        took = clock.monotonic() - began
-        probes.append((took, reading.at - (before + took / 2)))
+        reading = await send_request(ReadClock())
+        round_trip_s = clock.monotonic() - began
+        probes.append((round_trip_s, reading.at - (before + round_trip_s / 2)))
     return min(probes)[1]
 
 
 def build_cluster_status(
-    view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float
+    view: ClusterView, statuses: Iterable[AgentStatus], registered_count: int, wall_time: float
 ) -> ClusterStatus:
-    """Return the view with its problems, and the agents of each node by state. `lost` counts agents without a
-    connection."""
-    problems = health.find_problems(view)
+    """Build the cluster status: the node data in `view`, the problems found in it, and agent counts by node and state.
+
+    The state `lost` counts agents whose connection broke.
+    """
+    problems = health.find_cluster_problems(view)
     counts = Counter(
         (status.node, status.state, status.is_live and status.lost_at > 0) for status in statuses
     )
@@ -185,16 +215,16 @@ def build_cluster_status(
         if is_lost:
             of_node["lost"] = of_node.get("lost", 0) + count
     return ClusterStatus(
-        at=at,
+        at=wall_time,
         view=view,
-        agents=AgentsByNode(known, states),
-        problems=[ShownProblem.of(problem) for problem in problems],
-        exit_status=health.exit_status(problems),
+        agents=AgentsByNode(registered_count, states),
+        problems=[ShownProblem.from_problem(problem) for problem in problems],
+        exit_status=health.compute_exit_status(problems),
     )
 
 
-def _down_node_view(node: NodeInfo) -> NodeView:
-    """Return the view of a node that does not run."""
+def _build_status_entry_for_down_node(node: NodeInfo) -> NodeView:
+    """Build the status entry for a known node that is down."""
     return NodeView(
         name=node.name,
         address=node.address,
@@ -205,14 +235,14 @@ def _down_node_view(node: NodeInfo) -> NodeView:
     )
 
 
-def engine_state(link: EngineLink) -> str:
-    """Return `connected`, `no majority` or `away`."""
+def get_engine_state(link: EngineLink) -> str:
+    """Return the state of this node's cluster engine connection: `connected`, `no majority` or `away` (unreachable)."""
     if not link.is_connected():
         return "away"
-    return "connected" if link.takes_writes() else "no majority"
+    return "connected" if link.is_writable() else "no majority"
 
 
-def disk_space(folder: Path) -> tuple[int, int]:
+def get_disk_free_and_total(folder: Path) -> tuple[int, int]:
     """Return (free bytes, size) of the folder's disk; zeros when they are unknown."""
     try:
         disk = os.statvfs(folder)

@@ -16,18 +16,18 @@ from typing import get_args
 from msgspec import Struct
 
 from garrison.core.errors import PeerError
-from garrison.core.rpc import Document, convert
-from garrison.core.tally import AlertCounts, median_s
+from garrison.core.rpc import Document, validate_and_convert
+from garrison.core.tally import AlertCounts, median_delay_s
 from garrison.registry.statuses.model import State
 
 STEP_S = 60
 MAX_MINUTES = 1440
-"""Minutes of a node's figures that views can show: one day."""
+"""Number of minutes of per-minute statistics that a node retains: one day."""
 
-BANDS = {"low": range(7), "medium": range(7, 12), "high": range(12, 17)}
-"""Alert levels that are counted together."""
+LEVEL_BANDS = {"low": range(7), "medium": range(7, 12), "high": range(12, 17)}
+"""The alert level ranges (low, medium, high) by which alerts are counted."""
 
-SERIES = ("events", "alerts", *BANDS, "agents", "latency_ms")
+SERIES = ("events", "alerts", *LEVEL_BANDS, "agents", "latency_ms")
 STATES: tuple[str, ...] = get_args(State)
 
 Values = list[int | float | None]
@@ -36,8 +36,9 @@ MinuteSeries = dict[str, Values]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryReading:
-    """Counters since the start, and present numbers. `agents` are connected here; `states` counts all agents of the
-    cluster."""
+    """A sample of a node's statistics: cumulative event and alert counters, the agents connected to this node, and the
+    cluster's agent counts by state.
+    """
 
     events: int
     alerts: AlertCounts
@@ -45,81 +46,104 @@ class HistoryReading:
     states: Mapping[str, int]
 
 
-NOTHING = HistoryReading(events=0, alerts=AlertCounts(), agents=0, states={})
+EMPTY_READING = HistoryReading(events=0, alerts=AlertCounts(), agents=0, states={})
 
 
-class History:
-    """The counted minutes of one node, the oldest first."""
+class MinuteStatistics:
+    """One node's in-memory per-minute counts of events, alerts and agents, oldest first."""
 
     def __init__(self) -> None:
         self._minutes: deque[tuple[int, dict[str, float | None]]] = deque(maxlen=MAX_MINUTES)
-        self._last = NOTHING
+        self._last = EMPTY_READING
         self._current: int | None = None
-        self._present_alerts = NOTHING.alerts
+        self._present_alerts = EMPTY_READING.alerts
 
-    def is_due(self, at: float) -> bool:
-        """Return True when a minute has ended at `at`, seconds since 1970."""
-        return self._current != int(at // STEP_S)
+    def has_minute_ended(self, wall_time: float) -> bool:
+        """Return True if the Unix time `wall_time` lies outside the minute that is currently being counted."""
+        return self._current != int(wall_time // STEP_S)
 
-    def note(self, reading: HistoryReading, at: float) -> None:
-        """End the present minute with this reading. When the clock was set back, the repeated minutes are replaced."""
-        minute, ended = int(at // STEP_S), self._current
+    def finish_minute(self, counter_sample: HistoryReading, wall_time: float) -> None:
+        """Store the statistics of the minute that has ended, and start the next minute.
+
+        If the clock was set back, the repeated minutes are replaced.
+        """
+        minute, ended = int(wall_time // STEP_S), self._current
         if ended is not None:
-            self._minutes.append((ended, _compute_interval_values(self._last, reading)))
+            self._minutes.append((ended, _compute_statistics_between_samples(self._last, counter_sample)))
         while self._minutes and self._minutes[-1][0] >= minute:
             self._minutes.pop()
-        self._current, self._last, self._present_alerts = minute, reading, reading.alerts
+        self._current, self._last, self._present_alerts = minute, counter_sample, counter_sample.alerts
 
-    def record_alerts(self, alerts: AlertCounts) -> None:
-        """Record the counters of alerts within the present minute."""
+    def update_current_minute_alert_counts(self, alerts: AlertCounts) -> None:
+        """Update the cumulative alert counters within the current, unfinished minute."""
         self._present_alerts = alerts
 
-    def running(self) -> dict[str, int]:
-        """Return the alerts of each band since the last ended minute."""
-        values = _compute_interval_values(self._last, replace(self._last, alerts=self._present_alerts))
-        return {band: int(values[band] or 0) for band in BANDS}
+    def count_current_minute_alerts(self) -> dict[str, int]:
+        """Return the number of alerts in each level band (low, medium, high) during the current, unfinished minute."""
+        values = _compute_statistics_between_samples(
+            self._last, replace(self._last, alerts=self._present_alerts)
+        )
+        return {band: int(values[band] or 0) for band in LEVEL_BANDS}
 
-    def series(self, first: int, count: int) -> MinuteSeries:
-        """Return `count` values from the minute `first` on, by the names of SERIES and STATES."""
+    def get_series(self, first_minute: int, count: int) -> MinuteSeries:
+        """Return `count` per-minute values of each statistic, starting at `first_minute`.
+
+        Minutes without data are None.
+        """
         series_by_name: MinuteSeries = {name: [None] * count for name in (*SERIES, *STATES)}
         for minute, values in self._minutes:
-            if first <= minute < first + count:
+            if first_minute <= minute < first_minute + count:
                 for name, value in values.items():
-                    series_by_name[name][minute - first] = value
+                    series_by_name[name][minute - first_minute] = value
         return series_by_name
 
 
-def _compute_interval_values(before: HistoryReading, after: HistoryReading) -> dict[str, float | None]:
-    """Return the values of the time between two readings."""
-    pairs = list(zip(before.alerts.levels, after.alerts.levels, strict=True))
+def _compute_statistics_between_samples(
+    earlier_sample: HistoryReading, later_sample: HistoryReading
+) -> dict[str, float | None]:
+    """Compute the statistics of the interval between two samples: event and alert counts, median latency and agent
+    counts.
+    """
+    pairs = list(zip(earlier_sample.alerts.levels, later_sample.alerts.levels, strict=True))
     levels = [max(0, new - old) for old, new in pairs]
-    waits = [max(0, new - old) for old, new in zip(before.alerts.waits, after.alerts.waits, strict=True)]
-    median = median_s(waits)
+    waits = [
+        max(0, new - old)
+        for old, new in zip(earlier_sample.alerts.waits, later_sample.alerts.waits, strict=True)
+    ]
+    median = median_delay_s(waits)
     return {
-        "events": max(0, after.events - before.events),
+        "events": max(0, later_sample.events - earlier_sample.events),
         "alerts": sum(levels),
-        **{name: sum(levels[level] for level in band) for name, band in BANDS.items()},
-        "agents": after.agents,
+        **{name: sum(levels[level] for level in band) for name, band in LEVEL_BANDS.items()},
+        "agents": later_sample.agents,
         "latency_ms": None if median is None else round(median * 1000, 1),
-        **{name: after.states.get(name, 0) for name in STATES},
+        **{name: later_sample.states.get(name, 0) for name in STATES},
     }
 
 
-def decode_series(values: Document, count: int) -> MinuteSeries:
-    """Return the known series of another node's answer; `PeerError` unless each has `count` numbers."""
-    series_by_name = convert({name: values.get(name) for name in (*SERIES, *STATES)}, MinuteSeries)
-    if any(len(series) != count for series in series_by_name.values()):
+def decode_per_minute_series(response: Document, minute_count: int) -> MinuteSeries:
+    """Extract the per-minute statistics from another node's response. Statistics with unknown names are ignored.
+
+    Raises `PeerError` unless each statistic has `minute_count` values.
+    """
+    series_by_name = validate_and_convert(
+        {name: response.get(name) for name in (*SERIES, *STATES)}, MinuteSeries
+    )
+    if any(len(series) != minute_count for series in series_by_name.values()):
         raise PeerError("a history of another length")
     return series_by_name
 
 
-def decode_running(values: Document) -> dict[str, int]:
-    """Return the alerts of the running minute from another node's answer. Nodes of 0.3.0 send none."""
-    return convert(values.get("running", {}), dict[str, int])
+def decode_current_minute_alerts(response: Document) -> dict[str, int]:
+    """Extract the alert counts of the current minute from another node's response. Nodes of release 0.3.0 send none."""
+    return validate_and_convert(response.get("running", {}), dict[str, int])
 
 
 class ClusterMinutes(Struct, frozen=True, rename={"start": "from"}):
-    """The series of all nodes from `start` on, seconds since 1970. `running` has the later alerts of each band."""
+    """The per-minute statistics of all nodes, from the Unix time `start`.
+
+    `running` holds the alerts of the current minute by level band.
+    """
 
     step_s: int
     start: int
@@ -130,30 +154,35 @@ class ClusterMinutes(Struct, frozen=True, rename={"start": "from"}):
 
 
 def merge_node_series(
-    first: int,
-    count: int,
-    found: Mapping[str, MinuteSeries | None],
-    left: Mapping[str, float] | None = None,
-    running: Sequence[Mapping[str, int]] = (),
+    first_minute: int,
+    minute_count: int,
+    series_by_node: Mapping[str, MinuteSeries | None],
+    stop_times: Mapping[str, float] | None = None,
+    current_minute_alerts: Sequence[Mapping[str, int]] = (),
 ) -> ClusterMinutes:
-    """Return the series of all nodes, with None for each value of a node that did not answer.
+    """Combine the per-minute statistics of all nodes. A node that did not respond gets None for every value.
 
-    `left` has the times when nodes stopped; they have no events afterwards. Every node knows the states of all agents,
-    so each minute uses the first node that has them.
+    `stop_times` holds the time at which each stopped node stopped; such a node has no later events. The agent counts by
+    state cover the whole cluster, so each minute takes them from the first node that reports them.
     """
-    nothing: Values = [None] * count
-    known: Sequence[MinuteSeries] = [node_series for node_series in found.values() if node_series is not None]
+    no_values: Values = [None] * minute_count
+    available: Sequence[MinuteSeries] = [
+        node_series for node_series in series_by_node.values() if node_series is not None
+    ]
     return ClusterMinutes(
         step_s=STEP_S,
-        start=first * STEP_S,
-        left=dict(left or {}),
-        running={band: sum(alerts.get(band, 0) for alerts in running) for band in BANDS},
+        start=first_minute * STEP_S,
+        left=dict(stop_times or {}),
+        running={band: sum(alerts.get(band, 0) for alerts in current_minute_alerts) for band in LEVEL_BANDS},
         nodes={
-            node: {name: series[name] if series is not None else nothing for name in SERIES}
-            for node, series in found.items()
+            node: {name: series[name] if series is not None else no_values for name in SERIES}
+            for node, series in series_by_node.items()
         },
         states={
-            name: [next((s[name][at] for s in known if s[name][at] is not None), None) for at in range(count)]
+            name: [
+                next((s[name][index] for s in available if s[name][index] is not None), None)
+                for index in range(minute_count)
+            ]
             for name in STATES
         },
     )

@@ -1,4 +1,4 @@
-"""Commands that return the last minutes of all nodes; see `history`."""
+"""Commands that return the recent per-minute statistics of all nodes; see the `history` module."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from garrison.cluster.rpc.status import ShowMinutes, ShowOwnMinutes
 from garrison.cluster.status.history import (
     STEP_S,
     ClusterMinutes,
-    History,
     MinuteSeries,
-    decode_running,
-    decode_series,
+    MinuteStatistics,
+    decode_current_minute_alerts,
+    decode_per_minute_series,
     merge_node_series,
 )
 from garrison.coordination.dispatcher import handler
@@ -22,38 +22,52 @@ from garrison.core.rpc import Document
 
 
 class HistoryCommands:
-    """Joins the series of all nodes for tools, and returns this node's series to other nodes."""
+    """Handles the requests for per-minute counts of events, alerts and agents.
 
-    def __init__(self, deps: CommandDependencies, own: History, clock: Clock) -> None:
+    Tools get the merged statistics of all nodes, and other nodes get this node's statistics.
+    """
+
+    def __init__(self, deps: CommandDependencies, local_statistics: MinuteStatistics, clock: Clock) -> None:
         self._deps = deps
-        self._own = own
+        self._local_statistics = local_statistics
         self._clock = clock
 
     @handler
-    async def _show_cluster_history(self, request: ShowMinutes) -> ClusterMinutes:
+    async def _get_cluster_minute_statistics(self, request: ShowMinutes) -> ClusterMinutes:
         count = request.minutes
         first = int(self._clock.now().timestamp() // STEP_S) - count
-        own = self._deps.link.node_name
+        local_name = self._deps.link.node_name
         names = [
-            own,
-            *sorted(node_info.name for node_info in self._deps.presence.nodes() if node_info.name != own),
+            local_name,
+            *sorted(
+                node_info.name
+                for node_info in self._deps.presence.list_live_nodes()
+                if node_info.name != local_name
+            ),
         ]
-        answers = await asyncio.gather(*(self._request_node_history(name, first, count) for name in names))
-        by_node = {name: series for name, (series, _) in zip(names, answers, strict=True)}
-        down = {node.name: node.left_at for node in self._deps.known_nodes.absent()}
+        responses = await asyncio.gather(
+            *(self._fetch_node_minute_statistics(name, first, count) for name in names)
+        )
+        by_node = {name: series for name, (series, _) in zip(names, responses, strict=True)}
+        down = {node.name: node.left_at for node in self._deps.known_nodes.list_absent()}
         return merge_node_series(
-            first, count, by_node | dict.fromkeys(down), down, [running for _, running in answers]
+            first, count, by_node | dict.fromkeys(down), down, [running for _, running in responses]
         )
 
-    async def _request_node_history(
-        self, node: str, first: int, count: int
+    async def _fetch_node_minute_statistics(
+        self, node: str, first_minute: int, minute_count: int
     ) -> tuple[MinuteSeries | None, dict[str, int]]:
         try:
-            answer = await self._deps.dispatcher.ask(node, ShowOwnMinutes(first, count))
-            return decode_series(answer, count), decode_running(answer)
+            response = await self._deps.dispatcher.send_request(
+                node, ShowOwnMinutes(first_minute, minute_count)
+            )
+            return decode_per_minute_series(response, minute_count), decode_current_minute_alerts(response)
         except (CoordinationError, Refused, PeerError):
             return None, {}  # this node is shown with a gap, and the others are complete
 
     @handler
-    async def _show_own_history(self, request: ShowOwnMinutes) -> Document:
-        return {**self._own.series(request.first, request.count), "running": self._own.running()}
+    async def _get_local_minute_statistics(self, request: ShowOwnMinutes) -> Document:
+        return {
+            **self._local_statistics.get_series(request.first, request.count),
+            "running": self._local_statistics.count_current_minute_alerts(),
+        }

@@ -1,7 +1,7 @@
 """The nodes that belong to the cluster, including those that do not run now. Pure.
 
-The entry of a live node ends ten seconds after the node does (`garrison.coordination.presence`). This list keeps the node
-until an operator dismisses it, so that searches, the map and the status can name a node that is down.
+A node's presence entry expires ten seconds after the node stops (`garrison.coordination.presence`). This list keeps the
+node until an operator dismisses it, so that searches, the map and the status can name a node that is down.
 
     bucket `known_nodes`, key: the node's name
     {"name": "m2", "address": "10.0.0.2", "type": "master", ..., "left_at": 1764093197.2}
@@ -18,11 +18,11 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.rpc import decode
 
 MAX_KNOWN_NODES = 1_000
-"""More nodes are not stored."""
+"""Maximum number of nodes in the list of known nodes; further nodes are not stored."""
 
 
 def without_runtime_fields(node_info: NodeInfo) -> NodeInfo:
-    """Return a live node without the members that change while it runs."""
+    """Return a copy of a node's record without the fields that change while it runs, such as its load."""
     return NodeInfo(
         name=node_info.name,
         address=node_info.address,
@@ -37,26 +37,31 @@ def without_runtime_fields(node_info: NodeInfo) -> NodeInfo:
     )
 
 
-def find_changed_entries(
-    known: Mapping[str, NodeInfo], node_infos: Iterable[NodeInfo], at: float
+def find_node_records_to_update(
+    known_nodes: Mapping[str, NodeInfo], live_nodes: Iterable[NodeInfo], wall_time: float
 ) -> list[NodeInfo]:
-    """Return the entries that must be written, so that `known` agrees with the list of live nodes."""
-    live = {node_info.name: without_runtime_fields(node_info) for node_info in node_infos}
-    room = MAX_KNOWN_NODES - len(known)
-    new = [node for name, node in live.items() if name not in known][: max(0, room)]
-    updated = [node for name, node in live.items() if name in known and known[name] != node]
+    """Compare the stored node list with the live nodes, and return the records that must be written.
+
+    These are the nodes that are new, have changed, or have just left.
+    """
+    live = {node_info.name: without_runtime_fields(node_info) for node_info in live_nodes}
+    room = MAX_KNOWN_NODES - len(known_nodes)
+    new = [node for name, node in live.items() if name not in known_nodes][: max(0, room)]
+    updated = [node for name, node in live.items() if name in known_nodes and known_nodes[name] != node]
     left = [
-        replace(node, left_at=at) for name, node in known.items() if name not in live and not node.left_at
+        replace(node, left_at=wall_time)
+        for name, node in known_nodes.items()
+        if name not in live and not node.left_at
     ]
     return [*new, *updated, *left]
 
 
-def find_absent_nodes(known: Mapping[str, NodeInfo], live: Iterable[str]) -> tuple[NodeInfo, ...]:
-    """Return the known nodes that do not run, by name."""
-    names = set(live)
-    return tuple(known[name] for name in sorted(known) if name not in names)
+def find_absent_nodes(known_nodes: Mapping[str, NodeInfo], live_names: Iterable[str]) -> tuple[NodeInfo, ...]:
+    """Return the known nodes that are not running, sorted by name."""
+    names = set(live_names)
+    return tuple(known_nodes[name] for name in sorted(known_nodes) if name not in names)
 
 
 def decode_nodes(text: bytes) -> dict[str, NodeInfo]:
-    """Return the entries of the copy on the disk by name; `PeerError` when one is damaged."""
+    """Decode the on-disk copy of the known nodes into records by node name. Raises `PeerError` if it is corrupt."""
     return {node.name: node for node in decode(text, list[NodeInfo])[:MAX_KNOWN_NODES]}

@@ -10,86 +10,100 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused
-from garrison.core.tasks import Stop, every
+from garrison.core.tasks import Stop, run_periodically
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 
 log = logging.getLogger(__name__)
 
-CHECK_EVERY_S = 60.0
+CHECK_INTERVAL_S = 60.0
 
-MAX_SHARE = 0.1
-"""Largest share of all agents that is removed at once; more is a network failure."""
+MAX_REMOVAL_FRACTION = 0.1
+"""Largest fraction of all agents that is removed at once.
+
+If more agents are due, a network failure is the likely cause, and no agent is removed.
+"""
 
 MIN_FOR_SHARE_CHECK = 10
-"""Agents that are removed whatever their share is."""
+"""Number of agents that may always be removed at once, regardless of MAX_REMOVAL_FRACTION."""
 
 EmitEvent = Callable[[Agent, bytes, bytes, float], None]
 
 
-def overdue_agents(statuses: Iterable[AgentStatus], after_s: float, now: float) -> list[str]:
-    """Return the ids of agents that were disconnected for at least `after_s` at `now`, seconds since 1970."""
+def find_long_disconnected_agents(
+    statuses: Iterable[AgentStatus], min_disconnected_s: float, now: float
+) -> list[str]:
+    """Return the ids of the agents that have been disconnected for at least `min_disconnected_s` at the Unix time
+    `now`.
+    """
     return [
         status.id
         for status in statuses
         if status.state == "disconnected"
         and status.disconnected_at
-        and now - status.disconnected_at >= after_s
+        and now - status.disconnected_at >= min_disconnected_s
     ]
 
 
-class OldAgents:
-    """Removes agents from the registry after `after_s` seconds without a connection."""
+class OldAgentRemover:
+    """Removes agents from the registry once they have been disconnected for `max_disconnected_s` seconds."""
 
     def __init__(
         self,
-        after_s: float,
+        max_disconnected_s: float,
         clock: Clock,
         *,
-        statuses: Callable[[], Iterable[AgentStatus]],
-        agent_of: Callable[[str], Agent | None],
-        count: Callable[[], int],
-        remove: Callable[[str], Awaitable[object]],
+        list_statuses: Callable[[], Iterable[AgentStatus]],
+        find_agent: Callable[[str], Agent | None],
+        count_agents: Callable[[], int],
+        remove_agent: Callable[[str], Awaitable[object]],
         is_master: Callable[[], bool],
-        emit: EmitEvent,
+        emit_event: EmitEvent,
     ) -> None:
-        self._after_s = after_s
+        self._after_s = max_disconnected_s
         self._clock = clock
-        self._statuses = statuses
-        self._agent_of = agent_of
-        self._count = count
-        self._remove = remove
+        self._statuses = list_statuses
+        self._find_agent = find_agent
+        self._count_agents = count_agents
+        self._remove = remove_agent
         self._is_master = is_master
-        self._emit = emit
-        self.fault = ""
-        """Why agents that are due are not removed."""
+        self._emit = emit_event
+        self.removal_problem = ""
+        """The reason why long-disconnected agents are not being removed; empty if there is none."""
 
-    def problems(self) -> list[str]:
-        """Return the faults for `garrison cluster status`."""
-        return [self.fault] if self.fault else []
+    def list_agent_removal_problems(self) -> list[str]:
+        """Return the problems with removing old agents, to show in `garrison cluster status`."""
+        return [self.removal_problem] if self.removal_problem else []
 
     async def run(self, stop: Stop) -> None:
-        """Run `check` every minute until `stop`. Return at once when the option is off."""
-        if self._after_s:
-            await every(self._clock, CHECK_EVERY_S, self.check, stop, name="old agents")
+        """Remove long-disconnected agents every minute until `stop` is set.
 
-    async def check(self) -> None:
-        """Remove the agents that are due, unless they are too many at once."""
-        self.fault = ""
+        Return immediately if `monitord.delete_old_agents` is off.
+        """
+        if self._after_s:
+            await run_periodically(
+                self._clock, CHECK_INTERVAL_S, self.remove_overdue_agents, stop, name="old agents"
+            )
+
+    async def remove_overdue_agents(self) -> None:
+        """On the master, remove the agents that have been disconnected for too long, unless suspiciously many are due
+        at once.
+        """
+        self.removal_problem = ""
         if not self._is_master():
             return
         now = self._clock.now().timestamp()
         due = [
             agent
-            for agent_id in overdue_agents(self._statuses(), self._after_s, now)
-            if (agent := self._agent_of(agent_id))
+            for agent_id in find_long_disconnected_agents(self._statuses(), self._after_s, now)
+            if (agent := self._find_agent(agent_id))
         ]
-        if len(due) > max(MIN_FOR_SHARE_CHECK, MAX_SHARE * self._count()):
-            self.fault = (
+        if len(due) > max(MIN_FOR_SHARE_CHECK, MAX_REMOVAL_FRACTION * self._count_agents()):
+            self.removal_problem = (
                 f"{len(due)} agents are due for removal at once by monitord.delete_old_agents and stay: look at the "
                 "network, or remove them with manage_agents -r ID"
             )
-            log.error("%s", self.fault)
+            log.error("%s", self.removal_problem)
             return
         for agent in due:
             if not self._is_master():

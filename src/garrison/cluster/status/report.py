@@ -1,7 +1,8 @@
-"""The report of one node for the cluster's status. Pure.
+"""Defines the report that each node contributes to `garrison cluster status`: counters, disk space, problems and the
+state of its outputs. Pure.
 
-The decoder accepts known members with the right type and size. Members that another version lacks are 0 or empty, and
-its additional members are ignored.
+Decoding checks the type and size of each known field. In a report from another Garrison version, missing fields default
+to 0 or empty, and unknown fields are ignored.
 """
 
 from __future__ import annotations
@@ -15,10 +16,13 @@ from garrison.config.outputs.model import MAX_OUTPUTS
 from garrison.core.rpc import Count
 
 MAX_PROBLEMS = 20
-"""Problems of another node in the status. The last one gives the number of the others."""
+"""Maximum number of problems shown for another node.
+
+If it has more, the last entry gives the number of omitted problems.
+"""
 
 MAX_TEXT = 400
-"""Characters of a text. A longer one ends with `...`."""
+"""Maximum length of a text in a node's report. A longer text is truncated with `...`."""
 
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
@@ -29,29 +33,41 @@ OutputState = Literal["ok", "waiting", "behind", "failing"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OutputStatus:
-    """One output of one node. Counts begin at the start of the output. No text holds a secret."""
+    """The delivery status of one alert output on one node, counted since the output started.
+
+    No text contains a secret.
+    """
 
     name: _Text
     kind: _Text
     target: _Text
     state: OutputState
-    """`waiting`: the output holds alerts back on purpose, to group them or to keep a limit."""
+    """The output's delivery state.
+
+    `waiting` means that it holds alerts back on purpose, to batch them or to respect a limit.
+    """
     delivered: Count = 0
     refused: Count = 0
     failures: Count = 0
-    """Tries that failed and were repeated."""
+    """The number of delivery attempts that failed and were retried."""
     lag_s: Annotated[float, Meta(ge=0, le=1e11)] = 0.0
     """The age of the oldest alert that is not delivered."""
     lag_bytes: Count = 0
-    """The bytes of the alert files from that alert on, before the filter."""
+    """The size of the alert files from the oldest undelivered alert onward, before filtering."""
     problem: _Text = ""
     hint: _Text = ""
-    """Names a field of the output's query that no alert has had. It is no problem, because a field may be rare."""
+    """A hint that the output's query uses a field that no alert has had so far.
+
+    It is not an error, because the field may be rare.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReport:
-    """Counters since the node's start, present rates, bytes and seconds. `at` is the node's own wall clock."""
+    """One node's contribution to the cluster status: counters since startup, current rates, disk space and problems.
+
+    `at` is the node's wall-clock time.
+    """
 
     name: Annotated[str, Meta(min_length=1, max_length=MAX_TEXT)]
     at: float
@@ -71,23 +87,27 @@ class NodeReport:
     rules: Count = 0
     config_digest: _Text = ""
     engine: _Text = ""
-    """`connected`, `no majority` or `away`."""
+    """The state of the node's cluster engine connection: `connected`, `no majority` or `away` (unreachable)."""
     closed: _Text = ""
     problems: tuple[str, ...] = ()
     alarms: tuple[str, ...] = ()
     """The problems that are critical."""
     notices: tuple[str, ...] = ()
-    """Facts that an operator should know, and that are no problems."""
+    """Informational messages for the operator that are not problems."""
     alerts_since: Count = 0
     events_since: Count = 0
-    """The times of the oldest records in the history; 0 without one."""
+    """The time of the oldest event in the node's history, or 0 if there is none.
+
+    `alerts_since` is the same for alerts.
+    """
     open_enroll_port: Count = 0
     """The port where everyone can enroll an agent; 0 when enrollment needs a password or a certificate."""
     outputs: Annotated[tuple[OutputStatus, ...], Meta(max_length=MAX_OUTPUTS)] = ()
 
 
-def truncate_report(report: NodeReport) -> NodeReport:
-    """Return another node's report with at most MAX_PROBLEMS problems of MAX_TEXT characters.
+def truncate_and_sanitize_node_report(report: NodeReport) -> NodeReport:
+    """Return a copy of another node's report that is limited to MAX_PROBLEMS problems, each with at most MAX_TEXT
+    characters.
 
     Control characters in its texts become blanks, because tools print them on a terminal.
     """
@@ -98,15 +118,20 @@ def truncate_report(report: NodeReport) -> NodeReport:
     if len(report.problems) > MAX_PROBLEMS:
         hidden = len(report.problems) - MAX_PROBLEMS + 1
         problems = (*problems[:-1], f"it has {hidden} more problems: correct the others first")
-    outputs = tuple(replace(output, **_clean_texts(output)) for output in report.outputs)
+    outputs = tuple(replace(output, **_sanitize_text_fields(output)) for output in report.outputs)
     return replace(
-        report, problems=problems, alarms=alarms, notices=notices, outputs=outputs, **_clean_texts(report)
+        report,
+        problems=problems,
+        alarms=alarms,
+        notices=notices,
+        outputs=outputs,
+        **_sanitize_text_fields(report),
     )
 
 
-def _clean_texts(part: NodeReport | OutputStatus) -> dict[str, Any]:
+def _sanitize_text_fields(record: NodeReport | OutputStatus) -> dict[str, Any]:
     return {
-        name: _to_single_line(value) for name, value in to_builtins(part).items() if isinstance(value, str)
+        name: _to_single_line(value) for name, value in to_builtins(record).items() if isinstance(value, str)
     }
 
 

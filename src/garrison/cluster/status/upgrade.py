@@ -1,4 +1,4 @@
-"""Decides whether the nodes can be upgraded one after the other now, and in which order. Pure."""
+"""Decides whether a rolling upgrade of the nodes is safe now, and in which order to upgrade them. Pure."""
 
 from __future__ import annotations
 
@@ -8,20 +8,24 @@ from typing import Literal
 
 from msgspec import Struct
 
-from garrison.cluster.roles import quorum
+from garrison.cluster.roles import quorum_size
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, NodeView
 
 MIN_FREE_BYTES = 1 << 30
-"""Free disk space for a new release beside the old one."""
+"""Free disk space needed to install a new release beside the old one."""
 
 UpgradeRole = Literal["worker", "member", "candidate", "master"]
-ORDER: tuple[UpgradeRole, ...] = ("worker", "member", "candidate", "master")
-"""A faulty release shows first where it harms least, and the master changes only once."""
+UPGRADE_ORDER: tuple[UpgradeRole, ...] = ("worker", "member", "candidate", "master")
+"""The order in which node roles are upgraded.
+
+Workers come first, so that a faulty release is noticed where it does the least harm. The master comes last, so that
+only one failover is needed.
+"""
 
 
 class UpgradeStep(Struct, frozen=True):
-    """A node to upgrade. `version` is empty when it does not answer."""
+    """One node to upgrade. `version` is its current version, or empty if it does not respond."""
 
     node: str
     role: UpgradeRole
@@ -30,7 +34,10 @@ class UpgradeStep(Struct, frozen=True):
 
 
 class UpgradePlan(Struct, frozen=True):
-    """`obstacles` forbid the next step, each as "fault: remedy". `notes` are other problems."""
+    """The plan of a rolling upgrade.
+
+    `obstacles` block the next step, each as "problem: remedy"; `notes` are non-blocking warnings.
+    """
 
     is_safe: bool
     to: str
@@ -39,42 +46,53 @@ class UpgradePlan(Struct, frozen=True):
     steps: Sequence[UpgradeStep]
 
 
-def parse_release(version: str) -> tuple[int, int] | None:
-    """Return (major, minor) of a version such as `0.3.1`; None for another text."""
+def parse_major_minor_version(version: str) -> tuple[int, int] | None:
+    """Return (major, minor) of a version such as `0.3.1`, or None if the text is not a version."""
     match = re.fullmatch(r"([0-9]{1,4})\.([0-9]{1,4})\.[0-9][0-9a-z.+-]{0,40}", version)
     return (int(match[1]), int(match[2])) if match else None
 
 
-def plan_upgrade(view: ClusterView, to: str) -> UpgradePlan:
-    """Return the plan for the nodes that do not run the version `to`; for all nodes when `to` is empty."""
-    steps = [step for node in view.nodes if (step := _plan_node_step(node, view)).version != to or not to]
-    steps.sort(key=lambda step: (ORDER.index(step.role), step.agents, step.node))
+def plan_upgrade(view: ClusterView, target_version: str) -> UpgradePlan:
+    """Plan a rolling upgrade of the nodes that do not run `target_version` yet.
+
+    If `target_version` is empty, the plan covers all nodes.
+    """
+    steps = [
+        step
+        for node in view.nodes
+        if (step := _build_upgrade_step_for_node(node, view)).version != target_version or not target_version
+    ]
+    steps.sort(key=lambda step: (UPGRADE_ORDER.index(step.role), step.agents, step.node))
     texts = {
         problem: f"{problem.node or 'cluster'}: {problem.what}: {problem.do}"
-        for problem in health.find_problems(view)
+        for problem in health.find_cluster_problems(view)
     }
     obstacles = [text for problem, text in texts.items() if problem.severity is health.Severity.CRITICAL]
-    obstacles += [f"{node.name}: {text}" for node in view.nodes for text in _node_obstacles(node, to)]
-    obstacles += _cluster_obstacles(view) if steps else ()
+    obstacles += [
+        f"{node.name}: {text}"
+        for node in view.nodes
+        for text in _find_node_upgrade_blockers(node, target_version)
+    ]
+    obstacles += _find_cluster_upgrade_blockers(view) if steps else ()
     blocked = {text.partition(":")[0] for text in obstacles}
-    notes = [
+    warnings = [
         text
         for problem, text in texts.items()
         if problem.severity is health.Severity.WARNING and problem.node not in blocked
     ]
-    return UpgradePlan(not obstacles, to, obstacles, notes, steps)
+    return UpgradePlan(not obstacles, target_version, obstacles, warnings, steps)
 
 
-def _plan_node_step(node: NodeView, view: ClusterView) -> UpgradeStep:
+def _build_upgrade_step_for_node(node: NodeView, view: ClusterView) -> UpgradeStep:
     role: UpgradeRole = "candidate" if node.type == "master" else "member" if node.is_member else "worker"
     version, agents = (node.report.version, node.report.connected_agents) if node.report else ("", 0)
     return UpgradeStep(node.name, "master" if node.name == view.master else role, version, agents)
 
 
-def _cluster_obstacles(view: ClusterView) -> Iterator[str]:
+def _find_cluster_upgrade_blockers(view: ClusterView) -> Iterator[str]:
     if max(len(view.nodes), len(view.members)) < 2:
         yield "there is one node, so agents wait while it restarts: add nodes, or accept this pause"
-    elif len(view.members) - 1 < quorum(len(view.members)):
+    elif len(view.members) - 1 < quorum_size(len(view.members)):
         yield "the engine loses its majority while a member restarts: use three members, or accept a pause of changes"
     elif (
         all(member.is_up for member in view.members) and sum(node.type == "master" for node in view.nodes) < 2
@@ -88,7 +106,7 @@ def _cluster_obstacles(view: ClusterView) -> Iterator[str]:
             yield f"{name}: its engine member has not caught up: wait, then check again"
 
 
-def _node_obstacles(node: NodeView, to: str) -> Iterator[str]:
+def _find_node_upgrade_blockers(node: NodeView, target_version: str) -> Iterator[str]:
     report = node.report
     if report is None:
         yield f"it does not answer: start it, or remove it with garrison cluster dismiss {node.name}"
@@ -102,9 +120,12 @@ def _node_obstacles(node: NodeView, to: str) -> Iterator[str]:
     disks = ((report.logs_free, report.logs_size), (report.engine_free, report.engine_size))
     if any(size and free < MIN_FREE_BYTES for free, size in disks):
         yield f"less than {MIN_FREE_BYTES >> 30} GiB of its disk is free: make room"
-    if wanted := parse_release(to):
-        present = parse_release(report.version)
-        if present and present > wanted:
-            yield f"it runs {report.version}, which is newer than {to}: see 'Going back' in docs/upgrade.md"
-        elif not present or wanted not in (present, (present[0], present[1] + 1)):
-            yield f"it runs {report.version}, too far from {to}: upgrade one minor release at a time"
+    if target_release := parse_major_minor_version(target_version):
+        current_release = parse_major_minor_version(report.version)
+        if current_release and current_release > target_release:
+            yield f"it runs {report.version}, which is newer than {target_version}: see 'Going back' in docs/upgrade.md"
+        elif not current_release or target_release not in (
+            current_release,
+            (current_release[0], current_release[1] + 1),
+        ):
+            yield f"it runs {report.version}, too far from {target_version}: upgrade one minor release at a time"

@@ -1,4 +1,4 @@
-"""Reads `<output>` (ours), whose `<type>` names the kind of destination. Pure."""
+"""Reads the Garrison-only `<output>` section, whose `<type>` names the kind of destination. Pure."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    choice,
-    number,
+    choice_type,
+    integer_type,
     option,
+    read_option_value,
     read_options,
-    read_value,
+    without_automatic_parsing,
 )
 from garrison.config.outputs.model import DestinationConfig, OutputConfig, TlsConfig
 from garrison.config.outputs.options import (
     build_output_config,
-    read_filter,
     read_http_url,
+    read_output_filter,
     read_tls,
-    require_options,
+    report_missing_options,
 )
-from garrison.config.sections.checks import is_host
+from garrison.config.sections.checks import is_ip_or_host_name
 from garrison.config.sections.reading import Section, parse_whole_number
 
 _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -37,7 +37,7 @@ _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebhookConfig(Options):
-    """An HTTP receiver."""
+    """The options of a webhook output, which posts alerts to an HTTP endpoint."""
 
     url: str = option(
         "",
@@ -52,7 +52,7 @@ class WebhookConfig(Options):
     username: str = option("", TEXT, "The user of a basic login.")
     password: str = option("", TEXT, "The password of that user.", is_secret=True)
     batch_size: int = option(
-        1, number(1, 10_000), "The alerts in one request. Above 1, the body is an array."
+        1, integer_type(1, 10_000), "The alerts in one request. Above 1, the body is an array."
     )
     tls: TlsConfig | None = option(None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl")
 
@@ -62,13 +62,13 @@ class WebhookConfig(Options):
         return f"{parts.scheme}://{parts.netloc}"
 
 
-def _read_webhook(section: Section) -> WebhookConfig:
-    require_options(section, "hook_url")
-    url, secret = section.last("hook_url"), section.last("secret")
+def _read_webhook_output(section: Section) -> WebhookConfig:
+    report_missing_options(section, "hook_url")
+    url, secret = section.find_last_option("hook_url"), section.find_last_option("secret")
     if secret is not None and not re.fullmatch(
         r"(?!whsec_).*|whsec_(?=(.{4})+$)[A-Za-z0-9+/]+={0,2}", secret.text
     ):
-        section.faults.add(
+        section.diagnostics.add(
             secret.line, "invalid value for element 'secret'", "expected one line, with Base64 after whsec_"
         )
     config = WebhookConfig(url=read_http_url(section, url) if url is not None else "", tls=read_tls(section))
@@ -77,7 +77,10 @@ def _read_webhook(section: Section) -> WebhookConfig:
 
 @dataclass(frozen=True, slots=True)
 class MessageOutputConfig(Options):
-    """A service of Apprise. Only the scheme of its URL is shown, because tokens stand in all other parts."""
+    """The options of an output to a chat or paging service through Apprise.
+
+    Only the URL's scheme is shown, because all other parts may contain tokens.
+    """
 
     url: str = option(
         "",
@@ -93,10 +96,12 @@ class MessageOutputConfig(Options):
         return self.url.partition("://")[0]
 
 
-def _read_message_output(section: Section) -> MessageOutputConfig:
-    require_options(section, "hook_url")
-    if (url := section.last("hook_url")) is not None and not re.fullmatch(r"[a-z0-9]{2,20}://\S+", url.text):
-        section.faults.add(
+def _read_apprise_notification_output(section: Section) -> MessageOutputConfig:
+    report_missing_options(section, "hook_url")
+    if (url := section.find_last_option("hook_url")) is not None and not re.fullmatch(
+        r"[a-z0-9]{2,20}://\S+", url.text
+    ):
+        section.diagnostics.add(
             url.line,
             "invalid value for element 'hook_url'",
             "expected one URL of Apprise, such as slack://A/B/C",
@@ -106,21 +111,24 @@ def _read_message_output(section: Section) -> MessageOutputConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrokerConfig(Options):
-    """Kafka or NATS. `servers` are `host:port`, and `topic` is the subject of NATS."""
+    """The options of a Kafka or NATS output. `servers` are `host:port`; for NATS, `topic` holds the subject."""
 
     servers: tuple[str, ...] = option((), TEXTS, "A server as `HOST:PORT`.", name="server", shown="required")
-    topic: str = option("", by_section(FILE_NAME), "The topic of Kafka.", shown="required")
+    topic: str = option("", without_automatic_parsing(FILE_NAME), "The topic of Kafka.", shown="required")
     username: str = option("", TEXT, "The user of the login.")
     password: str = option("", TEXT, "The password of that user.", is_secret=True)
     tls: TlsConfig | None = option(None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl")
     mechanism: str = option(
-        "", by_section(choice(*_MECHANISMS)), "The kind of Kafka's login.", shown="`PLAIN`"
+        "",
+        without_automatic_parsing(choice_type(*_MECHANISMS)),
+        "The kind of Kafka's login.",
+        shown="`PLAIN`",
     )
 
     OTHER_OPTIONS = (
         Option(
             "subject",
-            by_section(FILE_NAME),
+            without_automatic_parsing(FILE_NAME),
             "The subject of NATS, which needs a JetStream stream.",
             "required",
         ),
@@ -131,34 +139,36 @@ class BrokerConfig(Options):
         return f"{', '.join(self.servers)}/{self.topic}"
 
 
-def _read_broker(section: Section, topic: str) -> BrokerConfig:
-    require_options(section, "server", topic)
-    for element in section.each("server"):
+def _read_kafka_or_nats_options(section: Section, topic_option: str) -> BrokerConfig:
+    report_missing_options(section, "server", topic_option)
+    for element in section.find_all("server"):
         host, _, port = element.text.rpartition(":")
-        if not (is_host(host.strip("[]")) and 0 < (parse_whole_number(port) or 0) < 65536):
-            section.faults.add(element.line, "invalid value for element 'server'", "expected HOST:PORT")
-    config = BrokerConfig(topic=read_value(FILE_NAME, section, topic, ""), tls=read_tls(section))
+        if not (is_ip_or_host_name(host.strip("[]")) and 0 < (parse_whole_number(port) or 0) < 65536):
+            section.diagnostics.add(element.line, "invalid value for element 'server'", "expected HOST:PORT")
+    config = BrokerConfig(
+        topic=read_option_value(FILE_NAME, section, topic_option, ""), tls=read_tls(section)
+    )
     return read_options(section, config)
 
 
-def _read_kafka(section: Section) -> BrokerConfig:
-    mechanism = section.choice("mechanism", "PLAIN", _MECHANISMS)
-    return replace(_read_broker(section, "topic"), mechanism=mechanism)
+def _read_kafka_output(section: Section) -> BrokerConfig:
+    mechanism = section.read_choice("mechanism", "PLAIN", _MECHANISMS)
+    return replace(_read_kafka_or_nats_options(section, "topic"), mechanism=mechanism)
 
 
 KINDS: dict[str, Callable[[Section], DestinationConfig]] = {
-    "kafka": _read_kafka,
-    "message": _read_message_output,
-    "nats": lambda section: _read_broker(section, "subject"),
-    "webhook": _read_webhook,
+    "kafka": _read_kafka_output,
+    "message": _read_apprise_notification_output,
+    "nats": lambda section: _read_kafka_or_nats_options(section, "subject"),
+    "webhook": _read_webhook_output,
 }
 
 
 def read_output(section: Section) -> OutputConfig | None:
-    """Return one `<output>`; None if its type is missing or unknown."""
-    require_options(section, "type")
-    if (kind := section.choice("type", None, KINDS)) is None:
+    """Parse one `<output>` section. Return None if its `<type>` is missing or unknown."""
+    report_missing_options(section, "type")
+    if (kind := section.read_choice("type", None, KINDS)) is None:
         return None
     return build_output_config(
-        section, kind, kind, KINDS[kind](section), read_filter(section), is_json=kind != "message"
+        section, kind, kind, KINDS[kind](section), read_output_filter(section), is_json=kind != "message"
     )

@@ -1,6 +1,6 @@
 """Reads the mail options of `<global>`, `<email_alerts>` and `<reports>`. Pure.
 
-Each recipient is an output of its own, so that one full mailbox delays no other.
+Each recipient is a separate output, so that a full mailbox does not delay the mail of other recipients.
 Source: docs/protocol/alerts.md 5, 6.3.
 """
 
@@ -21,31 +21,31 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    checked,
-    choice,
-    number,
+    choice_type,
+    declare_unused_options,
+    integer_type,
+    list_options,
     option,
-    options_of,
     read_options,
-    without_effect,
+    validated_text_type,
+    without_automatic_parsing,
 )
 from garrison.config.outputs.model import OutputConfig, OutputFilter, TlsConfig
 from garrison.config.outputs.options import (
     build_output_config,
     normalize_output_name,
-    read_filter,
+    read_output_filter,
     read_tls,
-    require_options,
+    report_missing_options,
 )
-from garrison.config.sections.checks import is_host
+from garrison.config.sections.checks import is_ip_or_host_name
 from garrison.config.sections.reading import Section
 
 REPORT_TIMEOUT_S = 3600
-"""Time to count and send the alerts of one day."""
+"""The time allowed for building and sending one daily report."""
 
 _ADDRESS = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._%+='-]{0,99}(@[A-Za-z0-9.-]{1,253})?")
-_MAILBOX = checked(_ADDRESS.fullmatch, "one address such as soc@example.org")
+_MAILBOX = validated_text_type(_ADDRESS.fullmatch, "one address such as soc@example.org")
 _RECIPIENTS = Option(
     "email_to", ValueType("a mail address, repeatable"), "A recipient. Each one is an output of its own."
 )
@@ -59,7 +59,7 @@ class SmtpConfig(Options):
 
     server: str = option(
         "",
-        checked(lambda text: text.startswith("/") or is_host(text), HOST.values),
+        validated_text_type(lambda text: text.startswith("/") or is_ip_or_host_name(text), HOST.values),
         "The mail server. A path that begins with `/` is a sendmail program.",
         name="smtp_server",
     )
@@ -72,7 +72,7 @@ class SmtpConfig(Options):
         is_ours=True,
     )
     security: str = option(
-        "none", choice(*_PORTS), "The encryption of the connection.", name="smtp_security", is_ours=True
+        "none", choice_type(*_PORTS), "The encryption of the connection.", name="smtp_security", is_ours=True
     )
     tls: TlsConfig | None = option(
         None, ValueType("block"), "The [options of TLS](#ssl).", name="smtp_ssl", is_ours=True
@@ -89,7 +89,7 @@ class SmtpConfig(Options):
     ids_name: str = option("", TEXT, "A name for a header of each mail.", name="email_idsname")
     max_per_hour: int = option(
         12,
-        number(1, 1_000_000),
+        integer_type(1, 1_000_000),
         "Mails to one recipient in an hour. Further alerts wait for the next hour.",
         name="email_maxperhour",
     )
@@ -97,23 +97,23 @@ class SmtpConfig(Options):
     OTHER_OPTIONS = (
         Option("email_notification", OWN_FLAG, "Sends alerts by mail.", "`no`"),
         _RECIPIENTS,
-        *without_effect(IGNORED, "email_log_source"),
+        *declare_unused_options(IGNORED, "email_log_source"),
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MailConfig(Options):
-    """Alerts for the recipient `target`."""
+    """The options of an output that mails alerts to one recipient, `target`."""
 
     smtp: SmtpConfig
     target: str
     has_full_subject: bool
     is_grouped: bool
     is_limited: bool = True
-    """False if mails go at once, and without the limit for each hour."""
+    """False if mails are sent immediately and are exempt from the hourly limit."""
     is_sms: bool = option(
         False,
-        by_section(choice("full", "default", "sms")),
+        without_automatic_parsing(choice_type("full", "default", "sms")),
         "`sms` sends a short mail for each alert.",
         name="format",
         shown="`full`",
@@ -134,7 +134,7 @@ class MailConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DailyReportConfig(Options):
-    """A daily report for the recipient `target`."""
+    """The options of an output that mails a daily report to one recipient, `target`."""
 
     smtp: SmtpConfig
     target: str
@@ -147,45 +147,57 @@ class DailyReportConfig(Options):
         _RECIPIENTS,
         Option("rule", OWN_TEXT, "The same as `rule_id`."),
         Option("category", OWN_TEXT, "The same as `group`."),
-        *without_effect(IGNORED, "type frequency"),
+        *declare_unused_options(IGNORED, "type frequency"),
     )
 
 
-def read_mail(
-    take: Callable[[str], list[Section]], internal: InternalOptions
+def read_mail_outputs(
+    get_sections: Callable[[str], list[Section]], internal_options: InternalOptions
 ) -> list[tuple[Section, OutputConfig]]:
-    """Return the outputs for all recipients, each with its section."""
-    globals_, blocks, reports, is_on = take("global"), take("email_alerts"), take("reports"), False
-    for section in globals_:
-        section.ignore(*(declared.name for declared in options_of(SmtpConfig)))
-        is_on = section.flag("email_notification", is_on)
-    for section in [] if is_on else blocks:
-        section.faults.warn(
+    """Parse the mail settings of `<global>`, `<email_alerts>` and `<reports>` into one alert output per recipient.
+
+    Return (section, output) pairs, where the section is the one that defines the output.
+    """
+    global_sections, blocks, reports, is_enabled = (
+        get_sections("global"),
+        get_sections("email_alerts"),
+        get_sections("reports"),
+        False,
+    )
+    for section in global_sections:
+        section.ignore_options(*(declared.name for declared in list_options(SmtpConfig)))
+        is_enabled = section.read_bool("email_notification", is_enabled)
+    for section in [] if is_enabled else blocks:
+        section.diagnostics.warn(
             section.element.line, "section <email_alerts> has no effect", "set <email_notification> to yes"
         )
-    if not is_on and not reports:
+    if not is_enabled and not reports:
         return []
-    smtp = _read_smtp(globals_)
-    outputs = [(section, output) for section in reports for output in _read_reports(section, smtp)]
-    if is_on:
+    smtp = _read_smtp(global_sections)
+    outputs = [
+        (section, output) for section in reports for output in _read_daily_report_outputs(section, smtp)
+    ]
+    if is_enabled:
         mail = MailConfig(
             smtp=smtp,
             target="",
-            has_full_subject=bool(internal.maild_full_subject),
-            is_grouped=bool(internal.maild_grouping),
+            has_full_subject=bool(internal_options.maild_full_subject),
+            is_grouped=bool(internal_options.maild_grouping),
         )
         general = OutputConfig(
             name="mail", kind="mail", destination=mail, filter=OutputFilter(needs_mail_flag=True)
         )
         outputs += [
             (section, output)
-            for section in globals_
-            for output in _outputs_per_recipient(general, mail, _read_recipients(section))
+            for section in global_sections
+            for output in _build_recipient_outputs(general, mail, _read_recipients(section))
         ]
-        outputs += [(section, output) for section in blocks for output in _read_email_alerts(section, mail)]
-    if (is_on or outputs) and not (smtp.server and smtp.sender and outputs):
-        section = (globals_ or reports)[0]
-        section.faults.add(
+        outputs += [
+            (section, output) for section in blocks for output in _read_email_alerts_section(section, mail)
+        ]
+    if (is_enabled or outputs) and not (smtp.server and smtp.sender and outputs):
+        section = (global_sections or reports)[0]
+        section.diagnostics.add(
             section.element.line,
             "the mail options are incomplete",
             "set <smtp_server>, <email_from> and <email_to>",
@@ -195,13 +207,13 @@ def read_mail(
     ]
 
 
-def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
+def _read_smtp(global_sections: Sequence[Section]) -> SmtpConfig:
     smtp = SmtpConfig()
-    for section in globals_:
+    for section in global_sections:
         smtp = replace(read_options(section, smtp), tls=read_tls(section, "smtp_ssl") or smtp.tls)
     if smtp.security == "none" and (smtp.username or smtp.tls):
-        globals_[0].faults.add(
-            globals_[0].element.line,
+        global_sections[0].diagnostics.add(
+            global_sections[0].element.line,
             "<smtp_username> and <smtp_ssl> need TLS",
             "set <smtp_security> to starttls or tls",
         )
@@ -209,13 +221,13 @@ def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
 
 
 def _read_recipients(section: Section) -> tuple[str, ...]:
-    for element in section.each("email_to"):
+    for element in section.find_all("email_to"):
         if not _ADDRESS.fullmatch(element.text):
-            section.wrong(element, _MAILBOX.values)
-    return section.texts("email_to")
+            section.report_invalid_value(element, _MAILBOX.values)
+    return section.read_texts("email_to")
 
 
-def _outputs_per_recipient(
+def _build_recipient_outputs(
     config: OutputConfig, mail: MailConfig | DailyReportConfig, recipients: Sequence[str]
 ) -> Iterator[OutputConfig]:
     for recipient in recipients:
@@ -226,30 +238,32 @@ def _outputs_per_recipient(
         )
 
 
-def _read_email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfig]:
-    require_options(section, "email_to")
-    is_sms = section.choice("format", "full", ("full", "default", "sms")) == "sms"
-    is_single, is_urgent = section.has("do_not_group") or is_sms, section.has("do_not_delay")
+def _read_email_alerts_section(section: Section, base_config: MailConfig) -> Iterator[OutputConfig]:
+    report_missing_options(section, "email_to")
+    is_sms = section.read_choice("format", "full", ("full", "default", "sms")) == "sms"
+    is_single, is_urgent = section.has_option("do_not_group") or is_sms, section.has_option("do_not_delay")
     mail = replace(
-        general,
+        base_config,
         is_sms=is_sms,
-        is_grouped=general.is_grouped and not is_single,
+        is_grouped=base_config.is_grouped and not is_single,
         is_limited=not (is_single or is_urgent),
     )
-    wanted = replace(read_filter(section, "event_location", group_is_pattern=True), needs_mail_flag=True)
+    alert_filter = replace(
+        read_output_filter(section, "event_location", group_is_pattern=True), needs_mail_flag=True
+    )
     recipients = _read_recipients(section)
-    return _outputs_per_recipient(
-        build_output_config(section, "mail", "mail", mail, wanted), mail, recipients
+    return _build_recipient_outputs(
+        build_output_config(section, "mail", "mail", mail, alert_filter), mail, recipients
     )
 
 
-def _read_reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
-    if not section.texts("email_to"):
-        section.faults.warn(section.element.line, "section <reports> has no effect", "add <email_to>")
+def _read_daily_report_outputs(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
+    if not section.read_texts("email_to"):
+        section.diagnostics.warn(section.element.line, "section <reports> has no effect", "add <email_to>")
     options = []
     for child in section.element.children:
         if child.name in _REPORT_TOPICS and child.attributes.get("type") == "relation":
-            section.faults.warn(
+            section.diagnostics.warn(
                 child.line, f'<{child.name} type="relation"> has no effect', "reports have no related entries"
             )
         else:
@@ -257,12 +271,12 @@ def _read_reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
                 replace(child, name={"rule": "rule_id", "category": "group"}.get(child.name, child.name))
             )
     section.element = replace(section.element, children=options)
-    shows_logs = section.text("showlogs", "").lower() == "yes"
+    shows_logs = section.read_text("showlogs", "").lower() == "yes"
     report = read_options(section, DailyReportConfig(smtp=smtp, target="", shows_logs=shows_logs))
     recipients = _read_recipients(section)
     config = build_output_config(
-        section, "report", "report", report, read_filter(section, group_is_pattern=True)
+        section, "report", "report", report, read_output_filter(section, group_is_pattern=True)
     )
-    return _outputs_per_recipient(
+    return _build_recipient_outputs(
         replace(config, timeout_s=max(config.timeout_s, REPORT_TIMEOUT_S)), report, recipients
     )

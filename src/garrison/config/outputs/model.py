@@ -1,4 +1,4 @@
-"""The options that all outputs have, as frozen values."""
+"""The options that all alert outputs share, as frozen dataclasses."""
 
 from __future__ import annotations
 
@@ -13,32 +13,35 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    choice,
-    duration,
+    choice_type,
+    duration_type,
     option,
+    without_automatic_parsing,
 )
 
 MAX_OUTPUTS = 200
-"""Outputs of one node. Each reads all alerts."""
+"""The maximum number of outputs on one node. Each output reads all alerts."""
 
 SCHEMAS = ("wazuh", "ecs", "ocsf")
 
 TIMEOUT_S = 30
-"""Default time for one batch."""
+"""The default timeout for sending one batch of alerts."""
 
 
 class DestinationConfig(Protocol):
-    """The options of one kind of destination: a frozen dataclass."""
+    """Protocol for the options that are specific to one type of alert output, such as a webhook or Kafka.
+
+    Each implementation is a frozen dataclass.
+    """
 
     @property
     def target(self) -> str:
-        """The receiver for status and console, without secrets."""
+        """The address of the destination without secrets, for display in the status and the console."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TlsConfig(Options):
-    """`<ssl>`."""
+    """The TLS options in an output's `<ssl>` block: certificate authorities, client certificate and key."""
 
     authorities: tuple[str, ...] = option(
         (),
@@ -53,7 +56,10 @@ class TlsConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OutputFilter(Options):
-    """An alert must meet all conditions that are set. `group_pattern` and `location` are OS_Match patterns."""
+    """Selects the alerts that an output sends.
+
+    An alert must meet all conditions that are set. `group_pattern` and `location` are OS_Match patterns.
+    """
 
     min_level: int = option(
         0,
@@ -70,7 +76,7 @@ class OutputFilter(Options):
     )
     group_names: frozenset[str] = option(
         frozenset(),
-        by_section(WORDS),
+        without_automatic_parsing(WORDS),
         "Only alerts of these rule groups. For syslog, mail and reports it is an OS_Match pattern.",
         name="group",
         shown="all",
@@ -103,7 +109,10 @@ class OutputFilter(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OutputConfig(Options):
-    """One output. `name` is unique on the node and names its cursor."""
+    """The configuration of one alert output.
+
+    `name` is unique on the node and also names the output's cursor (its saved read position).
+    """
 
     name: str = option(
         "",
@@ -118,20 +127,20 @@ class OutputConfig(Options):
     filter: OutputFilter = OutputFilter()
     schema: str = option(
         "wazuh",
-        by_section(choice(*SCHEMAS)),
+        without_automatic_parsing(choice_type(*SCHEMAS)),
         "The form of the alerts, where the output sends JSON.",
         is_ours=True,
     )
     timeout_s: float = option(
-        TIMEOUT_S, duration(1), "The time for one batch.", name="send_timeout", is_ours=True
+        TIMEOUT_S, duration_type(1), "The time for one batch.", name="send_timeout", is_ours=True
     )
     sends_past: bool = option(
         False,
-        by_section(choice("beginning", "end")),
+        without_automatic_parsing(choice_type("beginning", "end")),
         "With `beginning`, a new output sends all stored alerts.",
         name="start_at",
         shown="`end`",
         is_ours=True,
     )
     secrets: frozenset[str] = field(default=frozenset(), repr=False)
-    """Texts that are masked in every reason of a failure."""
+    """Secret values that are masked in every error message of this output."""

@@ -17,7 +17,7 @@ from garrison.config.outputs.model import (
     OutputFilter,
     TlsConfig,
 )
-from garrison.config.sections.checks import is_host
+from garrison.config.sections.checks import is_ip_or_host_name
 from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
@@ -26,103 +26,121 @@ from garrison.query.former import parse_legacy_query
 from garrison.query.syntax import QueryError
 
 MIN_TOKEN_CHARS = 8
-"""Parts of a secret from this length on are masked alone, too."""
+"""Parts of a secret with at least this many characters are also masked when they appear alone."""
 
 _TOKEN = re.compile(rf"""[^/?&=:@#,\s"']{{{MIN_TOKEN_CHARS},}}""")
 
 
 def build_output_config(
     section: Section,
-    kind: str,
-    name: str,
+    output_type: str,
+    default_name: str,
     destination: DestinationConfig,
-    wanted: OutputFilter,
+    alert_filter: OutputFilter,
     *,
     is_json: bool = False,
 ) -> OutputConfig:
-    """Return the output of a section, and report its unknown options. `<output_name>` overrides `name`.
+    """Build the configuration of one alert output from its XML section, and report the section's unknown options.
 
-    A destination that sends JSON (`is_json`) has the option `<schema>`.
+    `default_name` is used unless the section has `<output_name>`.
+
+    The `<schema>` option is read only if the destination sends JSON (`is_json`).
     """
     config = OutputConfig(
-        name=normalize_output_name(name),
-        kind=kind,
+        name=normalize_output_name(default_name),
+        kind=output_type,
         destination=destination,
-        filter=wanted,
-        schema=section.choice("schema", "wazuh", SCHEMAS) if is_json else "wazuh",
-        sends_past=section.choice("start_at", "end", ("beginning", "end")) == "beginning",
+        filter=alert_filter,
+        schema=section.read_choice("schema", "wazuh", SCHEMAS) if is_json else "wazuh",
+        sends_past=section.read_choice("start_at", "end", ("beginning", "end")) == "beginning",
         secrets=collect_secrets(section.element.children),
     )
     return read_sections([section], config)
 
 
 def normalize_output_name(text: str) -> str:
-    """Return `text` as a valid name, with room for a number at its end."""
+    """Turn `text` into a valid output name, short enough to append a numeric suffix."""
     return re.sub(r"[^A-Za-z0-9._-]+", "-", text)[:90]
 
 
-def require_options(section: Section, *names: str) -> None:
-    """Add an error for each option that is missing or empty."""
+def report_missing_options(section: Section, *names: str) -> None:
+    """Add an error to the section's diagnostics for each option in `names` that is missing or empty."""
     for name in names:
-        if not any(element.text or element.children for element in section.element.named(name)):
-            section.faults.add(section.element.line, f"<{section.element.name}> has no <{name}>", "add it")
+        if not any(element.text or element.children for element in section.element.find_children(name)):
+            section.diagnostics.add(
+                section.element.line, f"<{section.element.name}> has no <{name}>", "add it"
+            )
 
 
-def read_filter(
-    section: Section, location: str = "location", *, group_is_pattern: bool = False
+def read_output_filter(
+    section: Section, location_option: str = "location", *, group_is_pattern: bool = False
 ) -> OutputFilter:
-    """Return the filter. The sections of 4.x differ in the name of `location` and in the form of `<group>`."""
-    group = section.text("group", "")
+    """Parse the alert filter of an output section.
+
+    The output sections of Wazuh 4.x are inconsistent. `location_option` names the element that filters by location, and
+    `group_is_pattern` says whether `<group>` is a pattern or a list of names.
+    """
+    group = section.read_text("group", "")
     return OutputFilter(
-        min_level=section.level("level", 0),
+        min_level=section.read_alert_level("level", 0),
         rule_ids=_read_rule_ids(section),
         group_names=frozenset() if group_is_pattern else frozenset(re.findall(r"[^,|\s]+", group)),
         group_pattern=group if group_is_pattern else "",
-        location=section.text(location, ""),
-        query=_read_query(section),
+        location=section.read_text(location_option, ""),
+        query=_read_alert_filter_query(section),
     )
 
 
 def _read_rule_ids(section: Section) -> frozenset[str]:
     rule_ids: set[str] = set()
-    for element in section.each("rule_id"):
+    for element in section.find_all("rule_id"):
         numbers = [parse_whole_number(word) for word in re.findall(r"[^,\s]+", element.text)]
         if None in numbers or not numbers:
-            section.wrong(element, "rule ids with commas between them")
+            section.report_invalid_value(element, "rule ids with commas between them")
         rule_ids.update(map(str, numbers))
     return frozenset(rule_ids)
 
 
-def _read_query(section: Section) -> str:
-    if (element := section.last("query")) is None:
+def _read_alert_filter_query(section: Section) -> str:
+    if (element := section.find_last_option("query")) is None:
         return ""
     try:
         parse_record_query(element.text)
     except QueryError as error:
         expected = f"a query such as data.srcip=10.0.0.7 ({error})"
-        section.wrong(element, expected, is_tolerated=parse_legacy_query(element.text) is not None)
+        section.report_invalid_value(
+            element, expected, is_tolerated=parse_legacy_query(element.text) is not None
+        )
     return element.text
 
 
 def read_tls(section: Section, name: str = "ssl") -> TlsConfig | None:
-    """Return the `<ssl>` block, which has the form of the stock `<indexer>`; None without one."""
-    if (block := section.only(name)) is None:
+    """Parse the section's `<ssl>` block, which has the same form as in the stock `<indexer>`.
+
+    Return None if the block is absent.
+    """
+    if (block := section.find_subsection(name)) is None:
         return None
     config = read_options(block, TlsConfig())
-    for authorities in block.sections("certificate_authorities"):
+    for authorities in block.list_subsections("certificate_authorities"):
         config = read_options(authorities, config, "certificate_authorities")
-        authorities.finish()
+        authorities.report_unknown_options()
     if config.key:
-        require_options(block, "certificate")
-    block.finish()
+        report_missing_options(block, "certificate")
+    block.report_unknown_options()
     return config
 
 
 def read_http_url(section: Section, element: XmlElement) -> str:
-    """Return the URL in `element`; an empty text after an error. The error never shows the URL."""
+    """Validate and return the HTTP or HTTPS URL in `element`.
+
+    For an invalid URL, record an error and return an empty string. The error omits the URL, which may contain a secret.
+    """
     try:
         parts = urlsplit(element.text)
-        is_valid = parts.scheme in ("http", "https") and is_host(parts.hostname or "") and parts.port != 0
+        is_valid = (
+            parts.scheme in ("http", "https") and is_ip_or_host_name(parts.hostname or "") and parts.port != 0
+        )
     except ValueError:
         is_valid = False
     if is_valid and "@" not in parts.netloc and re.fullmatch(r"[!-~]+", element.text):
@@ -130,12 +148,15 @@ def read_http_url(section: Section, element: XmlElement) -> str:
     expected = (
         "expected http:// or https://, a host, and no blanks; a login belongs in <username> and <password>"
     )
-    section.faults.add(element.line, f"invalid value for element '{element.name}'", expected)
+    section.diagnostics.add(element.line, f"invalid value for element '{element.name}'", expected)
     return ""
 
 
 def collect_secrets(elements: Iterable[XmlElement]) -> frozenset[str]:
-    """Return the values of secret options, and the parts of them that a library or a script may print alone."""
+    """Return the strings to mask in an output's error messages.
+
+    These are the values of secret options and their parts, such as a token inside a URL.
+    """
     secrets = {element.text for element in elements if element.text and is_secret(element.name)}
     for secret in list(secrets):
         secrets.update(_TOKEN.findall(secret))

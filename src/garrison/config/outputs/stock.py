@@ -1,4 +1,4 @@
-"""Reads the output sections of 4.x, except for mail. Pure.
+"""Reads the output sections of Wazuh 4.x, except for mail. Pure.
 
 Source of names and defaults: src/config/integrator-config.c and csyslogd-config.c of Wazuh 4.14.
 """
@@ -17,28 +17,28 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    choice,
-    matching,
-    number,
+    choice_type,
+    integer_type,
     option,
     read_options,
+    regex_text_type,
+    without_automatic_parsing,
 )
 from garrison.config.outputs.model import SCHEMAS, OutputConfig, TlsConfig
 from garrison.config.outputs.options import (
     build_output_config,
-    read_filter,
     read_http_url,
+    read_output_filter,
     read_tls,
-    require_options,
+    report_missing_options,
 )
 from garrison.config.sections.reading import Section
-from garrison.config.settings import without_secrets
+from garrison.config.settings import redact_text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScriptConfig(Options):
-    """`<integration>`."""
+    """The options of `<integration>`: an output that runs a script for each alert."""
 
     name: str = option(
         "", FILE_NAME, "The script in `integrations/` that runs for each alert.", shown="required"
@@ -53,11 +53,11 @@ class ScriptConfig(Options):
         name="alert_format",
         shown="variables",
     )
-    max_log: int = option(165, number(165, 1024), "The length of the log line among those variables.")
+    max_log: int = option(165, integer_type(165, 1024), "The length of the log line among those variables.")
     timeout_s: int = option(
-        10, number(0, 86400), "Seconds for each request of the script; an argument for it."
+        10, integer_type(0, 86400), "Seconds for each request of the script; an argument for it."
     )
-    retries: int = option(3, number(0, 1000), "Repeats of such a request; an argument for the script.")
+    retries: int = option(3, integer_type(0, 1000), "Repeats of such a request; an argument for the script.")
 
     @property
     def target(self) -> str:
@@ -65,29 +65,41 @@ class ScriptConfig(Options):
 
 
 def read_integration(section: Section) -> OutputConfig:
-    """Return one `<integration>`. Its default time limit leaves room for the script's own retries."""
-    require_options(section, "name")
-    script = read_options(section, ScriptConfig(is_json=section.text("alert_format", "").startswith("json")))
-    config = build_output_config(
-        section, "script", script.name, script, read_filter(section, "event_location"), is_json=script.is_json
+    """Parse one `<integration>` section into an alert output that runs a script.
+
+    Unless `<send_timeout>` is set, the timeout is extended to cover the script's own retries.
+    """
+    report_missing_options(section, "name")
+    script = read_options(
+        section, ScriptConfig(is_json=section.read_text("alert_format", "").startswith("json"))
     )
-    own_s = 0 if section.has("send_timeout") else script.timeout_s * (script.retries + 1)
-    return replace(config, timeout_s=config.timeout_s + own_s)
+    config = build_output_config(
+        section,
+        "script",
+        script.name,
+        script,
+        read_output_filter(section, "event_location"),
+        is_json=script.is_json,
+    )
+    script_timeout_s = 0 if section.has_option("send_timeout") else script.timeout_s * (script.retries + 1)
+    return replace(config, timeout_s=config.timeout_s + script_timeout_s)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SyslogOutputConfig(Options):
-    """`<syslog_output>`."""
+    """The options of `<syslog_output>`: an output that sends alerts to a syslog server."""
 
     server: str = option("", HOST, "The syslog server.", shown="required")
     port: int = option(514, PORT, "The port of that server.", shown="`514`; `6514` for TLS")
     protocol: str = option(
         "udp",
-        by_section(choice("udp", "tcp", "tls")),
+        without_automatic_parsing(choice_type("udp", "tcp", "tls")),
         "The transport. With `<ssl>` it is `tls`.",
         is_ours=True,
     )
-    format: str = option("default", choice("default", "cef", "splunk", "json"), "The form of each message.")
+    format: str = option(
+        "default", choice_type("default", "cef", "splunk", "json"), "The form of each message."
+    )
     use_fqdn: bool = option(False, FLAG, "Keeps the domain of the node's host name.")
     tls: TlsConfig | None = option(
         None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl", is_ours=True
@@ -100,11 +112,11 @@ class SyslogOutputConfig(Options):
 
 
 def read_syslog_output(section: Section) -> OutputConfig:
-    """Return one `<syslog_output>`. An `<ssl>` block allows no other protocol than TLS."""
-    require_options(section, "server")
+    """Parse one `<syslog_output>` section. With an `<ssl>` block, the protocol must be TLS."""
+    report_missing_options(section, "server")
     tls = read_tls(section)
     protocols = ("udp", "tcp", "tls") if tls is None else ("tls",)
-    protocol = section.choice("protocol", protocols[0], protocols)
+    protocol = section.read_choice("protocol", protocols[0], protocols)
     syslog = read_options(
         section, SyslogOutputConfig(port=6514 if protocol == "tls" else 514, protocol=protocol, tls=tls)
     )
@@ -113,14 +125,14 @@ def read_syslog_output(section: Section) -> OutputConfig:
         "syslog",
         f"syslog-{syslog.server}",
         syslog,
-        read_filter(section, group_is_pattern=True),
+        read_output_filter(section, group_is_pattern=True),
         is_json=syslog.format == "json",
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IndexerConfig(Options):
-    """`<indexer>`."""
+    """The options of `<indexer>`: an output to OpenSearch or Elasticsearch."""
 
     hosts: tuple[str, ...] = option(
         (),
@@ -131,7 +143,7 @@ class IndexerConfig(Options):
     )
     index_prefix: str = option(
         "wazuh-alerts-4.x-",
-        matching(r"[a-z0-9][a-z0-9._-]{0,99}", "small letters, digits, '.', '_' or '-'"),
+        regex_text_type(r"[a-z0-9][a-z0-9._-]{0,99}", "small letters, digits, '.', '_' or '-'"),
         "The name of the indexes before the day. Other schemas than `wazuh` have `garrison-SCHEMA-`.",
         is_ours=True,
     )
@@ -152,28 +164,29 @@ class IndexerConfig(Options):
 
     @property
     def target(self) -> str:
-        return ", ".join(map(without_secrets, self.hosts))
+        return ", ".join(map(redact_text, self.hosts))
 
 
 def read_indexer(section: Section) -> OutputConfig | None:
-    """Return one `<indexer>`; None unless it is enabled."""
-    if not section.flag("enabled", False):
-        if not section.has("enabled"):
-            section.faults.warn(
+    """Parse one `<indexer>` section. Return None unless it is enabled."""
+    if not section.read_bool("enabled", False):
+        if not section.has_option("enabled"):
+            section.diagnostics.warn(
                 section.element.line, "section <indexer> has no effect", "add <enabled>yes</enabled>"
             )
         return None
-    require_options(section, "hosts")
+    report_missing_options(section, "hosts")
     hosts = []
-    for block in section.sections("hosts"):
-        require_options(block, "host")
-        hosts += [read_http_url(block, host_element).rstrip("/") for host_element in block.each("host")]
-        block.finish()
-    schema = section.choice("schema", "wazuh", SCHEMAS)
+    for block in section.list_subsections("hosts"):
+        report_missing_options(block, "host")
+        hosts += [read_http_url(block, host_element).rstrip("/") for host_element in block.find_all("host")]
+        block.report_unknown_options()
+    schema = section.read_choice("schema", "wazuh", SCHEMAS)
     indexer = IndexerConfig(hosts=tuple(hosts), tls=read_tls(section))
     if schema != "wazuh":
         indexer = replace(indexer, index_prefix=f"garrison-{schema}-", sends_states=False)
     indexer = read_options(section, indexer)
     return replace(
-        build_output_config(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema
+        build_output_config(section, "indexer", "indexer", indexer, read_output_filter(section)),
+        schema=schema,
     )

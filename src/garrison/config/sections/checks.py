@@ -1,6 +1,7 @@
-"""Checks of values that several sections share. Pure.
+"""Validators for configuration values that several sections share. Pure.
 
-Each `..._check` returns None for a valid text, else a description of valid ones.
+Each `is_...` function returns a bool. `find_os_regex_syntax_problem` returns None for a valid text, and otherwise
+describes the valid syntax.
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ _REGEX_ITEM = re.compile(r"\\[dwspDWS.t\\()$|<]|[^\\]", re.DOTALL)
 _HOST_LABEL = re.compile(r"(?!-)[A-Za-z0-9_-]{1,63}(?<!-)")
 
 
-def is_address(text: str) -> bool:
-    """True for an IPv4 or IPv6 address, with a plain zone (`fe80::1%eth0`) or none."""
+def is_ip_address(text: str) -> bool:
+    """Return True if `text` is an IPv4 or IPv6 address.
+
+    An IPv6 address may have a simple zone name, as in `fe80::1%eth0`.
+    """
     address, percent, zone = text.partition("%")
     if percent and not _ZONE.fullmatch(zone):
         return False
@@ -28,12 +32,12 @@ def is_address(text: str) -> bool:
 
 
 def is_loopback(text: str) -> bool:
-    """True for an address that reaches no other host; False for every name."""
-    return is_address(text) and ipaddress.ip_address(text).is_loopback
+    """Return True if `text` is a loopback IP address. Host names, even `localhost`, give False."""
+    return is_ip_address(text) and ipaddress.ip_address(text).is_loopback
 
 
-def is_network(text: str) -> bool:
-    """True for an address, or a network with its bits or mask."""
+def is_ip_or_network(text: str) -> bool:
+    """Return True if `text` is an IP address, or a network with a prefix length or netmask."""
     if "%" in text:
         return False
     try:
@@ -43,9 +47,9 @@ def is_network(text: str) -> bool:
     return True
 
 
-def is_host(text: str) -> bool:
-    """True for an address or a host name."""
-    if is_address(text):
+def is_ip_or_host_name(text: str) -> bool:
+    """Return True if `text` is an IP address or a valid host name."""
+    if is_ip_address(text):
         return True
     labels = text.removesuffix(".").split(".")
     if len(labels) > 1 and labels[-1].isdigit():
@@ -54,22 +58,22 @@ def is_host(text: str) -> bool:
 
 
 def is_agent_name(text: str) -> bool:
-    """True for a valid agent name: 2 to 128 of `[A-Za-z0-9._-]`, without `.` at the start."""
+    """Return True if `text` is a valid agent name: 2 to 128 characters from `[A-Za-z0-9._-]`, not starting with `.`."""
     return _AGENT_NAME.fullmatch(text) is not None
 
 
-def is_executable(text: str) -> bool:
-    """True for a plain path below `active-response/bin`, with the separators of Unix or Windows."""
+def is_valid_executable_path(text: str) -> bool:
+    """Return True if `text` is a plain relative path below `active-response/bin`, with Unix or Windows separators."""
     return all(_EXECUTABLE.fullmatch(part) for part in re.split(r"[/\\]", text.removeprefix("./")))
 
 
-def stays_in_folder(text: str) -> bool:
-    """True for a path without `..`. Stock agents refuse another path for an active response too."""
+def has_no_path_traversal(text: str) -> bool:
+    """Return True if the path has no `..` component. Stock agents require the same of active response paths."""
     return ".." not in re.split(r"[/\\]", text)
 
 
-def is_file_name(text: str) -> bool:
-    """True for a name that can become the name of a file."""
+def is_safe_file_name(text: str) -> bool:
+    """Return True if `text` is safe to use as a file name."""
     return _EXECUTABLE.fullmatch(text) is not None
 
 
@@ -80,15 +84,15 @@ def is_inside_home(text: str) -> bool:
     )
 
 
-def check_regex(text: str) -> str | None:
-    """Check the syntax of an OS_Regex."""
-    depth = at = 0
-    while at < len(text):
-        item = _REGEX_ITEM.match(text, at)
+def find_os_regex_syntax_problem(text: str) -> str | None:
+    """Check the syntax of an OS_Regex. Return None if it is valid, else a description of what is expected."""
+    depth = position = 0
+    while position < len(text):
+        item = _REGEX_ITEM.match(text, position)
         if item is None:
-            return f"a valid OS_Regex, which has no escape '{text[at : at + 2]}'"
+            return f"a valid OS_Regex, which has no escape '{text[position : position + 2]}'"
         depth += {"(": 1, ")": -1}.get(item[0], 0)
         if not 0 <= depth <= 1 or (depth and item[0] == "|"):
             return "a valid OS_Regex, with parentheses in pairs, and without '(' or '|' inside of them"
-        at = item.end()
+        position = item.end()
     return "a valid OS_Regex, with parentheses in pairs" if depth else None

@@ -10,15 +10,15 @@ from garrison.config.sections.reading import Section
 
 
 def read_feeds(sections: list[Section]) -> FeedsConfig:
-    """Return all `<feeds>` blocks, later ones over earlier ones."""
+    """Parse and merge all `<feeds>` blocks. Later blocks override earlier ones."""
     config = FeedsConfig()
     for section in sections:
         config = read_options(section, config)
-        if config.url and not config.signer and section.last("signer") is None:
-            section.faults.add(
+        if config.url and not config.signer and section.find_last_option("signer") is None:
+            section.diagnostics.add(
                 section.element.line,
                 "<feeds> has a <url> but no <signer>",
                 "add the key that garrison feeds build prints",
             )
-        section.finish()
+        section.report_unknown_options()
     return config

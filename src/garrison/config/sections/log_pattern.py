@@ -1,10 +1,14 @@
-"""`<ignore>` and `<restrict>` of a `<localfile>`: expressions that cannot block an agent. Pure computing.
+"""Matches the `<ignore>` and `<restrict>` regular expressions of a `<localfile>` in bounded time, so that they cannot
+block an agent.
 
-    LogPattern("(a+)+$").is_in(line)      ->  True where the line has a match
+Pure computing.
+
+    LogPattern("(a+)+$").matches(line)      ->  True where the line has a match
 
 Attackers may write log lines that make a search slow. RE2 prevents this, because its time grows only with the length of a
 line. It does not support look-around, back references and possessive repetition, so PCRE2 searches those patterns with
-limits: it reads the first MAX_COUNTED_BYTES of a line, and the pattern is disabled after MAX_SLOW slow searches.
+limits: it reads the first MAX_PCRE2_LINE_BYTES of a line, and the pattern is disabled after MAX_SLOW_SEARCHES slow
+searches.
 """
 
 from __future__ import annotations
@@ -18,31 +22,37 @@ import pcre2
 import re2
 
 MAX_MEMORY_BYTES = 256 << 10
-"""Memory of one RE2 expression."""
+"""The memory limit of one compiled RE2 expression."""
 
-MAX_COUNTED_BYTES = 4096
-"""Bytes of a line that PCRE2 reads."""
+MAX_PCRE2_LINE_BYTES = 4096
+"""PCRE2 searches only this many bytes at the start of a line."""
 
 MAX_STEPS = 200_000
-"""Steps of PCRE2 at one position: two milliseconds."""
+"""The PCRE2 match limit at one position of a line, which takes about two milliseconds."""
 
-SLOW_S = 0.01
-"""Unit for the time of slow searches. Harmless ones take microseconds."""
+SLOW_SEARCH_S = 0.01
+"""The CPU time after which a PCRE2 search counts as slow.
 
-MAX_SLOW = 100
-"""Slow searches until a pattern is disabled, which costs an agent one second in all."""
+A search that takes three times this long counts as three slow searches. Harmless searches take microseconds.
+"""
+
+MAX_SLOW_SEARCHES = 100
+"""A pattern is disabled after this many slow searches, which cost an agent one second in total."""
 
 MAX_TRIED_STEPS = 500_000
-"""Steps of PCRE2 in a trial. Harmless patterns need some thousands."""
+"""The PCRE2 match limit when probing a pattern for catastrophic backtracking.
+
+Harmless patterns need a few thousand steps.
+"""
 
 MAX_TRIED_REPEATS = 36
-"""Repetitions of a word in a trial."""
+"""How often a word is repeated in a test line of the backtracking probe."""
 
 MAX_TRIED_WORDS = 40
-"""Words of a pattern from which the trial builds its inputs."""
+"""The number of words of a pattern from which the backtracking probe builds its test lines."""
 
 MAX_TRIED_GROUPS = 10
-"""Groups of a pattern that the trial repeats."""
+"""The number of groups of a pattern at which the backtracking probe starts an additional test."""
 
 
 class BadPattern(ValueError):
@@ -50,7 +60,10 @@ class BadPattern(ValueError):
 
 
 class LogPattern:
-    """One expression, searched in the bytes of a line. Raises `BadPattern`."""
+    """A regular expression that searches raw log lines in bounded time.
+
+    The constructor raises `BadPattern` for an invalid expression.
+    """
 
     def __init__(self, source: str) -> None:
         pattern = os.fsencode(source)
@@ -60,60 +73,65 @@ class LogPattern:
         options.log_errors = False
         options.never_capture = True
         self.source = source
-        self.is_given_up = False
-        self._slow = 0
-        self._counted: Any = None
+        self.is_disabled = False
+        self._slow_searches = 0
+        self._pcre2_pattern: Any = None
         try:
-            self._linear = re2.compile(pattern, options)
+            self._re2_pattern = re2.compile(pattern, options)
         except re2.error:
-            self._linear = None
+            self._re2_pattern = None
             try:
-                self._counted = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_STEPS + pattern, jit=False)
+                self._pcre2_pattern = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_STEPS + pattern, jit=False)
             except pcre2.LibraryError as error:
                 raise BadPattern(f"'{source[:100]}': {error}") from error
 
-    def is_in(self, line: bytes) -> bool | None:
-        """True when the line has a match; None when the search reached its limit or the pattern is disabled."""
-        if self._linear is not None:
-            return self._linear.search(line) is not None
-        if self.is_given_up:
+    def matches(self, line: bytes) -> bool | None:
+        """Return True if the pattern matches anywhere in `line`, and False if it does not.
+
+        Return None if the result is unknown, because the search hit a limit or the pattern was disabled as too slow.
+        """
+        if self._re2_pattern is not None:
+            return self._re2_pattern.search(line) is not None
+        if self.is_disabled:
             return None
-        if is_cut := len(line) > MAX_COUNTED_BYTES:
-            line = line[:MAX_COUNTED_BYTES] + b"\0"  # so that `$` does not match at the cut
+        if is_cut := len(line) > MAX_PCRE2_LINE_BYTES:
+            line = line[:MAX_PCRE2_LINE_BYTES] + b"\0"  # so that `$` does not match at the cut
         began = time.thread_time()
         is_match: bool | None = None
         try:
-            is_match = self._counted.search(line) is not None
+            is_match = self._pcre2_pattern.search(line) is not None
         except pcre2.LibraryError:
-            self._slow += 1
-        self._slow += int((time.thread_time() - began) / SLOW_S)
-        self.is_given_up = self._slow >= MAX_SLOW
+            self._slow_searches += 1
+        self._slow_searches += int((time.thread_time() - began) / SLOW_SEARCH_S)
+        self.is_disabled = self._slow_searches >= MAX_SLOW_SEARCHES
         return None if is_cut and not is_match else is_match
 
 
-def find_slow_line(source: str) -> str:
-    """The beginning of a line that blocks the engine of stock agents; empty when none is found.
+def find_backtracking_input(pattern: str) -> str:
+    """Search for a log line that causes catastrophic backtracking of `pattern` in stock agents.
 
-    Nested repetition multiplies the ways to match a line: `(a+)+$` has 2 to the power of 35 for 36 times `a`. The trial
-    repeats words and letters of the pattern. The pattern itself follows them, because the engine stops at once when the
-    line lacks a required letter. The pattern is also tried from each group on, because no such line gets past a fixed
-    text before the group. The trial finds the common cases and is no proof.
+    Return the start of that line, or an empty string if none is found.
+
+    Nested repetition such as `(a+)+$` takes exponential time on a run of `a`. Each test line therefore repeats a word
+    or letter of the pattern. The pattern's own text is appended, because PCRE2 gives up early if a required literal is
+    missing. The part of the pattern that starts at each group is also tested alone, because test lines would not match
+    the literal text before the group. This heuristic finds the common cases only.
     """
-    groups = [match.start() for match in re.finditer(r"\\.|\(", source) if match[0] == "("]
+    groups = [match.start() for match in re.finditer(r"\\.|\(", pattern) if match[0] == "("]
     starts = dict.fromkeys([0, *groups[:MAX_TRIED_GROUPS]])
-    return next(filter(None, (_find_slow_prefix(source[start:]) for start in starts)), "")
+    return next(filter(None, (_probe_for_backtracking(pattern[start:]) for start in starts)), "")
 
 
-def _find_slow_prefix(source: str) -> str:
+def _probe_for_backtracking(pattern: str) -> str:
     try:
-        compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_TRIED_STEPS + os.fsencode(source), jit=False)
+        compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_TRIED_STEPS + os.fsencode(pattern), jit=False)
     except pcre2.LibraryError:  # it begins inside of another group
         return ""
-    words: list[str] = [*re.findall(r"\w{2,}", source), *re.findall(r"\w", source), *"a0 .-/,:;="]
+    words: list[str] = [*re.findall(r"\w{2,}", pattern), *re.findall(r"\w", pattern), *"a0 .-/,:;="]
     for word in list(dict.fromkeys(words))[:MAX_TRIED_WORDS]:
         line = word * MAX_TRIED_REPEATS
         try:
-            compiled.search(os.fsencode(f"{line}\x01{source}\x01"))
+            compiled.search(os.fsencode(f"{line}\x01{pattern}\x01"))
         except pcre2.LibraryError:
             return line[:12]
     return ""

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeVar
 
-from garrison.config.settings import without_secrets
+from garrison.config.settings import redact_text
 from garrison.config.xml import XmlElement
 from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
@@ -26,296 +26,349 @@ T = TypeVar("T")
 MAX_RULE_LEVEL = 16
 
 _INTERVAL = re.compile(r"[0-9]{1,9}[smhdw]?")
-"""Options take whole numbers only, as in 4.x."""
+"""Matches a duration such as `10m`. Options accept whole numbers only, as in Wazuh 4.x."""
 _SIZE = re.compile(r"([0-9]{1,12})([KMGkmg]?)[Bb]?")
 _BYTES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _SHOWN_CHARS = 60
-_MAX_FAULTS = 500
-"""Errors and warnings of one file, each."""
+_MAX_DIAGNOSTICS = 500
+"""The maximum number of errors, and separately of warnings, that are collected for one file."""
 
 
 def parse_whole_number(text: str) -> int | None:
-    """The number in ASCII digits; None for other text and for more than 18 digits."""
+    """Parse a non-negative integer of at most 18 ASCII digits. Return None for any other text."""
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
 def find_new_tolerated_errors(
-    warnings: Iterable[Diagnostic], in_use: Iterable[Diagnostic] = ()
+    warnings: Iterable[Diagnostic], active_warnings: Iterable[Diagnostic] = ()
 ) -> list[Diagnostic]:
-    """Return the tolerated faults among `warnings` as errors, except those that the configuration `in_use` has too."""
-    known = {(fault.found, fault.expected) for fault in in_use}
+    """Return the tolerated errors among `warnings`, converted back to errors.
+
+    A tolerated error is a configuration mistake that only causes a warning, for backward compatibility.
+
+    Mistakes that the running configuration already has (`active_warnings`) are left out.
+    """
+    existing = {(diagnostic.found, diagnostic.expected) for diagnostic in active_warnings}
     return [
-        replace(fault, is_warning=False)
-        for fault in warnings
-        if fault.needs_repair and (fault.found, fault.expected) not in known
+        replace(diagnostic, is_warning=False)
+        for diagnostic in warnings
+        if diagnostic.needs_repair and (diagnostic.found, diagnostic.expected) not in existing
     ]
 
 
 class Diagnostics:
-    """Errors and warnings of one file, at most _MAX_FAULTS of each."""
+    """Collects the errors and warnings of one configuration file, at most _MAX_DIAGNOSTICS of each."""
 
     def __init__(self, path: str) -> None:
         self.path = path
         self.all: list[Diagnostic] = []
         self.not_honored: list[str] = []
-        """The options whose values stock managers accept and Garrison does not follow, for the node's status."""
+        """The options whose values stock managers accept but Garrison does not apply. The node's status lists them."""
         self._counts = {True: 0, False: 0}
 
-    def add(self, line: int, found: str, expected: str, *, is_warning: bool = False) -> None:
-        """Add one error or warning. The last one that fits says that there are more."""
+    def add(self, line: int, problem: str, expected: str, *, is_warning: bool = False) -> None:
+        """Record an error, or a warning if `is_warning`.
+
+        After _MAX_DIAGNOSTICS messages of one kind, further messages are dropped, and the last recorded message says so.
+        """
         self._counts[is_warning] += 1
-        if self._counts[is_warning] > _MAX_FAULTS:
+        if self._counts[is_warning] > _MAX_DIAGNOSTICS:
             return
-        if self._counts[is_warning] == _MAX_FAULTS:
-            found, expected = "there are more messages of this kind", "correct the others first"
+        if self._counts[is_warning] == _MAX_DIAGNOSTICS:
+            problem, expected = "there are more messages of this kind", "correct the others first"
         self.all.append(
-            Diagnostic(path=self.path, line=line, found=found, expected=expected, is_warning=is_warning)
+            Diagnostic(path=self.path, line=line, found=problem, expected=expected, is_warning=is_warning)
         )
 
-    def tolerate(self, line: int, found: str, expected: str) -> None:
-        """Add an error that an earlier release accepted, so that an upgraded node still starts; see `unrepaired`."""
+    def add_tolerated_error(self, line: int, problem: str, expected: str) -> None:
+        """Record a configuration error as a mere warning, because an earlier release accepted this mistake.
+
+        An upgraded node therefore still starts.
+
+        When a new configuration is validated, `find_new_tolerated_errors` turns such a warning back into an error.
+        """
         self.all.append(
             Diagnostic(
-                path=self.path, line=line, found=found, expected=expected, is_warning=True, needs_repair=True
+                path=self.path,
+                line=line,
+                found=problem,
+                expected=expected,
+                is_warning=True,
+                needs_repair=True,
             )
         )
 
-    def include(self, other: Diagnostics) -> None:
-        """Add the messages of another text."""
+    def merge(self, other: Diagnostics) -> None:
+        """Append the errors and warnings that were collected for another file."""
         self.all += other.all
         self.not_honored += other.not_honored
 
-    def warn(self, line: int, found: str, expected: str) -> None:
-        """Add a warning."""
-        self.add(line, found, expected, is_warning=True)
+    def warn(self, line: int, problem: str, expected: str) -> None:
+        """Record a warning about one line of the configuration file.
+
+        `problem` says what was found, and `expected` says how to correct it.
+        """
+        self.add(line, problem, expected, is_warning=True)
 
     @property
     def error_count(self) -> int:
-        """The number of errors, including those beyond the limit."""
+        """The number of configuration errors that were reported, including those that were dropped beyond
+        _MAX_DIAGNOSTICS.
+        """
         return self._counts[False]
 
     @property
     def errors(self) -> list[Diagnostic]:
-        return [fault for fault in self.all if not fault.is_warning]
+        return [diagnostic for diagnostic in self.all if not diagnostic.is_warning]
 
     @property
     def warnings(self) -> tuple[Diagnostic, ...]:
-        return tuple(fault for fault in self.all if fault.is_warning)
+        return tuple(diagnostic for diagnostic in self.all if diagnostic.is_warning)
 
 
 class Section:
-    """One section, read option by option. The last one of repeated options counts."""
+    """A reader for the options of one XML configuration section. If an option is repeated, the last value wins."""
 
-    def __init__(self, element: XmlElement, faults: Diagnostics) -> None:
+    def __init__(self, element: XmlElement, diagnostics: Diagnostics) -> None:
         self.element = element
-        self.faults = faults
-        self._known: set[str] = set()
-        self._single: set[str] = set()
-        self._texts: set[str] = set()
+        self.diagnostics = diagnostics
+        self._known_names: set[str] = set()
+        self._single_valued_names: set[str] = set()
+        self._text_only_names: set[str] = set()
         self._unused: set[str] = set()
         self._attributes: dict[str, tuple[str, ...]] = {}
 
-    def last(self, name: str) -> XmlElement | None:
-        """The last non-empty element of that name."""
-        self._known.add(name)
-        self._single.add(name)
-        self._texts.add(name)
-        elements = [child for child in self.element.named(name) if child.text or child.children]
+    def find_last_option(self, name: str) -> XmlElement | None:
+        """Return the last non-empty child element called `name`, or None."""
+        self._known_names.add(name)
+        self._single_valued_names.add(name)
+        self._text_only_names.add(name)
+        elements = [child for child in self.element.find_children(name) if child.text or child.children]
         return elements[-1] if elements else None
 
-    def each(self, name: str) -> list[XmlElement]:
-        """All non-empty elements of that name."""
-        self._known.add(name)
-        self._texts.add(name)
+    def find_all(self, name: str) -> list[XmlElement]:
+        """Return all non-empty child elements called `name`."""
+        self._known_names.add(name)
+        self._text_only_names.add(name)
         return [
-            child for child in self.element.named(name) if child.text or child.children or child.attributes
+            child
+            for child in self.element.find_children(name)
+            if child.text or child.children or child.attributes
         ]
 
-    def sections(self, name: str) -> list[Section]:
-        """All elements of that name as sections."""
-        self._known.add(name)
-        return [Section(child, self.faults) for child in self.element.named(name)]
+    def list_subsections(self, name: str) -> list[Section]:
+        """Return each child element called `name` as a `Section`."""
+        self._known_names.add(name)
+        return [Section(child, self.diagnostics) for child in self.element.find_children(name)]
 
-    def only(self, name: str) -> Section | None:
-        """The last element of that name as a section; `finish` warns about earlier ones."""
-        self._single.add(name)
-        sections = self.sections(name)
+    def find_subsection(self, name: str) -> Section | None:
+        """Return the last child element called `name` as a `Section`, or None.
+
+        `report_unknown_options` warns about earlier duplicates.
+        """
+        self._single_valued_names.add(name)
+        sections = self.list_subsections(name)
         return sections[-1] if sections else None
 
-    def allow(self, name: str, *attributes: str) -> None:
-        """Elements of that name may carry these attributes."""
+    def allow_attributes(self, name: str, *attributes: str) -> None:
+        """Accept these attributes on child elements called `name`, without a warning."""
         self._attributes[name] = attributes
 
-    def has(self, name: str) -> bool:
-        """True when the element exists, even when it is empty."""
-        self._known.add(name)
-        return bool(self.element.named(name))
+    def has_option(self, name: str) -> bool:
+        """Return True if the section has a child element called `name`, even an empty one."""
+        self._known_names.add(name)
+        return bool(self.element.find_children(name))
 
-    def text(self, name: str, default: T, check: Callable[[str], str | None] | None = None) -> str | T:
-        """The option's text. `check` returns None for a valid text, else a description of valid ones."""
-        element = self.last(name)
+    def read_text(
+        self, name: str, default: T, find_value_problem: Callable[[str], str | None] | None = None
+    ) -> str | T:
+        """Return the text of the option `name`, or `default` if it is absent or invalid.
+
+        `find_value_problem` returns None for valid text, else a description of valid values.
+        """
+        element = self.find_last_option(name)
         if element is None:
             return default
-        if check is not None and (expected := check(element.text)) is not None:
-            self.wrong(element, expected)
+        if find_value_problem is not None and (expected := find_value_problem(element.text)) is not None:
+            self.report_invalid_value(element, expected)
             return default
         return element.text
 
-    def texts(self, name: str) -> tuple[str, ...]:
-        """The texts of all elements of that name."""
-        return tuple(element.text for element in self.each(name) if element.text)
+    def read_texts(self, name: str) -> tuple[str, ...]:
+        """Return the non-empty texts of all child elements called `name`."""
+        return tuple(element.text for element in self.find_all(name) if element.text)
 
-    def flag(self, name: str, default: bool) -> bool:
-        """`yes` or `no`."""
-        element = self.last(name)
+    def read_bool(self, name: str, default: bool) -> bool:
+        """Return the option `name` as a bool (`yes` or `no` in the file), or `default` if it is absent or invalid."""
+        element = self.find_last_option(name)
         if element is None:
             return default
         if element.text not in ("yes", "no"):
-            self.wrong(element, "'yes' or 'no'")
+            self.report_invalid_value(element, "'yes' or 'no'")
             return default
         return element.text == "yes"
 
-    def choice(self, name: str, default: T, values: Iterable[str]) -> str | T:
-        """One of `values`."""
-        element = self.last(name)
-        known = tuple(values)
+    def read_choice(self, name: str, default: T, allowed_values: Iterable[str]) -> str | T:
+        """Return the text of the option `name`, which must be one of `allowed_values`.
+
+        Return `default` if the option is absent. For any other text, record an error and return `default`.
+        """
+        element = self.find_last_option(name)
+        choices = tuple(allowed_values)
         if element is None:
             return default
-        if element.text not in known:
-            self.wrong(element, "one of " + ", ".join(known))
+        if element.text not in choices:
+            self.report_invalid_value(element, "one of " + ", ".join(choices))
             return default
         return element.text
 
-    def number(self, name: str, default: T, minimum: int, maximum: int) -> int | T:
-        """A whole number from `minimum` to `maximum`."""
-        element = self.last(name)
+    def read_int(self, name: str, default: T, minimum: int, maximum: int) -> int | T:
+        """Return the option `name` as an integer from `minimum` to `maximum`, or `default` if it is absent or invalid."""
+        element = self.find_last_option(name)
         if element is None:
             return default
         number = parse_whole_number(element.text)
         if number is None or not minimum <= number <= maximum:
-            self.wrong(element, f"a whole number from {minimum} to {maximum}")
+            self.report_invalid_value(element, f"a whole number from {minimum} to {maximum}")
             return default
         return number
 
-    def level(self, name: str, default: int) -> int:
-        """The lowest level of a filter. Stock files set a level above 16 to let nothing pass."""
-        level, element = self.number(name, default, 0, 2**31 - 1), self.last(name)
+    def read_alert_level(self, name: str, default: int) -> int:
+        """Return the option `name` as a minimum alert level.
+
+        A level above 16, which stock files use to block all alerts, only causes a warning.
+        """
+        level, element = self.read_int(name, default, 0, 2**31 - 1), self.find_last_option(name)
         if level > MAX_RULE_LEVEL and element is not None:
             message = f"no alert reaches the level {level} of <{name}>"
-            self.faults.warn(element.line, message, f"the highest level of a rule is {MAX_RULE_LEVEL}")
+            self.diagnostics.warn(element.line, message, f"the highest level of a rule is {MAX_RULE_LEVEL}")
         return level
 
-    def interval(self, name: str, default: T, min_s: int = 0) -> int | T:
-        """Seconds: a number with `s`, `m`, `h`, `d`, `w` or nothing behind it."""
-        element = self.last(name)
+    def read_duration(self, name: str, default: T, min_s: int = 0) -> int | T:
+        """Return the option `name` in seconds, or `default` if it is absent or invalid.
+
+        The number may end in `s`, `m`, `h`, `d` or `w`.
+        """
+        element = self.find_last_option(name)
         if element is None:
             return default
         if not _INTERVAL.fullmatch(element.text) or (seconds := int(parse_duration(element.text))) < min_s:
             minimum = f", at least {min_s} s" if min_s else ""
-            self.wrong(element, f"a time such as 30, 30s, 10m, 1h, 2d or 1w{minimum}")
+            self.report_invalid_value(element, f"a time such as 30, 30s, 10m, 1h, 2d or 1w{minimum}")
             return default
         return seconds
 
-    def size(self, name: str, default: T) -> int | T:
-        """Bytes: a number with `K`, `M`, `G` or nothing behind it."""
-        element = self.last(name)
+    def read_size(self, name: str, default: T) -> int | T:
+        """Return the option `name` in bytes, or `default` if it is absent or invalid.
+
+        The number may end in `K`, `M` or `G`.
+        """
+        element = self.find_last_option(name)
         if element is None:
             return default
         match = _SIZE.fullmatch(element.text)
         if match is None:
-            self.wrong(element, "a size such as 1024, 100K, 10M or 1G")
+            self.report_invalid_value(element, "a size such as 1024, 100K, 10M or 1G")
             return default
         return int(match[1]) * _BYTES[match[2].lower()]
 
-    def wrong(self, element: XmlElement, expected: str, *, is_tolerated: bool = False) -> None:
+    def report_invalid_value(self, element: XmlElement, expected: str, *, is_tolerated: bool = False) -> None:
         """Add an error about the value of `element`; `expected` describes valid values."""
-        shown = printable(without_secrets(element.text), _SHOWN_CHARS)
+        shown = printable(redact_text(element.text), _SHOWN_CHARS)
         message = f"invalid value for element '{element.name}': '{shown}'"
-        report = self.faults.tolerate if is_tolerated else self.faults.add
+        report = self.diagnostics.add_tolerated_error if is_tolerated else self.diagnostics.add
         report(element.line, message, f"expected {expected}")
 
-    def not_honored(self, element: XmlElement, outcome: str) -> None:
-        """Add a warning about a value with which a stock manager starts; `outcome` says what happens instead."""
-        shown = printable(without_secrets(element.text), _SHOWN_CHARS)
-        self.faults.warn(
+    def warn_value_not_applied(self, element: XmlElement, outcome: str) -> None:
+        """Warn that Garrison does not apply a value that stock managers accept. `outcome` says what happens instead."""
+        shown = printable(redact_text(element.text), _SHOWN_CHARS)
+        self.diagnostics.warn(
             element.line, f"the value '{shown}' of <{element.name}> is not used as written", outcome
         )
-        self.faults.not_honored.append(f"<{self.element.name}><{element.name}>")
+        self.diagnostics.not_honored.append(f"<{self.element.name}><{element.name}>")
 
     @contextmanager
-    def falling_back(self, name: str) -> Iterator[None]:
-        """Turn the errors of the option `name` inside of the block into a warning, as stock managers do."""
-        faults, self.faults = self.faults, Diagnostics(self.faults.path)
+    def downgrade_errors_to_warning(self, name: str) -> Iterator[None]:
+        """Turn errors that the `with` block reports for the option `name` into one warning, as stock managers do."""
+        outer_diagnostics, self.diagnostics = self.diagnostics, Diagnostics(self.diagnostics.path)
         try:
             yield
         finally:
-            errors, self.faults = self.faults.errors, faults
-        if errors and (element := self.last(name)) is not None:
-            self.not_honored(element, f"{errors[0].expected}; the default is used")
+            errors, self.diagnostics = self.diagnostics.errors, outer_diagnostics
+        if errors and (element := self.find_last_option(name)) is not None:
+            self.warn_value_not_applied(element, f"{errors[0].expected}; the default is used")
 
     def report_invalid_attribute(self, element: XmlElement, name: str, expected: str) -> None:
         """Add an error about the value of an attribute; `expected` describes valid values."""
         shown = printable(element.attributes[name], _SHOWN_CHARS)
         message = f"invalid value for attribute '{name}' of <{element.name}>: '{shown}'"
-        self.faults.add(element.line, message, f"expected {expected}")
+        self.diagnostics.add(element.line, message, f"expected {expected}")
 
-    def ignore(self, *names: str) -> None:
-        """Accept options without effect, and without a warning."""
-        self._known.update(names)
+    def ignore_options(self, *names: str) -> None:
+        """Silently accept the options in `names`, which have no effect."""
+        self._known_names.update(names)
 
-    def warn_unused(self, *names: str) -> None:
-        """Accept options without effect; one warning names those that are set."""
-        self._known.update(names)
-        given = [child for child in self.element.children if child.name in names and any(child.leaves())]
-        if given:
-            words = ", ".join(dict.fromkeys(child.name for child in given))
-            message = f"options of <{self.element.name}> without effect: {printable(words, 1000)}"
-            self.faults.warn(given[0].line, message, "Garrison does not use them")
+    def warn_options_have_no_effect(self, *names: str) -> None:
+        """Accept the options in `names`, which have no effect, and add one warning that lists those that are set."""
+        self._known_names.update(names)
+        elements = [
+            child for child in self.element.children if child.name in names and any(child.iter_leaves())
+        ]
+        if elements:
+            listed_names = ", ".join(dict.fromkeys(child.name for child in elements))
+            message = f"options of <{self.element.name}> without effect: {printable(listed_names, 1000)}"
+            self.diagnostics.warn(elements[0].line, message, "Garrison does not use them")
 
-    def warn_deprecated(self, name: str, new: str) -> None:
-        """Add a warning for each use of the deprecated option `name`; `new` is its successor."""
-        for element in self.element.named(name):
+    def warn_deprecated(self, name: str, replacement: str) -> None:
+        """Add a warning for each use of the deprecated option `name`, and recommend `replacement`."""
+        for element in self.element.find_children(name):
             if element.text or element.children:
-                self.faults.warn(element.line, f"<{name}> is deprecated", f"write {new} instead")
+                self.diagnostics.warn(element.line, f"<{name}> is deprecated", f"write {replacement} instead")
 
-    def finish_leniently(self) -> None:
-        """Like `finish`, but unknown options are one warning."""
-        self._unused = {child.name for child in self.element.children} - self._known
-        self.warn_unused(*self._unused)
-        self.finish()
+    def warn_about_unknown_options(self) -> None:
+        """Add one warning that lists the section's unknown options, instead of an error for each.
 
-    def finish(self) -> None:
-        """Report everything in this section that was not read."""
-        known = ", ".join(sorted(self._known))
+        Stray text, duplicates and unknown attributes also cause warnings.
+        """
+        self._unused = {child.name for child in self.element.children} - self._known_names
+        self.warn_options_have_no_effect(*self._unused)
+        self.report_unknown_options()
+
+    def report_unknown_options(self) -> None:
+        """Report unknown options as errors, and stray text, duplicates and unknown attributes as warnings.
+
+        Call this after reading all options of the section.
+        """
+        allowed_names = ", ".join(sorted(self._known_names))
         if self.element.text:
             message = f"<{self.element.name}> has text outside of its options"
-            self.faults.warn(self.element.line, message, "remove the text, or put it into a comment")
+            self.diagnostics.warn(self.element.line, message, "remove the text, or put it into a comment")
         seen: dict[str, int] = {}
         for child in self.element.children:
             name = child.name
             if name in self._unused:
                 continue
-            if name not in self._known:
-                self.faults.add(
+            if name not in self._known_names:
+                self.diagnostics.add(
                     child.line,
                     f"invalid element in the configuration: '{printable(name, _SHOWN_CHARS)}'",
-                    f"<{self.element.name}> allows only {known}",
+                    f"<{self.element.name}> allows only {allowed_names}",
                 )
                 continue
-            if name in self._texts and child.children:
-                self.faults.add(child.line, f"<{name}> contains other elements", "write only its value")
-            if name in self._single and (child.text or child.children):
+            if name in self._text_only_names and child.children:
+                self.diagnostics.add(child.line, f"<{name}> contains other elements", "write only its value")
+            if name in self._single_valued_names and (child.text or child.children):
                 if name in seen:
                     message = f"<{name}> was already set in line {seen[name]}"
-                    self.faults.warn(child.line, message, "only the last one is used")
+                    self.diagnostics.warn(child.line, message, "only the last one is used")
                 seen[name] = child.line
-            warn_attributes(child, self._attributes.get(name, ()), self.faults)
+            warn_unknown_attributes(child, self._attributes.get(name, ()), self.diagnostics)
 
 
-def warn_attributes(element: XmlElement, known: Iterable[str], faults: Diagnostics) -> None:
+def warn_unknown_attributes(element: XmlElement, allowed: Iterable[str], diagnostics: Diagnostics) -> None:
     """Add a warning for each unknown attribute of `element`."""
     for name in element.attributes:
-        if name not in known:
+        if name not in allowed:
             shown = printable(name, _SHOWN_CHARS)
             message = f"attribute '{shown}' of <{element.name}> has no effect"
-            faults.warn(element.line, message, "Garrison does not use it")
+            diagnostics.warn(element.line, message, "Garrison does not use it")

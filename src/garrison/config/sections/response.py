@@ -5,7 +5,7 @@
     <active-response> <command>firewall-drop</command> <location>local</location> <rules_id>5712</rules_id>
       <timeout>600</timeout> </active-response>
 
-Agents know this one as `firewall-drop600`. An executable is the path of a file below `active-response/bin`.
+Agents know this response as `firewall-drop600`. An executable is the path of a file below `active-response/bin`.
 Source: docs/protocol/alerts.md 5, 6.1.
 """
 
@@ -23,12 +23,12 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    checked,
-    matching,
-    number,
+    declare_unused_options,
+    integer_type,
     option,
     read_options,
-    without_effect,
+    regex_text_type,
+    validated_text_type,
 )
 from garrison.config.sections import checks
 from garrison.config.sections.reading import Section, parse_whole_number
@@ -38,17 +38,17 @@ MAX_TIMEOUT_S = 2**31 - 1
 """The largest `<timeout>` that stock managers read; a larger one is an error."""
 
 MAX_OFFENSES = 5
-"""Entries of `<repeated_offenders>`."""
+"""The maximum number of timeouts in `<repeated_offenders>`."""
 
 MAX_REPEATED_MIN = MAX_TIMEOUT_S // 60
 MAX_RESPONSES = 500
-"""Active responses of one configuration. Each adds to the cost of an alert."""
+"""The maximum number of active responses in one configuration. Each one adds to the processing cost of an alert."""
 
-MAX_WHITE_LIST = 256
-"""Characters of an entry."""
+MAX_WHITE_LIST_CHARS = 256
+"""The maximum length of one `<white_list>` entry."""
 
-MAX_ARGUMENTS = 1_024
-"""Characters of a command's arguments."""
+MAX_EXTRA_ARGS_CHARS = 1_024
+"""The maximum length of a command's `<extra_args>`."""
 
 _RULE_IDS = re.compile(r"\s*[0-9]{1,6}(?:[\s,]+[0-9]{1,6})*[\s,]*")
 _ON_MANAGER = re.compile("server|analysisd|AS", re.IGNORECASE)
@@ -58,45 +58,56 @@ _PLACES = "local, server, defined-agent or all"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandConfig(Options):
-    """One `<command>`."""
+    """The options of one `<command>`: a program that active responses can run."""
 
     name: str = option(
         "",
-        matching(r"[A-Za-z0-9_.][A-Za-z0-9_.-]{0,63}", "1 to 64 letters, digits, '.', '_' or '-'"),
+        regex_text_type(r"[A-Za-z0-9_.][A-Za-z0-9_.-]{0,63}", "1 to 64 letters, digits, '.', '_' or '-'"),
         "The name that an `<active-response>` uses.",
         shown="required",
     )
     executable: str = option(
         "",
-        checked(checks.stays_in_folder, "a file in active-response/bin, without '..'"),
+        validated_text_type(checks.has_no_path_traversal, "a file in active-response/bin, without '..'"),
         "The program that runs.",
         shown="required",
     )
     extra_args: str = option(
         "",
-        checked(lambda text: len(text) <= MAX_ARGUMENTS, f"at most {MAX_ARGUMENTS} characters"),
+        validated_text_type(
+            lambda text: len(text) <= MAX_EXTRA_ARGS_CHARS, f"at most {MAX_EXTRA_ARGS_CHARS} characters"
+        ),
         "Arguments for the program, with blanks between them.",
     )
     allows_timeout: bool = option(
         False, FLAG, "The program can undo its action after a timeout.", name="timeout_allowed"
     )
 
-    OTHER_OPTIONS = without_effect(IGNORED, "expect")
+    OTHER_OPTIONS = declare_unused_options(IGNORED, "expect")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseOptions(Options):
-    """One `<active-response>` of a node, before its command is looked up."""
+    """The raw options of one `<active-response>` section on a manager, before the `<command>` that it names is
+    resolved.
+    """
 
     disabled: bool = option(False, FLAG, "Switches this response off.")
-    level: int = option(0, number(0, 20), "Rules from this level on start the response; 0: no condition.")
+    level: int = option(
+        0, integer_type(0, 20), "Rules from this level on start the response; 0: no condition."
+    )
     rules_group: str | None = option(
         None,
-        ValueType("OS_Regex", lambda section, name, before: section.text(name, before, checks.check_regex)),
+        ValueType(
+            "OS_Regex",
+            lambda section, name, before: section.read_text(
+                name, before, checks.find_os_regex_syntax_problem
+            ),
+        ),
         "Rules whose groups match start the response.",
     )
     timeout_s: int = option(
-        0, number(0, MAX_TIMEOUT_S), "Seconds after which the action is undone; 0: never."
+        0, integer_type(0, MAX_TIMEOUT_S), "Seconds after which the action is undone; 0: never."
     )
 
     OTHER_OPTIONS = (
@@ -114,184 +125,224 @@ class ResponseOptions(Options):
             ValueType(f"up to {MAX_OFFENSES} numbers with commas"),
             "Timeouts in minutes for repeated offenders, for responses that run on the manager.",
         ),
-        *without_effect(IGNORED, "ca_store ca_verification"),
+        *declare_unused_options(IGNORED, "ca_store ca_verification"),
     )
 
 
-def read_agent_responding(sections: Sequence[Section]) -> AgentRespondingConfig:
-    """All blocks of an agent, later ones over earlier ones; options for managers are ignored."""
+def read_agent_response_config(sections: Sequence[Section]) -> AgentRespondingConfig:
+    """Parse and merge an agent's `<active-response>` blocks.
+
+    Later blocks override earlier ones, and options for managers are ignored.
+    """
     config = AgentRespondingConfig()
     for section in sections:
         repeated = _read_repeated_offenders(section) or config.repeated_offenders_min
         config = replace(read_options(section, config), repeated_offenders_min=repeated)
-        section.finish()
+        section.report_unknown_options()
     return config
 
 
 def read_active_responses(
-    commands: Sequence[Section], responses: Sequence[Section], globals_: Sequence[Section]
+    commands: Sequence[Section], responses: Sequence[Section], global_sections: Sequence[Section]
 ) -> RespondingConfig:
-    """All blocks together. The white list is an option of `<global>`."""
-    known: dict[str, CommandConfig] = {}
+    """Parse a node's `<command>` and `<active-response>` blocks, and the `<white_list>` entries of its `<global>`
+    blocks.
+    """
+    commands_by_name: dict[str, CommandConfig] = {}
     for section in commands:
         command = _read_command(section)
-        if command is not None and known.get(command.name, command) != command:
+        if command is not None and commands_by_name.get(command.name, command) != command:
             message = f"<command> '{command.name}' is defined twice"
-            section.faults.warn(section.element.line, message, "only the last one is used")
+            section.diagnostics.warn(section.element.line, message, "only the last one is used")
         if command is not None:
-            known[command.name] = command
-    found_responses: list[ResponseConfig] = []
+            commands_by_name[command.name] = command
+    parsed_responses: list[ResponseConfig] = []
     repeated: tuple[int, ...] = ()
     for section in responses:
         repeated = _read_repeated_offenders(section) or repeated
-        response = _read_response(section, known)
-        section.finish()
+        response = _read_active_response_section(section, commands_by_name)
+        section.report_unknown_options()
         if response is not None:
-            found_responses.append(response)
-    if len(found_responses) > MAX_RESPONSES:
-        message = f"there are {len(found_responses)} active responses"
-        responses[-1].faults.add(responses[-1].element.line, message, f"at most {MAX_RESPONSES} are allowed")
+            parsed_responses.append(response)
+    if len(parsed_responses) > MAX_RESPONSES:
+        message = f"there are {len(parsed_responses)} active responses"
+        responses[-1].diagnostics.add(
+            responses[-1].element.line, message, f"at most {MAX_RESPONSES} are allowed"
+        )
     return RespondingConfig(
-        responses=tuple(dict.fromkeys(found_responses)),
-        white_list=tuple(text for section in globals_ for text in _read_white_list(section)),
+        responses=tuple(dict.fromkeys(parsed_responses)),
+        white_list=tuple(text for section in global_sections for text in _read_white_list(section)),
         repeated_offenders_min=repeated,
     )
 
 
 def _read_white_list(section: Section) -> tuple[str, ...]:
-    for element in section.each("white_list"):
-        if len(element.text) > MAX_WHITE_LIST:
-            section.wrong(
-                element, f"an address, a network or a pattern of at most {MAX_WHITE_LIST} characters"
+    for element in section.find_all("white_list"):
+        if len(element.text) > MAX_WHITE_LIST_CHARS:
+            section.report_invalid_value(
+                element, f"an address, a network or a pattern of at most {MAX_WHITE_LIST_CHARS} characters"
             )
-    return section.texts("white_list")
+    return section.read_texts("white_list")
 
 
 def _read_command(section: Section) -> CommandConfig | None:
     command = read_options(section, CommandConfig())
     name, executable = command.name, command.executable
-    if executable and not checks.is_executable(executable) and (element := section.last("executable")):
+    if (
+        executable
+        and not checks.is_valid_executable_path(executable)
+        and (element := section.find_last_option("executable"))
+    ):
         expected = "a path below active-response/bin of letters, digits, '.', '_' and '-'"
-        section.not_honored(element, f"no response runs it; expected {expected}")
+        section.warn_value_not_applied(element, f"no response runs it; expected {expected}")
     for required in ("name", "executable"):
-        if section.last(required) is None:
+        if section.find_last_option(required) is None:
             message = f"<command> has no <{required}>"
-            section.faults.add(section.element.line, message, "add <name> and <executable>")
-    section.finish()
+            section.diagnostics.add(section.element.line, message, "add <name> and <executable>")
+    section.report_unknown_options()
     return command if name and executable else None
 
 
 def _read_repeated_offenders(section: Section) -> tuple[int, ...]:
-    """Timeouts in minutes for repeated offenders; empty when none are set."""
-    element = section.last("repeated_offenders")
+    """Return the timeouts in `<repeated_offenders>` in minutes, or an empty tuple if the option is absent or invalid."""
+    element = section.find_last_option("repeated_offenders")
     if element is None:
         return ()
     minutes = [parse_whole_number(word.strip()) for word in element.text.split(",")]
-    right = [
+    valid_minutes = [
         timeout_min
         for timeout_min in minutes
         if timeout_min is not None and 0 < timeout_min <= MAX_REPEATED_MIN
     ]
-    if len(right) == len(minutes) > MAX_OFFENSES:
-        section.not_honored(element, f"only the first {MAX_OFFENSES} numbers are used")
-        return tuple(right[:MAX_OFFENSES])
-    if len(right) != len(minutes):
-        section.wrong(element, f"at most {MAX_OFFENSES} numbers of minutes, such as 30,60,120")
+    if len(valid_minutes) == len(minutes) > MAX_OFFENSES:
+        section.warn_value_not_applied(element, f"only the first {MAX_OFFENSES} numbers are used")
+        return tuple(valid_minutes[:MAX_OFFENSES])
+    if len(valid_minutes) != len(minutes):
+        section.report_invalid_value(element, f"at most {MAX_OFFENSES} numbers of minutes, such as 30,60,120")
         return ()
-    return tuple(right)
+    return tuple(valid_minutes)
 
 
-def _read_response(section: Section, commands: dict[str, CommandConfig]) -> ResponseConfig | None:
-    """One active response; None for a disabled or faulty block, and for one with only `repeated_offenders`."""
+def _read_active_response_section(
+    section: Section, commands: dict[str, CommandConfig]
+) -> ResponseConfig | None:
+    """Parse one `<active-response>` block.
+
+    Return None if it is disabled or invalid, or only sets `<repeated_offenders>`.
+    """
     options = read_options(section, ResponseOptions())
-    is_off, level, group, timeout_s = options.disabled, options.level, options.rules_group, options.timeout_s
-    name, place = section.last("command"), section.last("location")
-    if (defined := section.last("agent_id")) is not None and parse_whole_number(defined.text) == 0:
-        defined, is_off = None, is_off or _is_for_manager_as_agent(section, place)
+    is_disabled, level, group, timeout_s = (
+        options.disabled,
+        options.level,
+        options.rules_group,
+        options.timeout_s,
+    )
+    name, location = section.find_last_option("command"), section.find_last_option("location")
+    if (defined := section.find_last_option("agent_id")) is not None and parse_whole_number(
+        defined.text
+    ) == 0:
+        defined, is_disabled = None, is_disabled or _warn_if_targets_agent_000(section, location)
     agent_id = _read_agent_id(section) if defined is not None else None
     rule_ids = _read_rule_ids(section)
-    if is_off or (name is None and place is None):
+    if is_disabled or (name is None and location is None):
         return None
-    line, faults = section.element.line, section.faults
-    if name is None or place is None:
+    line, diagnostics = section.element.line, section.diagnostics
+    if name is None or location is None:
         missing = "command" if name is None else "location"
-        faults.add(line, f"<active-response> has no <{missing}>", "add <command> and <location>")
+        diagnostics.add(line, f"<active-response> has no <{missing}>", "add <command> and <location>")
         return None
     command = commands.get(name.text)
     if command is None:
         names = ", ".join(sorted(commands))
-        section.wrong(name, f"one of {names}" if names else "the name of a <command>, and there is none")
+        section.report_invalid_value(
+            name, f"one of {names}" if names else "the name of a <command>, and there is none"
+        )
         return None
-    if not checks.is_executable(command.executable):
+    if not checks.is_valid_executable_path(command.executable):
         return None
     if timeout_s and not command.allows_timeout:
         message = f"<timeout> has no effect, because <command> '{command.name}' does not allow one"
-        faults.warn(line, message, "add <timeout_allowed>yes</timeout_allowed> to the command")
+        diagnostics.warn(line, message, "add <timeout_allowed>yes</timeout_allowed> to the command")
         timeout_s = 0
     if not (level or group or rule_ids):
         expected = "add <level>, <rules_group> or <rules_id>, unless only API calls start it"
-        faults.warn(line, f"no rule starts the active response '{command.name}'", expected)
-    places = _read_locations(section, place, agent_id)
-    if places is None:
+        diagnostics.warn(line, f"no rule starts the active response '{command.name}'", expected)
+    locations = _read_active_response_targets(section, location, agent_id)
+    if locations is None:
         return None
     return ResponseConfig(
         name=f"{command.name}{timeout_s}",
         executable=command.executable,
         extra_args=tuple(command.extra_args.split()),
         timeout_s=timeout_s,
-        on_manager="manager" in places,
-        on_sender="sender" in places,
-        on_all="all" in places,
-        agent_id=agent_id if "agent" in places else None,
+        on_manager="manager" in locations,
+        on_sender="sender" in locations,
+        on_all="all" in locations,
+        agent_id=agent_id if "agent" in locations else None,
         level=level,
         rules_group=group,
         rules_id=rule_ids,
     )
 
 
-def _is_for_manager_as_agent(section: Section, place: XmlElement | None) -> bool:
-    """True for `defined-agent` with the id 000. Stock managers warn of such a response, and never run it."""
-    if place is None or "defined-agent" not in place.text.lower():
+def _warn_if_targets_agent_000(section: Section, location: XmlElement | None) -> bool:
+    """Warn and return True if the location is `defined-agent`, for an active response whose `<agent_id>` is 000 (the
+    manager).
+
+    The caller must have checked that the agent id is 000.
+
+    Stock managers also warn and never run such a response.
+    """
+    if location is None or "defined-agent" not in location.text.lower():
         return False
-    section.faults.warn(
-        place.line, "the active response for agent 000 never runs", "set <location>server</location>"
+    section.diagnostics.warn(
+        location.line, "the active response for agent 000 never runs", "set <location>server</location>"
     )
     return True
 
 
-def _read_locations(section: Section, place: XmlElement, agent_id: str | None) -> frozenset[str] | None:
-    """The places where it runs. Words anywhere in the text count; the manager excludes the other places."""
-    text = place.text.lower()
+def _read_active_response_targets(
+    section: Section, location: XmlElement, agent_id: str | None
+) -> frozenset[str] | None:
+    """Parse `<location>` into the hosts that run an active response: `manager`, `sender`, `agent` or `all`.
+
+    Return None if the location is invalid.
+
+    A keyword may appear anywhere in the text. If the text names the manager, all other keywords are ignored.
+    """
+    text = location.text.lower()
     if _ON_MANAGER.search(text):
         return frozenset({"manager"})
-    places = frozenset(meant for word, meant in _WORDS if word in text)
-    if not places:
-        section.wrong(place, _PLACES)
+    targets = frozenset(target for keyword, target in _WORDS if keyword in text)
+    if not targets:
+        section.report_invalid_value(location, _PLACES)
         return None
-    if "agent" in places and agent_id is None:
-        if section.last("agent_id") is None:
+    if "agent" in targets and agent_id is None:
+        if section.find_last_option("agent_id") is None:
             message = "<location> is defined-agent, but <agent_id> is missing"
-            section.faults.add(place.line, message, "add an id such as <agent_id>001</agent_id>")
+            section.diagnostics.add(location.line, message, "add an id such as <agent_id>001</agent_id>")
         return None
-    return places
+    return targets
 
 
 def _read_agent_id(section: Section) -> str | None:
-    element = section.last("agent_id")
+    element = section.find_last_option("agent_id")
     if element is None:
         return None
     number = parse_whole_number(element.text)
     if number is None or not 0 < number < 10**8:
-        section.wrong(element, "an agent id such as 001; for the manager set <location>server</location>")
+        section.report_invalid_value(
+            element, "an agent id such as 001; for the manager set <location>server</location>"
+        )
         return None
     return f"{number:03d}"
 
 
 def _read_rule_ids(section: Section) -> tuple[int, ...]:
-    element = section.last("rules_id")
+    element = section.find_last_option("rules_id")
     if element is None:
         return ()
     if not _RULE_IDS.fullmatch(element.text):
-        section.wrong(element, "rule ids separated by commas, such as 5712,5720")
+        section.report_invalid_value(element, "rule ids separated by commas, such as 5712,5720")
         return ()
     return tuple(int(word) for word in re.split(r"[\s,]+", element.text.strip(" ,\n\t\r")))

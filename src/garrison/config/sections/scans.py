@@ -18,14 +18,14 @@ from garrison.config.options import (
     Option,
     Options,
     ValueType,
-    by_section,
-    declared_fields,
-    number,
+    declare_unused_options,
+    format_duration,
+    integer_type,
+    iter_option_fields,
     option,
     read_options,
-    show_duration,
-    without_effect,
-    zero_keeps,
+    with_zero_as_unset,
+    without_automatic_parsing,
 )
 from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.xml import XmlElement
@@ -36,25 +36,28 @@ INVENTORY_PARTS = tuple(
 HASH_CHECKS = ("md5sum", "sha1sum", "sha256sum")
 FILE_CHECKS = ("size", "perm", "owner", "group", "mtime", "inode", *HASH_CHECKS)
 _CHECK_ATTRIBUTES = {"check_all": FILE_CHECKS, "check_sum": HASH_CHECKS} | {
-    f"check_{each}": (each,) for each in FILE_CHECKS
+    f"check_{check}": (check,) for check in FILE_CHECKS
 }
 
 MAX_EPS = 1_000_000
 MAX_RECURSION_LEVEL = 320
-"""Limits of stock agents. Other values would accept or refuse other files than they do."""
+"""The stock agents' limit for `recursion_level`.
+
+This limit and MAX_EPS equal those of stock agents, so that Garrison agents accept the same configuration files.
+"""
 
 _FILE_SYSTEMS = ("nfs", "dev", "proc", "sys")
-_EPS = number(0, MAX_EPS)
+_EPS = integer_type(0, MAX_EPS)
 _PATHS = ValueType("path, repeatable")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SyscollectorConfig(Options):
-    """`<wodle name="syscollector">`."""
+    """The options of `<wodle name="syscollector">`: the host inventory."""
 
     disabled: bool = option(False, FLAG, "Switches the inventory off.")
     interval_s: int = option(
-        3600, zero_keeps(TIME), "The time between two scans; changed packages are reported at once."
+        3600, with_zero_as_unset(TIME), "The time between two scans; changed packages are reported at once."
     )
     scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     parts: frozenset[str] = frozenset(INVENTORY_PARTS)
@@ -76,13 +79,16 @@ class SyscollectorConfig(Options):
             Option(part, OWN_FLAG, f"Scans this part of the inventory: {part.replace('_', ' ')}.", "`yes`")
             for part in INVENTORY_PARTS
         ),
-        *without_effect(IGNORED, "hotfixes"),
+        *declare_unused_options(IGNORED, "hotfixes"),
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DirectoryConfig(Options):
-    """One path of `<directories>`: a folder or a file, possibly with wildcards."""
+    """One folder or file that file integrity monitoring watches, with the attributes of its `<directories>` element.
+
+    The path may contain wildcards.
+    """
 
     path: str = option(
         "",
@@ -106,7 +112,7 @@ class DirectoryConfig(Options):
     )
     recursion_level: int = option(
         256,
-        by_section(number(0, MAX_RECURSION_LEVEL)),
+        without_automatic_parsing(integer_type(0, MAX_RECURSION_LEVEL)),
         "The depth of the folders that are read.",
         name="directories@recursion_level",
     )
@@ -114,7 +120,10 @@ class DirectoryConfig(Options):
         "", ValueType("OS_Match"), "Only files whose path matches are watched.", name="directories@restrict"
     )
     tags: str = option(
-        "", by_section(WORDS), "Tags for the alerts about these files.", name="directories@tags"
+        "",
+        without_automatic_parsing(WORDS),
+        "Tags for the alerts about these files.",
+        name="directories@tags",
     )
 
     OTHER_OPTIONS = tuple(
@@ -125,7 +134,7 @@ class DirectoryConfig(Options):
 
 @dataclass(frozen=True, slots=True)
 class PathFilterConfig:
-    """`<ignore>` or `<nodiff>`: beginnings of paths, and patterns of the type `sregex`."""
+    """The paths in `<ignore>` or `<nodiff>`: path prefixes, and patterns of the type `sregex`."""
 
     prefixes: tuple[str, ...] = ()
     patterns: tuple[str, ...] = ()
@@ -133,10 +142,13 @@ class PathFilterConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SyscheckConfig(Options):
-    """`<syscheck>`. A `file_limit` or a `sync_interval_s` of 0 switches the feature off."""
+    """The options of `<syscheck>`: file integrity monitoring.
+
+    A `file_limit` of 0 means no limit, and a `sync_interval_s` of 0 disables synchronization.
+    """
 
     disabled: bool = option(False, FLAG, "Switches the monitoring of files off.")
-    frequency_s: int = option(43200, zero_keeps(TIME), "The time between two scans.")
+    frequency_s: int = option(43200, with_zero_as_unset(TIME), "The time between two scans.")
     scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     directories: tuple[DirectoryConfig, ...] = ()
     ignore: PathFilterConfig = option(PathFilterConfig(), _PATHS, "Paths that are not watched.", shown="none")
@@ -146,14 +158,14 @@ class SyscheckConfig(Options):
     skipped: frozenset[str] = frozenset(_FILE_SYSTEMS)
     file_limit: int = option(
         100_000,
-        by_section(number(0, 2**31 - 1)),
+        without_automatic_parsing(integer_type(0, 2**31 - 1)),
         "The most files that are watched; 0: no limit.",
         name="file_limit/entries",
     )
     max_eps: int = option(50, _EPS, "The most changes that are sent in a second.")
     sync_interval_s: int = option(
         300,
-        by_section(TIME),
+        without_automatic_parsing(TIME),
         "The time between two comparisons with the manager's copy.",
         name="synchronization/interval",
     )
@@ -179,7 +191,11 @@ class SyscheckConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScaPolicyConfig(Options):
-    """One `<policy>`. A relative path starts in the home folder. `is_pushed` is True for an entry of `agent.conf`."""
+    """One `<policy>` entry of `<sca>`: a file of configuration checks.
+
+    A relative path is resolved against the home folder. `is_pushed` is True if the entry comes from a group's
+    `agent.conf`.
+    """
 
     path: str = option("", _PATHS, "A file with checks.", name="policies/policy")
     enabled: bool = option(
@@ -190,11 +206,11 @@ class ScaPolicyConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScaConfig(Options):
-    """`<sca>`."""
+    """The options of `<sca>`: security configuration assessment."""
 
     disabled: bool = option(False, OWN_FLAG, "Switches the assessment on.", name="enabled", shown="`yes`")
     interval_s: int = option(
-        86400, ValueType("time, or months such as 1M", show=show_duration), "The time between two scans."
+        86400, ValueType("time, or months such as 1M", show=format_duration), "The time between two scans."
     )
     scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     policies: tuple[ScaPolicyConfig, ...] = ()
@@ -202,7 +218,7 @@ class ScaConfig(Options):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScansConfig:
-    """The three modules; None for one without a section."""
+    """The configuration of syscollector, syscheck and SCA. A module without a section is None."""
 
     syscollector: SyscollectorConfig | None = None
     syscheck: SyscheckConfig | None = None
@@ -210,14 +226,17 @@ class ScansConfig:
 
 
 def is_scan_section(element: XmlElement) -> bool:
-    """True for a section that `with_scan_section` reads."""
+    """Return True if the element is a syscollector, syscheck or SCA section."""
     if element.name == "wodle":
         return element.attributes.get("name") == "syscollector"
     return element.name in ("syscheck", "sca")
 
 
-def with_scan_section(config: ScansConfig, section: Section, *, is_pushed: bool) -> ScansConfig:
-    """`config` with the options of one more section. `is_pushed` is True for a section of `agent.conf`."""
+def apply_scan_section(config: ScansConfig, section: Section, *, is_pushed: bool) -> ScansConfig:
+    """Return `config` updated with one syscollector, syscheck or SCA section.
+
+    `is_pushed` is True for a section of `agent.conf`.
+    """
     if section.element.name == "syscheck":
         config = replace(config, syscheck=_read_syscheck(section, config.syscheck or SyscheckConfig()))
     elif section.element.name == "sca":
@@ -225,68 +244,70 @@ def with_scan_section(config: ScansConfig, section: Section, *, is_pushed: bool)
     else:
         before = config.syscollector or SyscollectorConfig()
         config = replace(config, syscollector=_read_syscollector(section, before, is_pushed))
-    section.finish_leniently()
+    section.warn_about_unknown_options()
     return config
 
 
-def _read_syscollector(section: Section, before: SyscollectorConfig, is_pushed: bool) -> SyscollectorConfig:
-    section.allow("ports", "all")
-    config, ports = read_options(section, before), section.last("ports")
-    for inner in section.sections("synchronization"):
+def _read_syscollector(
+    section: Section, base: SyscollectorConfig, is_from_agent_conf: bool
+) -> SyscollectorConfig:
+    section.allow_attributes("ports", "all")
+    config, ports = read_options(section, base), section.find_last_option("ports")
+    for inner in section.list_subsections("synchronization"):
         config = read_options(inner, config, "synchronization")
-        inner.finish_leniently()
+        inner.warn_about_unknown_options()
     return replace(
         config,
-        parts=frozenset(part for part in INVENTORY_PARTS if section.flag(part, part in before.parts)),
-        all_ports=before.all_ports
+        parts=frozenset(part for part in INVENTORY_PARTS if section.read_bool(part, part in base.parts)),
+        all_ports=base.all_ports
         if ports is None
-        else _read_flag_attribute(section, ports, "all", before.all_ports),
-        root=before.root if is_pushed else section.text("root", before.root, _check_absolute_path),
+        else _read_yes_no_attribute(section, ports, "all", base.all_ports),
+        root=base.root
+        if is_from_agent_conf
+        else section.read_text("root", base.root, _find_absolute_path_problem),
     )
 
 
-def _check_absolute_path(path: str) -> str | None:
+def _find_absolute_path_problem(path: str) -> str | None:
     return None if path.startswith("/") else "an absolute path"
 
 
-def _read_flag_attribute(section: Section, element: XmlElement, name: str, default: bool = False) -> bool:
-    word = element.attributes.get(name)
-    if word not in (None, "yes", "no"):
+def _read_yes_no_attribute(section: Section, element: XmlElement, name: str, default: bool = False) -> bool:
+    value = element.attributes.get(name)
+    if value not in (None, "yes", "no"):
         section.report_invalid_attribute(element, name, "'yes' or 'no'")
-    return default if word is None else word == "yes"
+    return default if value is None else value == "yes"
 
 
-def _read_syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
-    section.allow(
+def _read_syscheck(section: Section, base: SyscheckConfig) -> SyscheckConfig:
+    section.allow_attributes(
         "directories",
         *_CHECK_ATTRIBUTES,
-        *(declared.name.partition("@")[2] for _, declared in declared_fields(DirectoryConfig)),
+        *(declared.name.partition("@")[2] for _, declared in iter_option_fields(DirectoryConfig)),
     )
     added = [
         directory
-        for element in section.each("directories")
+        for element in section.find_all("directories")
         for directory in _read_directories(section, element)
     ]
     default = SyscheckConfig()
-    config, limit, interval_s = read_options(section, before), before.file_limit, before.sync_interval_s
-    for inner in section.sections("file_limit"):
-        entries = inner.number("entries", limit or default.file_limit, 0, 2**31 - 1)
-        limit = entries if inner.flag("enabled", limit > 0) else 0
-        inner.finish_leniently()
-    for inner in section.sections("synchronization"):
-        seconds = inner.interval("interval", 0) or interval_s or default.sync_interval_s
-        interval_s = seconds if inner.flag("enabled", interval_s > 0) else 0
+    config, limit, interval_s = read_options(section, base), base.file_limit, base.sync_interval_s
+    for inner in section.list_subsections("file_limit"):
+        entries = inner.read_int("entries", limit or default.file_limit, 0, 2**31 - 1)
+        limit = entries if inner.read_bool("enabled", limit > 0) else 0
+        inner.warn_about_unknown_options()
+    for inner in section.list_subsections("synchronization"):
+        seconds = inner.read_duration("interval", 0) or interval_s or default.sync_interval_s
+        interval_s = seconds if inner.read_bool("enabled", interval_s > 0) else 0
         config = read_options(inner, config, "synchronization")
-        inner.finish_leniently()
+        inner.warn_about_unknown_options()
     return replace(
         config,
-        directories=tuple(
-            {directory.path: directory for directory in (*before.directories, *added)}.values()
-        ),
-        ignore=_read_path_filter(section, "ignore", before.ignore),
-        nodiff=_read_path_filter(section, "nodiff", before.nodiff),
+        directories=tuple({directory.path: directory for directory in (*base.directories, *added)}.values()),
+        ignore=_read_path_filter(section, "ignore", base.ignore),
+        nodiff=_read_path_filter(section, "nodiff", base.nodiff),
         skipped=frozenset(
-            kind for kind in default.skipped if section.flag(f"skip_{kind}", kind in before.skipped)
+            kind for kind in default.skipped if section.read_bool(f"skip_{kind}", kind in base.skipped)
         ),
         file_limit=limit,
         sync_interval_s=interval_s,
@@ -294,13 +315,16 @@ def _read_syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
 
 
 def _read_directories(section: Section, element: XmlElement) -> list[DirectoryConfig]:
-    """The paths of one element. Its `check_…` attributes count from left to right."""
+    """Return one `DirectoryConfig` per path in a `<directories>` element.
+
+    The element's `check_…` attributes apply from left to right, so a later attribute overrides an earlier one.
+    """
     checks = frozenset(FILE_CHECKS)
     for name in element.attributes:
         if named := _CHECK_ATTRIBUTES.get(name):
             checks = (
                 checks.union(named)
-                if _read_flag_attribute(section, element, name)
+                if _read_yes_no_attribute(section, element, name)
                 else checks.difference(named)
             )
     level = parse_whole_number(element.attributes.get("recursion_level", "256"))
@@ -311,10 +335,10 @@ def _read_directories(section: Section, element: XmlElement) -> list[DirectoryCo
     options = DirectoryConfig(
         path="",
         checks=checks,
-        realtime=_read_flag_attribute(section, element, "realtime"),
-        whodata=_read_flag_attribute(section, element, "whodata"),
-        report_changes=_read_flag_attribute(section, element, "report_changes"),
-        follow_symbolic_link=_read_flag_attribute(section, element, "follow_symbolic_link"),
+        realtime=_read_yes_no_attribute(section, element, "realtime"),
+        whodata=_read_yes_no_attribute(section, element, "whodata"),
+        report_changes=_read_yes_no_attribute(section, element, "report_changes"),
+        follow_symbolic_link=_read_yes_no_attribute(section, element, "follow_symbolic_link"),
         recursion_level=min(level or 0, MAX_RECURSION_LEVEL),
         restrict=element.attributes.get("restrict", ""),
         tags=element.attributes.get("tags", "").replace(" ", ""),
@@ -323,10 +347,10 @@ def _read_directories(section: Section, element: XmlElement) -> list[DirectoryCo
     return [replace(options, path=path.rstrip("/") or "/") for path in paths]
 
 
-def _read_path_filter(section: Section, name: str, before: PathFilterConfig) -> PathFilterConfig:
-    section.allow(name, "type")
-    prefixes, patterns = list(before.prefixes), list(before.patterns)
-    for element in section.each(name):
+def _read_path_filter(section: Section, name: str, base: PathFilterConfig) -> PathFilterConfig:
+    section.allow_attributes(name, "type")
+    prefixes, patterns = list(base.prefixes), list(base.patterns)
+    for element in section.find_all(name):
         kind = element.attributes.get("type")
         if kind not in (None, "sregex"):
             section.report_invalid_attribute(element, "type", "'sregex'")
@@ -335,24 +359,24 @@ def _read_path_filter(section: Section, name: str, before: PathFilterConfig) -> 
     return PathFilterConfig(tuple(prefixes), tuple(patterns))
 
 
-def _read_sca(section: Section, before: ScaConfig, is_pushed: bool) -> ScaConfig:
-    policies = list(before.policies)
-    for inner in section.sections("policies"):
-        inner.allow("policy", "enabled")
+def _read_sca(section: Section, base: ScaConfig, is_from_agent_conf: bool) -> ScaConfig:
+    policies = list(base.policies)
+    for inner in section.list_subsections("policies"):
+        inner.allow_attributes("policy", "enabled")
         policies += [
             ScaPolicyConfig(
                 path=policy_element.text,
-                enabled=_read_flag_attribute(inner, policy_element, "enabled", True),
-                is_pushed=is_pushed,
+                enabled=_read_yes_no_attribute(inner, policy_element, "enabled", True),
+                is_pushed=is_from_agent_conf,
             )
-            for policy_element in inner.each("policy")
+            for policy_element in inner.find_all("policy")
         ]
-        inner.finish_leniently()
-    interval = section.text("interval", "")
+        inner.warn_about_unknown_options()
+    interval = section.read_text("interval", "")
     months = parse_whole_number(interval[:-1]) if interval.endswith("M") else None
     return replace(
-        read_options(section, before),
-        disabled=not section.flag("enabled", not before.disabled),
-        interval_s=months * 30 * 86400 if months else section.interval("interval", 0) or before.interval_s,
+        read_options(section, base),
+        disabled=not section.read_bool("enabled", not base.disabled),
+        interval_s=months * 30 * 86400 if months else section.read_duration("interval", 0) or base.interval_s,
         policies=tuple(policies),
     )

@@ -1,1 +1,1 @@
-"""Lists of agents, and orders to many of them."""
+"""Filters for the agent list, and bulk actions on many agents."""

@@ -1,4 +1,4 @@
-"""The effect of an order to selected agents: affected agents, skipped agents, and its API call. Pure."""
+"""Plans a bulk action on selected agents: the affected agents, the skipped agents, and the API call. Pure."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from urllib.parse import urlencode
 from garrison.console.visit import FormFields
 from garrison.core.batches import batched
 
-MAX_IN_A_CALL = 1000
-"""Agents in one API call."""
+MAX_AGENTS_PER_CALL = 1000
+"""The maximum number of agents in one API call."""
 
 MAX_SELECTED = 100_000
-"""Agents in one order. The API lists no more at once."""
+"""The maximum number of agents in one bulk action, which is the most that the API lists at once."""
 
-ACTS = ("restart", "reconnect", "assign", "unassign", "delete")
+BULK_ACTIONS = ("restart", "reconnect", "assign", "unassign", "delete")
 
 _PATHS = {"restart": "/agents/restart", "reconnect": "/agents/reconnect", "delete": "/agents"}
 _SHOWN_IDS = 12
@@ -26,7 +26,10 @@ Agent = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BulkOrder:
-    """One API call. `act` is one of ACTS. Only agents in one of the `states` are deleted."""
+    """A bulk action on agents, such as a restart, as one API call.
+
+    `act` is one of BULK_ACTIONS. A deletion affects only agents whose status is in `states`.
+    """
 
     act: str
     ids: tuple[str, ...]
@@ -35,16 +38,20 @@ class BulkOrder:
 
     @property
     def method(self) -> str:
-        """The method of the call."""
+        """The HTTP method of the API call that performs this bulk action."""
         return "DELETE" if self.act in ("delete", "unassign") else "PUT"
 
     @property
     def path(self) -> str:
-        """The path of the call."""
+        """The URL path of the API call that performs this bulk action."""
         return _PATHS.get(self.act, "/agents/group")
 
-    def query(self) -> dict[str, str]:
-        """Return the parameters of the call. Agents that have reconnected since the selection are not deleted."""
+    def build_query_parameters(self) -> dict[str, str]:
+        """Return the query parameters of the API call that performs this bulk action on agents.
+
+        A deletion also passes the agents' expected statuses, so that the API skips agents that have reconnected since
+        they were selected.
+        """
         parameters = {"agents_list": ",".join(self.ids)}
         if self.act == "delete":
             parameters |= {"status": ",".join(self.states), "older_than": "0s"}
@@ -52,23 +59,25 @@ class BulkOrder:
             parameters["group_id"] = self.group
         return parameters
 
-    def parts(self) -> Iterator[BulkOrder]:
-        """Yield the order in parts of at most MAX_IN_A_CALL agents."""
-        for some in batched(self.ids, MAX_IN_A_CALL):
-            yield replace(self, ids=tuple(some))
+    def split_into_batches(self) -> Iterator[BulkOrder]:
+        """Yield copies of this bulk action with at most MAX_AGENTS_PER_CALL agents each."""
+        for batch_ids in batched(self.ids, MAX_AGENTS_PER_CALL):
+            yield replace(self, ids=tuple(batch_ids))
 
     @property
     def text(self) -> str:
-        """The call as shown on the page, with a few of many ids."""
+        """The API call as one line for display, with a long list of agent IDs shortened."""
         shown = ",".join(self.ids[:_SHOWN_IDS]) + ("…" if len(self.ids) > _SHOWN_IDS else "")
-        others = {name: value for name, value in self.query().items() if name != "agents_list"}
+        others = {
+            name: value for name, value in self.build_query_parameters().items() if name != "agents_list"
+        }
         return f"{self.method} {self.path}?agents_list={shown}" + (
             f"&{urlencode(others, safe=',')}" if others else ""
         )
 
     @property
     def fields(self) -> dict[str, str]:
-        """The order as fields of a form."""
+        """This bulk action as HTML form fields, which `parse_bulk_action_form` reads back."""
         return {
             "act": self.act,
             "ids": ",".join(self.ids),
@@ -77,10 +86,10 @@ class BulkOrder:
         }
 
 
-def parse_bulk_form(form: FormFields) -> BulkOrder | None:
-    """Return the order in a form, or None."""
+def parse_bulk_action_form(form: FormFields) -> BulkOrder | None:
+    """Parse a bulk action from a submitted form. Return None if the action is unknown or no agent is selected."""
     ids = tuple(part for part in form["ids"].split(",") if part)[:MAX_SELECTED]
-    if form["act"] not in ACTS or not ids:
+    if form["act"] not in BULK_ACTIONS or not ids:
         return None
     states = tuple(part for part in form["states"].split(",") if part)
     return BulkOrder(act=form["act"], ids=ids, group=form["group"], states=states)
@@ -88,18 +97,23 @@ def parse_bulk_form(form: FormFields) -> BulkOrder | None:
 
 @dataclass(frozen=True, slots=True)
 class BulkPlan:
-    """An order with its affected and its skipped agents."""
+    """A bulk action, with the selected agents that it affects and those that it skips."""
 
     order: BulkOrder
     affected: tuple[Agent, ...]
     skipped: tuple[Agent, ...]
 
 
-def plan(act: str, agents: Sequence[Agent], *, group: str = "", with_active: bool = False) -> BulkPlan:
-    """Return the plan of an order. Only active agents restart. Active agents are deleted only with `with_active`."""
+def plan_bulk_action(
+    action: str, agents: Sequence[Agent], *, group: str = "", with_active: bool = False
+) -> BulkPlan:
+    """Split the selected agents into those that the action affects and those that it skips.
 
-    def is_affected(agent: Agent) -> bool:
-        match act:
+    Restart and reconnect affect only active agents. Delete skips active agents unless `with_active` is True.
+    """
+
+    def is_agent_affected_by_action(agent: Agent) -> bool:
+        match action:
             case "restart" | "reconnect":
                 return bool(agent["status"] == "active")
             case "delete":
@@ -108,8 +122,8 @@ def plan(act: str, agents: Sequence[Agent], *, group: str = "", with_active: boo
                 return group in agent.get("group", ())
         return group not in agent.get("group", ())
 
-    affected = tuple(agent for agent in agents if is_affected(agent))
-    skipped = tuple(agent for agent in agents if not is_affected(agent))
-    states = tuple(sorted({agent["status"] for agent in affected})) if act == "delete" else ()
+    affected = tuple(agent for agent in agents if is_agent_affected_by_action(agent))
+    skipped = tuple(agent for agent in agents if not is_agent_affected_by_action(agent))
+    states = tuple(sorted({agent["status"] for agent in affected})) if action == "delete" else ()
     ids = tuple(agent["id"] for agent in affected)
-    return BulkPlan(BulkOrder(act=act, ids=ids, group=group, states=states), affected, skipped)
+    return BulkPlan(BulkOrder(act=action, ids=ids, group=group, states=states), affected, skipped)

@@ -1,4 +1,4 @@
-"""Runs orders that need several API calls, while a page shows their progress."""
+"""Runs bulk actions that need several API calls in the background, while a page shows their progress."""
 
 from __future__ import annotations
 
@@ -11,12 +11,15 @@ from garrison.core.tasks import TaskSet
 
 MAX_REASONS = 20
 MAX_SHOWN_IDS = 10
-"""Reasons of failures, and agents for each."""
+"""The maximum number of agent IDs that are shown for each failure reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class BulkCall:
-    """One call of an order. `give` returns `data` of the answer, or raises `ApiFault`."""
+    """One API call of a bulk action, for the agents in `ids`.
+
+    `give` sends the call and returns the response's `data`, or raises `ApiFault`.
+    """
 
     ids: Sequence[str]
     give: Callable[[], Awaitable[Any]]
@@ -24,54 +27,57 @@ class BulkCall:
 
 @dataclass(slots=True, kw_only=True)
 class BulkProgress:
-    """The progress of an order. `asked` counts agents whose call was answered, and `done` counts successes."""
+    """The progress of a background action on many agents, such as a restart.
+
+    `asked` counts the agents whose API call has finished, and `done` counts the successes.
+    """
 
     act: str
     group: str
     total: int
     back: str
-    """Address of the list in which the agents were selected."""
+    """The URL of the agent list in which the agents were selected."""
     asked: int = 0
     done: int = 0
     reasons: dict[str, list[str]] = field(default_factory=dict)
-    """Reasons of failures, with the first ids for each."""
+    """Maps each failure reason to the first agent IDs that failed for it."""
     is_over: bool = False
 
-    def note_failure(self, reason: str, ids: Sequence[str]) -> None:
-        """Store the reason with a few ids."""
+    def record_failure(self, reason: str, agent_ids: Sequence[str]) -> None:
+        """Record a failure reason with the first few agent IDs that it affected."""
         if reason in self.reasons or len(self.reasons) < MAX_REASONS:
-            kept = self.reasons.setdefault(reason, [])
-            kept += ids[: MAX_SHOWN_IDS - len(kept)]
+            recorded_ids = self.reasons.setdefault(reason, [])
+            recorded_ids += agent_ids[: MAX_SHOWN_IDS - len(recorded_ids)]
 
 
-class BulkOrders:
-    """The running orders of this node."""
+class BulkActionRunner:
+    """Runs this node's bulk actions on agents as background tasks."""
 
     def __init__(self) -> None:
         self._tasks = TaskSet("console.orders")
 
     def start(self, progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
-        """Start the calls one after the other and update `progress`."""
-        self._tasks.start(_run_calls(progress, calls), name=progress.act)
+        """Start a background task that sends the API calls one after another and updates `progress`."""
+        self._tasks.start(_run_api_calls_and_track_progress(progress, calls), name=progress.act)
 
     async def end(self) -> None:
-        """Cancel all running orders, because the node stops."""
-        await self._tasks.end()
+        """Cancel all running bulk actions when the node stops."""
+        await self._tasks.cancel_all()
 
 
-async def _run_calls(progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
+async def _run_api_calls_and_track_progress(progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
     try:
         for call in calls:
             try:
                 data = await call.give()
-            except ApiFault as fault:
-                progress.note_failure(fault.detail, call.ids)
-                if fault.status in (401, 403):
+            except ApiFault as error:
+                progress.record_failure(error.detail, call.ids)
+                if error.status in (401, 403):
                     return  # the other calls would be refused too
             else:
                 progress.done += data["total_affected_items"]
                 for failed_item in data["failed_items"]:
-                    progress.note_failure(failed_item["error"]["message"], failed_item["id"])
+                    progress.record_failure(failed_item["error"]["message"], failed_item["id"])
             progress.asked += len(call.ids)
     finally:
         progress.is_over = True

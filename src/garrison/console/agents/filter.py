@@ -3,7 +3,8 @@
     ?status=active&group=mail        status=active;group=mail
     ?q=group=mail;name~gw            the field group, and name~gw, which has no field
 
-An address may contain both forms. They are combined, and each condition with a field moves to its field.
+A URL may contain both form fields and a `q` query. The two are combined, and each query condition that a form field can
+express is moved into that field.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from urllib.parse import urlencode
 
 from garrison.console.visit import FormFields
 
-NAMES = {
+API_FIELD_NAMES = {
     "status": "status",
     "node": "node_name",
     "group": "group",
@@ -24,25 +25,28 @@ NAMES = {
     "synced": "group_config_status",
     "seen": "lastKeepAlive",
 }
-"""Fields of the API by fields of the form."""
+"""Maps the field names of the filter form to the field names of the API."""
 
 STATES = ("active", "disconnected", "pending", "never_connected")
 SYNCED = ("synced", "not synced")
-SILENT = ("10m", "1h", "1d", "7d", "30d")
-"""Times since the last keepalive, as choices of the field `seen`."""
+KEEPALIVE_AGES = ("10m", "1h", "1d", "7d", "30d")
+"""The choices of the agent filter's `seen` field. Each choice is a time since the agent's last keepalive."""
 
-_CHOICES: Mapping[str, Sequence[str]] = {"status": STATES, "synced": SYNCED, "seen": SILENT}
+_CHOICES: Mapping[str, Sequence[str]] = {"status": STATES, "synced": SYNCED, "seen": KEEPALIVE_AGES}
 _OPERATORS = {"version": ("=", "!=", "<", ">"), "seen": (">",)}
 _CLAUSE = re.compile(r"([\w.]+)(!=|[=<>~])(.+)", re.DOTALL)
-_OF_API = {name: field for field, name in NAMES.items()}
+_FORM_FIELD_NAMES = {name: field for field, name in API_FIELD_NAMES.items()}
 
-OWN = "id!=000"
-"""Excludes agent 000, which is the manager."""
+EXCLUDE_MANAGER_QUERY = "id!=000"
+"""A query condition that excludes agent 000, which is the manager."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentFilter:
-    """`fields` has a value for every field of the form. `rest` contains the conditions without a field."""
+    """The filter of the agent list.
+
+    `fields` has a value for every form field, and `rest` holds the query conditions that have no form field.
+    """
 
     fields: Mapping[str, str]
     rest: str
@@ -50,33 +54,33 @@ class AgentFilter:
 
     @property
     def line(self) -> str:
-        """The complete query without the search text."""
+        """All filter conditions as one query string in the API's `q` syntax, without the free-text search."""
         return _join_conditions(
             [*(_format_condition(name, value) for name, value in self.fields.items() if value), self.rest]
         )
 
     @property
-    def asked(self) -> dict[str, str]:
-        """Parameters of the API call."""
-        return {"q": _join_conditions([self.line, OWN]), "search": self.search}
+    def api_parameters(self) -> dict[str, str]:
+        """The `q` and `search` parameters for listing the matching agents through the API."""
+        return {"q": _join_conditions([self.line, EXCLUDE_MANAGER_QUERY]), "search": self.search}
 
-    def query_after_id(self, identity: str) -> str:
-        """Return the query for the agents after an id."""
-        return _join_conditions([self.line, f"id>{identity}"])
+    def query_after_id(self, agent_id: str) -> str:
+        """Return the filter's query restricted to agents with an ID above `agent_id`, for paging."""
+        return _join_conditions([self.line, f"id>{agent_id}"])
 
     @property
     def address(self) -> str:
-        """The shortest query string of this list."""
+        """The URL query string that opens the agent list with this filter. Empty fields are omitted."""
         named = {**self.fields, "q": self.rest, "search": self.search}
         return urlencode({name: value for name, value in named.items() if value})
 
 
 def parse_agent_filter(query: FormFields) -> AgentFilter:
-    """Return the filter in a page's address."""
-    given = [_format_condition(name, query[name]) for name in NAMES if query[name]]
-    fields, rest = dict.fromkeys(NAMES, ""), []
-    for part in _split_conditions(_join_conditions([*given, query["q"]])):
-        name, value = _parse_condition(part)
+    """Parse the agent list filter from the query string of a page's URL."""
+    field_conditions = [_format_condition(name, query[name]) for name in API_FIELD_NAMES if query[name]]
+    fields, rest = dict.fromkeys(API_FIELD_NAMES, ""), []
+    for part in _split_conditions(_join_conditions([*field_conditions, query["q"]])):
+        name, value = _map_query_condition_to_form_field(part)
         if name and not fields[name]:
             fields[name] = value
         elif part not in rest:
@@ -84,18 +88,24 @@ def parse_agent_filter(query: FormFields) -> AgentFilter:
     return AgentFilter(fields, ";".join(rest), query["search"])
 
 
-def _format_condition(name: str, value: str) -> str:
-    """Return the condition of a field. Its value may begin with an operator, such as `<4.14.0`."""
-    if name == "seen":
-        return f"{NAMES[name]}>{value}"
-    has_operator = value.startswith(_OPERATORS.get(name, ()))
-    return f"{NAMES[name]}{value}" if has_operator else f"{NAMES[name]}={value}"
+def _format_condition(field_name: str, value: str) -> str:
+    """Return the API query condition for one form field. `value` may begin with an operator, such as `<4.14.0`."""
+    if field_name == "seen":
+        return f"{API_FIELD_NAMES[field_name]}>{value}"
+    has_operator = value.startswith(_OPERATORS.get(field_name, ()))
+    return (
+        f"{API_FIELD_NAMES[field_name]}{value}" if has_operator else f"{API_FIELD_NAMES[field_name]}={value}"
+    )
 
 
-def _parse_condition(part: str) -> tuple[str, str]:
-    """Return the field and the value for a condition, or empty texts if no field fits."""
-    match = _CLAUSE.fullmatch(part)
-    name = _OF_API.get(match.group(1), "") if match else ""
+def _map_query_condition_to_form_field(condition: str) -> tuple[str, str]:
+    """Convert one API query condition, such as `status=active`, to the name and value of a field in the agent filter
+    form.
+
+    Return two empty strings if no form field can express the condition.
+    """
+    match = _CLAUSE.fullmatch(condition)
+    name = _FORM_FIELD_NAMES.get(match.group(1), "") if match else ""
     if not match or not name or match.group(2) not in _OPERATORS.get(name, ("=",)):
         return "", ""
     operator, value = match.group(2), match.group(3)
@@ -105,35 +115,35 @@ def _parse_condition(part: str) -> tuple[str, str]:
 
 
 def _join_conditions(parts: Sequence[str]) -> str:
-    """Join conditions that must all be true. Alternatives get parentheses."""
+    """Join query conditions with AND (`;`), and put conditions that contain OR (`,`) in parentheses."""
     conditions = [part for part in parts if part]
     if len(conditions) < 2:
         return "".join(conditions)
-    return ";".join(f"({part})" if _has_alternatives(part) else part for part in conditions)
+    return ";".join(f"({part})" if _has_top_level_or(part) else part for part in conditions)
 
 
-def _has_alternatives(text: str) -> bool:
-    return any(sign == "," for _, sign in _find_separators(text))
+def _has_top_level_or(text: str) -> bool:
+    return any(sign == "," for _, sign in _find_top_level_query_separators(text))
 
 
 def _split_conditions(text: str) -> list[str]:
-    """Split a query into conditions that must all be true. Alternatives stay together."""
-    if _has_alternatives(text):
+    """Split a query at its top-level AND separators. A query with a top-level OR is not split."""
+    if _has_top_level_or(text):
         return [text]
     begin, conditions = 0, []
-    for place, _ in _find_separators(text):
-        conditions.append(text[begin:place])
-        begin = place + 1
+    for position, _ in _find_top_level_query_separators(text):
+        conditions.append(text[begin:position])
+        begin = position + 1
     return [part for part in [*conditions, text[begin:]] if part]
 
 
-def _find_separators(text: str) -> Iterator[tuple[int, str]]:
-    """Yield the separators outside parentheses and brackets, with their positions."""
+def _find_top_level_query_separators(text: str) -> Iterator[tuple[int, str]]:
+    """Yield the position and character of each `;` and `,` outside parentheses and brackets."""
     depth = 0
-    for place, sign in enumerate(text):
-        if sign in "([":
+    for position, char in enumerate(text):
+        if char in "([":
             depth += 1
-        elif sign in ")]":
+        elif char in ")]":
             depth -= 1
-        elif sign in ";," and depth == 0:
-            yield place, sign
+        elif char in ";," and depth == 0:
+            yield position, char

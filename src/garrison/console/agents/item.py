@@ -1,4 +1,4 @@
-"""Agents with all fields, because the API leaves out unknown ones. Pure."""
+"""Fills in the agent fields that the API omits when they are unknown. Pure."""
 
 from __future__ import annotations
 
@@ -9,8 +9,12 @@ _TOP = "ip registerIP version node_name lastKeepAlive disconnection_time dateAdd
 _SYSTEM = "name version platform arch".split()
 
 
-def complete_agent(agent: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the agent with None for unknown fields and an empty list for no groups."""
+def fill_missing_agent_fields(agent: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of the API's agent record with defaults for missing fields: an empty list for `group`, 0 for
+    `status_code`, and None for the others.
+
+    The version loses its `Wazuh v` prefix.
+    """
     system = {**dict.fromkeys(_SYSTEM), **agent.get("os", {})}
     version = (agent.get("version") or "").removeprefix("Wazuh v")
     return {

@@ -1,4 +1,4 @@
-"""The most severe alerts of a period, with one row for each rule. Pure.
+"""Selects the most severe alerts of a time period for the console's overview page, with one row for each rule. Pure.
 
 The rows come from counts over the whole period, so that a frequent rule cannot hide a more severe one.
 """
@@ -15,11 +15,11 @@ HIGH, MEDIUM = 12, 7
 """Lowest levels of the bands. Successful attacks are high, and attempts are medium."""
 
 MAX_ROWS = 8
-"""Rules on the overview. The page says how many more there are."""
+"""The maximum number of rules on the overview page. The page says how many more there are."""
 
 
 class FiredRule(NamedTuple):
-    """The alerts of one rule with one level. `last` is the ISO time of the newest."""
+    """The number of alerts for one rule ID and level. `last` is the ISO time of the newest alert."""
 
     level: int
     last: str
@@ -29,23 +29,28 @@ class FiredRule(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attack:
-    """The newest alert of a rule, with the number of its alerts and agents."""
+    """One row of the overview page's table of severe alerts: a rule's newest alert, the rule's alert count, and the
+    number of affected agents.
+    """
 
     row: AlertRow
     count: int
     agents: int
 
 
-def ranked_rules(counted: Mapping[str, Any]) -> list[FiredRule]:
-    """Return the rules of a count by `rule.level,rule.id`: the highest level first, then the newest."""
+def rank_fired_rules(count_response: Mapping[str, Any]) -> list[FiredRule]:
+    """Return the rules that raised alerts, sorted by highest level and then by newest alert.
+
+    `count_response` is the API's alert count grouped by `rule.level,rule.id`.
+    """
     rules = (
         FiredRule(int(group["values"][0]), group["last"], group["values"][1], group["count"])
-        for group in counted["groups"]
+        for group in count_response["groups"]
         if group["values"][0].isdecimal()
     )
     return sorted(rules, reverse=True)
 
 
 def build_rules_query(rules: Iterable[FiredRule]) -> str:
-    """Return the query for the alerts of these rules."""
+    """Return a search query that matches the alerts of any of the given rules, each by its ID and level."""
     return ",".join(f"{build_equality_query('rule.id', rule.id)};rule.level={rule.level}" for rule in rules)

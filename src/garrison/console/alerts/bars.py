@@ -1,4 +1,7 @@
-"""Alerts over time as bars in a box of 1000 by 100. Each bar links to its alerts. Pure."""
+"""Computes the bars of the alert histogram as SVG coordinates in a 1000 by 100 box.
+
+Each bar links to the alerts of its time interval. Pure.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +13,12 @@ from typing import Any
 from garrison.console.alerts.charts import HEIGHT, WIDTH, round_up_axis_max
 
 BANDS = ("low", "medium", "high")
-"""From the bottom to the top."""
+"""The severity bands of a bar, from bottom to top."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BarPart:
-    """The part of a bar that is one band of levels."""
+    """The segment of a histogram bar for one severity band."""
 
     band: str
     y: float
@@ -24,7 +27,7 @@ class BarPart:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistogramBar:
-    """The alerts of one period."""
+    """One histogram bar: its position and the alert counts of its time interval."""
 
     x: float
     width: float
@@ -35,25 +38,26 @@ class HistogramBar:
 
     @property
     def count(self) -> int:
-        """Number of alerts in this period."""
+        """The total number of alerts in this bar's time interval."""
         return sum(self.counts.values())
 
     @property
     def since(self) -> str:
-        """Begin of the period, in the form of a search."""
+        """The start of the bar's time interval as ISO text, for a link to the alert search."""
         return format_iso_time(self.begin)
 
     @property
     def until(self) -> str:
-        """End of the period, in the form of a search."""
+        """The end of the bar's time interval as ISO text, for a link to the alert search."""
         return format_iso_time(self.end)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistogramBars:
-    """All bars. `top` is the value at the upper edge.
+    """The bars of an alert histogram. `top` is the maximum of the y-axis.
 
-    The search goes back in time and ended at `searched_from`. The first `unsearched` units of the width are older.
+    The search runs from new to old and may stop early; `searched_from` is the oldest Unix time that it covered.
+    `unsearched` is the width, in SVG units, of the chart's left part that it did not cover.
     """
 
     bars: tuple[HistogramBar, ...]
@@ -64,46 +68,46 @@ class HistogramBars:
 
     @property
     def total(self) -> int:
-        """Number of all alerts."""
+        """The number of alerts in all bars."""
         return sum(self.totals.values())
 
 
-def build_histogram_bars(found: Mapping[str, Any]) -> HistogramBars:
-    """Return the bars for the answer of `/x/v1/alerts/histogram`."""
-    begin, step_s, count = float(found["from"]), float(found["step_s"]), len(found["low"])
-    every = [{band: int(found[band][place]) for band in BANDS} for place in range(count)]
-    top = round_up_axis_max(max((sum(counts.values()) for counts in every), default=0))
+def build_histogram_bars(response: Mapping[str, Any]) -> HistogramBars:
+    """Build the histogram bars from a response of `/x/v1/alerts/histogram`."""
+    begin, step_s, count = float(response["from"]), float(response["step_s"]), len(response["low"])
+    bucket_counts = [{band: int(response[band][index]) for band in BANDS} for index in range(count)]
+    top = round_up_axis_max(max((sum(counts.values()) for counts in bucket_counts), default=0))
     width = WIDTH / max(1, count)
-    searched_from = float(found["searched_from"])
+    searched_from = float(response["searched_from"])
     return HistogramBars(
         bars=tuple(
             HistogramBar(
-                x=place * width,
+                x=index * width,
                 width=width * 0.86,
-                pieces=_stack_bar_parts(counts, top),
-                begin=begin + place * step_s,
-                end=begin + (place + 1) * step_s,
+                pieces=_stack_severity_segments(counts, top),
+                begin=begin + index * step_s,
+                end=begin + (index + 1) * step_s,
                 counts=counts,
             )
-            for place, counts in enumerate(every)
+            for index, counts in enumerate(bucket_counts)
         ),
         top=top,
-        totals={band: sum(counts[band] for counts in every) for band in BANDS},
+        totals={band: sum(counts[band] for counts in bucket_counts) for band in BANDS},
         searched_from=searched_from,
         unsearched=min(WIDTH, max(0.0, width * (searched_from - begin) / step_s)),
     )
 
 
-def _stack_bar_parts(counts: Mapping[str, int], top: float) -> tuple[BarPart, ...]:
+def _stack_severity_segments(counts: Mapping[str, int], axis_max: float) -> tuple[BarPart, ...]:
     parts, floor = [], HEIGHT
     for band in BANDS:
         if counts[band]:
-            height = HEIGHT * counts[band] / top
+            height = HEIGHT * counts[band] / axis_max
             floor -= height
             parts.append(BarPart(band=band, y=floor, height=height))
     return tuple(parts)
 
 
-def format_iso_time(at: float) -> str:
-    """`2026-12-17T08:15:09Z`."""
-    return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+def format_iso_time(timestamp: float) -> str:
+    """Format a Unix timestamp as ISO time in UTC, such as `2026-12-17T08:15:09Z`."""
+    return datetime.fromtimestamp(timestamp, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

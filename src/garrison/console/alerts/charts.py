@@ -1,4 +1,4 @@
-"""Charts as SVG paths in a box of 1000 by 100. Pure.
+"""Computes line and area charts for the web console, as SVG paths in a 1000 by 100 coordinate box. Pure.
 
 `templates/charts.html` draws them. Labels are HTML around the SVG, so that only the SVG is stretched. An unknown value
 (None) is a gap, not a zero.
@@ -25,24 +25,24 @@ class ChartSeries:
 
     @property
     def last(self) -> float | None:
-        """The last known value."""
+        """The last value of the series that is not None."""
         return next((value for value in reversed(self.values) if value is not None), None)
 
     @property
     def mean(self) -> float | None:
-        """The mean of the known values."""
+        """The mean of the series' values, ignoring None."""
         known = [value for value in self.values if value is not None]
         return sum(known) / len(known) if known else None
 
     @property
     def has_gaps(self) -> bool:
-        """True when a value is unknown, so that a total is only a lower bound."""
+        """True if the series has a missing value (None). The sum of its values is then only a lower bound."""
         return None in self.values
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Chart:
-    """The series from bottom to top. `top` is the value at the upper edge."""
+    """A chart's series, from bottom to top. `top` is the maximum of the y-axis."""
 
     layers: tuple[ChartSeries, ...]
     top: float
@@ -50,34 +50,37 @@ class Chart:
 
 
 def build_stacked_chart(series: Mapping[str, Series]) -> Chart:
-    """Return stacked areas, the first at the bottom. If one part is unknown, there is a gap."""
+    """Build a stacked area chart with the first series at the bottom.
+
+    Where any series lacks a value, all series have a gap.
+    """
     count = max((len(values) for values in series.values()), default=0)
     floor = [0.0] * count
     gaps = {
-        place
-        for place in range(count)
-        if any(place >= len(values) or values[place] is None for values in series.values())
+        index
+        for index in range(count)
+        if any(index >= len(values) or values[index] is None for values in series.values())
     }
     tops: list[tuple[str, Series, list[float], list[float | None]]] = []
     for name, values in series.items():
         upper: list[float | None] = []
-        before = list(floor)
-        for place in range(count):
-            value = values[place] if place < len(values) else None
-            is_known = value is not None and place not in gaps
-            upper.append(floor[place] + (value or 0.0) if is_known else None)
-            floor[place] += (value or 0.0) if is_known else 0.0
-        tops.append((name, values, before, upper))
+        lower = list(floor)
+        for index in range(count):
+            value = values[index] if index < len(values) else None
+            is_known = value is not None and index not in gaps
+            upper.append(floor[index] + (value or 0.0) if is_known else None)
+            floor[index] += (value or 0.0) if is_known else 0.0
+        tops.append((name, values, lower, upper))
     top = round_up_axis_max(max(floor, default=0.0))
     return Chart(
         layers=tuple(
             ChartSeries(
                 name=name,
-                area=_format_area_path(before, upper, top),
+                area=_format_area_path(lower, upper, top),
                 line=_format_line_path(upper, top),
                 values=values,
             )
-            for name, values, before, upper in tops
+            for name, values, lower, upper in tops
         ),
         top=top,
         is_empty=all(value is None for values in series.values() for value in values),
@@ -85,9 +88,9 @@ def build_stacked_chart(series: Mapping[str, Series]) -> Chart:
 
 
 def build_line_chart(series: Mapping[str, Series]) -> Chart:
-    """Return separate lines for comparison."""
-    known = [value for values in series.values() for value in values if value is not None]
-    top = round_up_axis_max(max(known, default=0.0))
+    """Build a chart with one unstacked line per series, on a common y-axis."""
+    known_values = [value for values in series.values() for value in values if value is not None]
+    top = round_up_axis_max(max(known_values, default=0.0))
     return Chart(
         layers=tuple(
             ChartSeries(
@@ -99,12 +102,12 @@ def build_line_chart(series: Mapping[str, Series]) -> Chart:
             for name, values in series.items()
         ),
         top=top,
-        is_empty=not known,
+        is_empty=not known_values,
     )
 
 
 def round_up_axis_max(value: float) -> float:
-    """Return the smallest of 1, 2 or 5 times a power of ten that is not below `value`, and at least 1."""
+    """Round `value` up to a convenient maximum for a chart's y-axis: 1, 2, 5, 10, 20, 50 and so on."""
     if value <= 1:
         return 1.0
     step = 1.0
@@ -114,7 +117,7 @@ def round_up_axis_max(value: float) -> float:
 
 
 def format_axis_value(value: float | None) -> str:
-    """Return `1.2k` for the edge of a chart, or a dash for an unknown value."""
+    """Format an axis label with a metric suffix, such as `1.2k`. None gives a dash."""
     if value is None:
         return "–"
     for limit, unit in ((1e9, "G"), (1e6, "M"), (1e3, "k")):
@@ -124,38 +127,45 @@ def format_axis_value(value: float | None) -> str:
 
 
 def _split_at_gaps(values: Series) -> list[list[int]]:
-    """Return the positions of known values, separated at unknown ones."""
+    """Return the indexes of each run of consecutive values that are not None."""
     runs: list[list[int]] = [[]]
-    for place, value in enumerate(values):
+    for index, value in enumerate(values):
         if value is not None:
-            runs[-1].append(place)
+            runs[-1].append(index)
         elif runs[-1]:
             runs.append([])
     return [run for run in runs if run]
 
 
-def _scale_x(place: int, count: int) -> float:
-    return WIDTH * place / max(1, count - 1)
+def _index_to_x(index: int, point_count: int) -> float:
+    return WIDTH * index / max(1, point_count - 1)
 
 
-def _scale_y(value: float, top: float) -> float:
-    return HEIGHT - HEIGHT * min(1.0, value / top)
+def _value_to_y(value: float, axis_max: float) -> float:
+    return HEIGHT - HEIGHT * min(1.0, value / axis_max)
 
 
-def _format_line_path(values: Series, top: float) -> str:
+def _format_line_path(values: Series, axis_max: float) -> str:
     subpaths = []
     for run in _split_at_gaps(values):
         points = [
-            f"{_scale_x(place, len(values)):.1f},{_scale_y(values[place] or 0.0, top):.1f}" for place in run
+            f"{_index_to_x(index, len(values)):.1f},{_value_to_y(values[index] or 0.0, axis_max):.1f}"
+            for index in run
         ]
         subpaths.append("M" + "L".join(points if len(points) > 1 else points * 2))
     return "".join(subpaths)
 
 
-def _format_area_path(lower: Sequence[float], upper: Series, top: float) -> str:
-    subpaths, count = [], len(upper)
-    for run in _split_at_gaps(upper):
-        there = [f"{_scale_x(place, count):.1f},{_scale_y(upper[place] or 0.0, top):.1f}" for place in run]
-        back = [f"{_scale_x(place, count):.1f},{_scale_y(lower[place], top):.1f}" for place in reversed(run)]
-        subpaths.append("M" + "L".join([*there, *back]) + "Z")
+def _format_area_path(lower_values: Sequence[float], upper_values: Series, axis_max: float) -> str:
+    subpaths, count = [], len(upper_values)
+    for run in _split_at_gaps(upper_values):
+        upper_points = [
+            f"{_index_to_x(index, count):.1f},{_value_to_y(upper_values[index] or 0.0, axis_max):.1f}"
+            for index in run
+        ]
+        lower_points = [
+            f"{_index_to_x(index, count):.1f},{_value_to_y(lower_values[index], axis_max):.1f}"
+            for index in reversed(run)
+        ]
+        subpaths.append("M" + "L".join([*upper_points, *lower_points]) + "Z")
     return "".join(subpaths)

@@ -1,4 +1,4 @@
-"""The list of agents: filters, CSV files, and orders to many agents."""
+"""The agent list: filters, CSV export, and bulk actions on many agents."""
 
 from __future__ import annotations
 
@@ -10,24 +10,27 @@ from garrison.console.agents import bulk_order as agent_order
 from garrison.console.agents.bulk_order import BulkOrder
 from garrison.console.agents.bulk_runner import BulkCall, BulkProgress
 from garrison.console.agents.filter import AgentFilter, parse_agent_filter
-from garrison.console.agents.item import complete_agent
-from garrison.console.choices import fetch_names
+from garrison.console.agents.item import fill_missing_agent_fields
+from garrison.console.choices import fetch_names_for_dropdown
 from garrison.console.languages import CHINESE
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
-from garrison.console.pages.lost_agents import fetch_loss_times
+from garrison.console.pages.lost_agents import fetch_connection_loss_times
 from garrison.console.session import TranslatedText, error_message, message
-from garrison.console.tables import MARK, as_csv
+from garrison.console.tables import UTF8_BOM, encode_csv
 from garrison.console.visit import FormFields, Visit, decode_json_response, encode_query, quote_path_segment
 
 ROWS, MAX_ROWS = 50, 500
 """Rows of a page: by default, and at most."""
-ROWS_AT_ONCE = 10_000
+CSV_BATCH_ROWS = 10_000
 
 COLUMNS = (
     "id name ip status node_name group version os.name os.version os.platform dateAdd lastKeepAlive "
     "group_config_status"
 ).split()
-"""Columns of the CSV file. They have the API's names in every language, for programs."""
+"""The columns of the CSV export.
+
+Their names are the API's field names and are never translated, because programs read them.
+"""
 
 
 def routes() -> list[PageRoute]:
@@ -37,34 +40,38 @@ def routes() -> list[PageRoute]:
         page_route("GET /agents.csv", export_csv),
         page_route("GET /agents/selected", preview_bulk_action),
         page_route("POST /agents/selected", run_bulk_action),
-        page_route("GET /agents/progress", show_progress),
+        page_route("GET /agents/progress", show_bulk_action_progress),
     ]
 
 
 async def list_agents(visit: Visit) -> Page:
-    """Show the list. If the API refuses the filter, the page shows the reason and keeps the fields."""
-    wanted = parse_agent_filter(visit.query)
-    offset = visit.query.whole("offset", 0, 10**8)
-    limit = visit.query.whole("limit", ROWS, MAX_ROWS) or ROWS
-    asked: dict[str, Any] = {
-        **wanted.asked,
+    """Show one page of the agent list. If the API rejects the filter, show the reason and leave the form filled in."""
+    agent_filter = parse_agent_filter(visit.query)
+    offset = visit.query.get_int("offset", 0, 10**8)
+    limit = visit.query.get_int("limit", ROWS, MAX_ROWS) or ROWS
+    parameters: dict[str, Any] = {
+        **agent_filter.api_parameters,
         "sort": visit.query["sort"],
         "offset": offset,
         "limit": limit,
     }
-    response = await visit.try_get("/agents", **asked)
-    rows = [complete_agent(agent) for agent in response.value["affected_items"]] if response.value else []
+    response = await visit.try_get("/agents", **parameters)
+    rows = (
+        [fill_missing_agent_fields(agent) for agent in response.value["affected_items"]]
+        if response.value
+        else []
+    )
     return Page(
         "agents/list.html",
         {
             "found": response,
             "agents": rows,
-            "lost": await fetch_loss_times(visit, rows),
-            "call": f"GET /agents?{encode_query(asked)}",
-            "wanted": wanted,
+            "lost": await fetch_connection_loss_times(visit, rows),
+            "call": f"GET /agents?{encode_query(parameters)}",
+            "wanted": agent_filter,
             "known": {
-                "nodes": await fetch_names(visit, "/cluster/nodes"),
-                "groups": await fetch_names(visit, "/groups"),
+                "nodes": await fetch_names_for_dropdown(visit, "/cluster/nodes"),
+                "groups": await fetch_names_for_dropdown(visit, "/groups"),
             },
             "query": visit.query,
             "offset": offset,
@@ -73,68 +80,80 @@ async def list_agents(visit: Visit) -> Page:
     )
 
 
-# -- a file -------------------------------------------------------------------------------------------------------------
+# -- CSV export
+# -------------------------------------------------------------------------------------------------------------
 
 
 async def export_csv(visit: Visit) -> File:
-    """Return the agents of the filter as a CSV stream, sorted by id."""
-    wanted = parse_agent_filter(visit.query)
-    first = await _fetch_agents_after(visit, wanted, "000")
-    mark = MARK if visit.reader_locale.code == CHINESE else b""
-    return File(_stream_csv_lines(visit, wanted, first, mark), "text/csv; charset=utf-8", "agents.csv")
+    """Stream the agents that match the filter as a CSV download, sorted by ID."""
+    agent_filter = parse_agent_filter(visit.query)
+    first_batch = await _fetch_agents_after(visit, agent_filter, "000")
+    byte_order_mark = UTF8_BOM if visit.reader_locale.code == CHINESE else b""
+    return File(
+        _stream_csv_lines(visit, agent_filter, first_batch, byte_order_mark),
+        "text/csv; charset=utf-8",
+        "agents.csv",
+    )
 
 
 async def _stream_csv_lines(
-    visit: Visit, wanted: AgentFilter, found: Sequence[dict[str, Any]], mark: bytes
+    visit: Visit, agent_filter: AgentFilter, agent_batch: Sequence[dict[str, Any]], byte_order_mark: bytes
 ) -> AsyncIterator[bytes]:
-    yield mark + as_csv([COLUMNS])
-    while found:
-        yield as_csv([[_format_cell(agent, name) for name in COLUMNS] for agent in found])
-        found = (
-            await _fetch_agents_after(visit, wanted, found[-1]["id"]) if len(found) == ROWS_AT_ONCE else ()
+    yield byte_order_mark + encode_csv([COLUMNS])
+    while agent_batch:
+        yield encode_csv([[_get_agent_csv_value(agent, name) for name in COLUMNS] for agent in agent_batch])
+        agent_batch = (
+            await _fetch_agents_after(visit, agent_filter, agent_batch[-1]["id"])
+            if len(agent_batch) == CSV_BATCH_ROWS
+            else ()
         )
 
 
-async def _fetch_agents_after(visit: Visit, wanted: AgentFilter, after: str) -> Sequence[dict[str, Any]]:
-    """Return the next agents after an id. Deleted agents therefore cannot shift others out of the file."""
-    asked: dict[str, Any] = {
-        "q": wanted.query_after_id(after),
-        "search": wanted.search,
+async def _fetch_agents_after(
+    visit: Visit, agent_filter: AgentFilter, last_id: str
+) -> Sequence[dict[str, Any]]:
+    """Fetch the next batch of matching agents with IDs above `last_id`.
+
+    Unlike paging by offset, this skips no agent when others are deleted meanwhile.
+    """
+    parameters: dict[str, Any] = {
+        "q": agent_filter.query_after_id(last_id),
+        "search": agent_filter.search,
         "select": COLUMNS,
-        "limit": ROWS_AT_ONCE,
+        "limit": CSV_BATCH_ROWS,
     }
-    answer = await visit.send("GET", "/agents", encode_query(asked))
-    batch: Sequence[dict[str, Any]] = decode_json_response(answer)["data"]["affected_items"]
+    response = await visit.send_request("GET", "/agents", encode_query(parameters))
+    batch: Sequence[dict[str, Any]] = decode_json_response(response)["data"]["affected_items"]
     return batch
 
 
-def _format_cell(agent: dict[str, Any], name: str) -> object:
-    first, _, second = name.partition(".")
+def _get_agent_csv_value(agent: dict[str, Any], column_name: str) -> object:
+    first, _, second = column_name.partition(".")
     value = agent.get(first, "")
     if second:
         value = value.get(second, "") if value else ""
     return " ".join(value) if isinstance(value, list) else value
 
 
-# -- orders to many -----------------------------------------------------------------------------------------------------
+# -- bulk actions -----------------------------------------------------------------------------------------------------
 
 
 async def preview_bulk_action(visit: Visit) -> Outcome:
-    """Show the effect of an order before its confirmation."""
-    act, group = visit.query["act"], visit.query["group"]
+    """Show which agents a bulk action will affect, and ask for confirmation."""
+    action, group = visit.query["act"], visit.query["group"]
     back = f"/agents?{parse_agent_filter(FormFields(visit.query['list'])).address}"
     selected_agents, total = await _fetch_selected_agents(visit)
-    if act not in agent_order.ACTS or not selected_agents:
+    if action not in agent_order.BULK_ACTIONS or not selected_agents:
         visit.notify(error_message("No agent is selected. Select agents first."))
         return Redirect(back)
-    needs_group = act in ("assign", "unassign")
+    needs_group = action in ("assign", "unassign")
     return Page(
         "agents/selected.html",
         {
-            "plan": agent_order.plan(
-                act, selected_agents, group=group, with_active=bool(visit.query["active"])
+            "plan": agent_order.plan_bulk_action(
+                action, selected_agents, group=group, with_active=bool(visit.query["active"])
             ),
-            "groups": await fetch_names(visit, "/groups") if needs_group else [],
+            "groups": await fetch_names_for_dropdown(visit, "/groups") if needs_group else [],
             "is_ready": bool(group) or not needs_group,
             "left_out": total - len(selected_agents),
             "back": back,
@@ -144,62 +163,82 @@ async def preview_bulk_action(visit: Visit) -> Outcome:
 
 
 async def _fetch_selected_agents(visit: Visit) -> tuple[Sequence[dict[str, Any]], int]:
-    """Return the marked agents, or with `all` those of the filter, and their total number."""
+    """Fetch the agents that the user selected for a bulk action, and return them with their total number.
+
+    With the `all` parameter, every agent that matches the list's filter counts as selected.
+    """
     if visit.query["all"]:
-        asked: dict[str, Any] = parse_agent_filter(FormFields(visit.query["list"])).asked
+        parameters: dict[str, Any] = parse_agent_filter(FormFields(visit.query["list"])).api_parameters
     else:
-        marked = [agent_id for agent_id in visit.query.all("id") if agent_id.isascii() and agent_id.isdigit()]
-        if not marked:
+        selected_ids = [
+            agent_id for agent_id in visit.query.get_all("id") if agent_id.isascii() and agent_id.isdigit()
+        ]
+        if not selected_ids:
             return (), 0
-        asked = {"agents_list": marked}
+        parameters = {"agents_list": selected_ids}
     data = await visit.get(
-        "/agents", **asked, select="name,status,group,lastKeepAlive", limit=agent_order.MAX_SELECTED
+        "/agents", **parameters, select="name,status,group,lastKeepAlive", limit=agent_order.MAX_SELECTED
     )
     return data["affected_items"], data["total_affected_items"]
 
 
 async def run_bulk_action(visit: Visit) -> Redirect:
-    """Carry out the order and return to the list or to the agent's page."""
-    order = agent_order.parse_bulk_form(visit.form)
+    """Run the confirmed bulk action, then redirect to the agent list, the agent's page or the progress page."""
+    order = agent_order.parse_bulk_action_form(visit.form)
     back = f"/agents?{parse_agent_filter(FormFields(visit.form['list'])).address}"
     if order is None:
         visit.notify(error_message("No agent is selected. Select agents first."))
         return Redirect(back)
-    if len(order.ids) > agent_order.MAX_IN_A_CALL:
+    if len(order.ids) > agent_order.MAX_AGENTS_PER_CALL:
         return _start_bulk_job(visit, order, back)
     data = await _send_bulk_request(visit, order)
     done, failed = data["total_affected_items"], data["failed_items"]
-    visit.notify(_make_success_message(order, visit.reader_locale.number(done)))
+    visit.notify(_make_success_message(order, visit.reader_locale.format_number(done)))
     for failure in failed[:3]:
         ids = ", ".join(failure["id"][:10]) + ("…" if len(failure["id"]) > 10 else "")
         visit.notify(
             error_message("Not done for %(ids)s: %(reason)s", ids=ids, reason=failure["error"]["message"])
         )
-    one = visit.form["at"]
-    return Redirect(f"/agents/{quote_path_segment(one)}" if one and order.act != "delete" else back)
+    agent_id = visit.form["at"]
+    return Redirect(f"/agents/{quote_path_segment(agent_id)}" if agent_id and order.act != "delete" else back)
 
 
-async def _send_bulk_request(visit: Visit, order: BulkOrder) -> Any:
-    return (await visit.do(order.method, order.path, **order.query(), wait_for_complete=True))["data"]
+async def _send_bulk_request(visit: Visit, bulk_action: BulkOrder) -> Any:
+    return (
+        await visit.call_api(
+            bulk_action.method,
+            bulk_action.path,
+            **bulk_action.build_query_parameters(),
+            wait_for_complete=True,
+        )
+    )["data"]
 
 
-def _start_bulk_job(visit: Visit, order: BulkOrder, back: str) -> Redirect:
-    """Start an order of several calls and show its progress. Each session runs one such order at a time."""
-    former = visit.session.progress
-    if former is not None and not former.is_over:
+def _start_bulk_job(visit: Visit, bulk_action: BulkOrder, return_url: str) -> Redirect:
+    """Start a bulk action that needs several API calls in the background, and redirect to its progress page.
+
+    A browser session can run only one such action at a time.
+    """
+    previous_progress = visit.session.progress
+    if previous_progress is not None and not previous_progress.is_over:
         visit.notify(error_message("Your last order is still running. Wait until it is finished."))
         return Redirect("/agents/progress")
-    bulk_progress = BulkProgress(act=order.act, group=order.group, total=len(order.ids), back=back)
+    bulk_progress = BulkProgress(
+        act=bulk_action.act, group=bulk_action.group, total=len(bulk_action.ids), back=return_url
+    )
     visit.session.progress = bulk_progress
     visit.orders.start(
         bulk_progress,
-        [BulkCall(part.ids, partial(_send_bulk_request, visit, part)) for part in order.parts()],
+        [
+            BulkCall(batch.ids, partial(_send_bulk_request, visit, batch))
+            for batch in bulk_action.split_into_batches()
+        ],
     )
     return Redirect("/agents/progress")
 
 
-async def show_progress(visit: Visit) -> Outcome:
-    """Show the progress of the session's last long order."""
+async def show_bulk_action_progress(visit: Visit) -> Outcome:
+    """Show the progress of the session's latest background bulk action."""
     bulk_progress = visit.session.progress
     return (
         Redirect("/agents")
@@ -208,16 +247,22 @@ async def show_progress(visit: Visit) -> Outcome:
     )
 
 
-def _make_success_message(order: BulkOrder, count: str) -> TranslatedText:
-    match order.act:
+def _make_success_message(bulk_action: BulkOrder, agent_count_text: str) -> TranslatedText:
+    match bulk_action.act:
         case "restart":
-            return message("Agents that restart now: %(count)s", count=count)
+            return message("Agents that restart now: %(count)s", count=agent_count_text)
         case "reconnect":
-            return message("Agents that reconnect now: %(count)s", count=count)
+            return message("Agents that reconnect now: %(count)s", count=agent_count_text)
         case "assign":
-            return message("Agents added to the group %(group)s: %(count)s", count=count, group=order.group)
+            return message(
+                "Agents added to the group %(group)s: %(count)s",
+                count=agent_count_text,
+                group=bulk_action.group,
+            )
         case "unassign":
             return message(
-                "Agents removed from the group %(group)s: %(count)s", count=count, group=order.group
+                "Agents removed from the group %(group)s: %(count)s",
+                count=agent_count_text,
+                group=bulk_action.group,
             )
-    return message("Agents deleted: %(count)s", count=count)
+    return message("Agents deleted: %(count)s", count=agent_count_text)

@@ -9,13 +9,13 @@ from typing import Any
 
 from garrison.console.alerts.bars import build_histogram_bars
 from garrison.console.alerts.rows import (
-    MODEL,
-    build_group_rows,
-    list_node_errors,
+    PLACEHOLDER_ROW,
+    add_rule_translations,
+    build_alert_count_rows,
+    exclude_rule_from_query,
+    list_failed_search_nodes,
     severity_band,
     to_alert_row,
-    with_translations,
-    without_rule,
 )
 from garrison.console.languages import ENGLISH, to_utc_text
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
@@ -23,13 +23,13 @@ from garrison.console.ports import Query
 from garrison.console.translations import load_phrasebook
 from garrison.console.visit import FormFields, PageData, Visit, encode_query
 
-SPANS = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60, "90d": 90, "365d": 73}
-"""Number of bars for each period of a search."""
-USUAL = "24h"
+BARS_BY_PERIOD = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60, "90d": 90, "365d": 73}
+"""The number of bars in the alert histogram for each selectable search period."""
+DEFAULT_PERIOD = "24h"
 LIVE_SPAN = "15m"
 ROWS = 50
-DEEPEST = 10_000
-"""The API returns no later alerts of one search."""
+MAX_RESULT_WINDOW = 10_000
+"""The API returns only this many alerts of one search, over all pages."""
 RETRY = b"retry: 500\n\n"
 FILTERS = ("level", "rule", "rule_group", "agent", "address", "user", "node", "text", "q")
 GROUPS = 20
@@ -38,7 +38,10 @@ BRUTE_FORCE = {
     "q": "rule.mitre.id~T1110;rule.mitre.id~T1078",
     "by": "user.name,source.ip,agent.name",
 }
-"""Logins after guessed passwords: their rules name both techniques, Brute Force and Valid Accounts."""
+"""A preset search for successful logins after password guessing.
+
+It matches the rules that are tagged with both MITRE techniques, Brute Force and Valid Accounts.
+"""
 LEVELS = (3, 5, 7, 10, 12)
 
 
@@ -46,14 +49,14 @@ def routes() -> list[PageRoute]:
     """Return the routes of `/alerts`."""
     return [
         page_route("GET /alerts", list_alerts),
-        page_route("GET /alerts/chart", show_chart),
+        page_route("GET /alerts/chart", render_alert_charts_only),
         page_route("GET /alerts/export", export_alerts),
         page_route("GET /alerts/stream", stream_alerts),
     ]
 
 
 async def list_alerts(visit: Visit) -> Outcome:
-    """Show the newest matching alerts, and their number over time."""
+    """Show the newest matching alerts, and a histogram of the alert count over time."""
     query = visit.query
     if query["from"] or query["to"]:
         return Redirect(
@@ -63,16 +66,16 @@ async def list_alerts(visit: Visit) -> Outcome:
         return Redirect(
             f"/alerts?{query.with_changes(**_yesterday_period(visit.at, visit.reader_locale.zone))}"
         )
-    is_live, kind = query["live"] == "yes", parse_record_kind(query)
-    offset = 0 if is_live else query.whole("offset", 0, DEEPEST - ROWS)
-    wanted = parse_filters_with_period(query, is_live=is_live)
-    page = {**wanted, "limit": ROWS, "offset": offset or None}
-    search_response, counted = await visit.try_get_all(
-        (f"/x/v1/{kind}", page), _build_histogram_request(kind, wanted)
+    is_live, kind = query["live"] == "yes", choose_alerts_or_events(query)
+    offset = 0 if is_live else query.get_int("offset", 0, MAX_RESULT_WINDOW - ROWS)
+    filters = parse_filters_with_period(query, is_live=is_live)
+    page = {**filters, "limit": ROWS, "offset": offset or None}
+    search_response, histogram = await visit.try_get_all(
+        (f"/x/v1/{kind}", page), _build_histogram_request(kind, filters)
     )
     is_grouped = query["by"] and not is_live
     grouped = (
-        await visit.try_get(f"/x/v1/{kind}/count", **wanted, by=query["by"], limit=GROUPS)
+        await visit.try_get(f"/x/v1/{kind}/count", **filters, by=query["by"], limit=GROUPS)
         if is_grouped
         else None
     )
@@ -80,94 +83,110 @@ async def list_alerts(visit: Visit) -> Outcome:
     return Page(
         "alerts/list.html",
         {
-            **_build_chart_values(visit, wanted, counted),
+            **_build_chart_template_values(visit, filters, histogram),
             "found": search_response,
             "grouped": grouped,
-            "groups": list(build_group_rows(grouped.value, query["q"])) if grouped and grouped.value else [],
+            "groups": list(build_alert_count_rows(grouped.value, query["q"]))
+            if grouped and grouped.value
+            else [],
             "brute_force": BRUTE_FORCE,
             "rows": [to_alert_row(alert, is_event=kind == "events") for alert in data["affected_items"]],
             "total": data["total_affected_items"],
             "offset": offset,
             "limit": ROWS,
-            "deepest": DEEPEST,
-            "faults": list_node_errors(data),
+            "deepest": MAX_RESULT_WINDOW,
+            "faults": list_failed_search_nodes(data),
             "hints": data.get("hints", ()),
             "is_live": is_live,
             "encoding": visit.encoding,
-            "model": MODEL,
-            "without_rule": without_rule,
-            "spans": SPANS,
+            "model": PLACEHOLDER_ROW,
+            "without_rule": exclude_rule_from_query,
+            "spans": BARS_BY_PERIOD,
             "levels": LEVELS,
             "nodes": await _fetch_node_names(visit),
         },
     )
 
 
-async def show_chart(visit: Visit) -> Page:
-    """Return the charts above the list, which the live view updates."""
-    wanted = parse_filters_with_period(visit.query, is_live=visit.query["live"] == "yes")
-    path, asked = _build_histogram_request(parse_record_kind(visit.query), wanted)
-    return Page("alerts/chart.html", _build_chart_values(visit, wanted, await visit.try_get(path, **asked)))
+async def render_alert_charts_only(visit: Visit) -> Page:
+    """Render only the charts above the alert list, so that the live view can refresh them."""
+    filters = parse_filters_with_period(visit.query, is_live=visit.query["live"] == "yes")
+    path, parameters = _build_histogram_request(choose_alerts_or_events(visit.query), filters)
+    return Page(
+        "alerts/chart.html",
+        _build_chart_template_values(visit, filters, await visit.try_get(path, **parameters)),
+    )
 
 
 async def export_alerts(visit: Visit) -> File:
-    """Forward the API's file of all matches."""
-    query, kind = visit.query, parse_record_kind(visit.query)
-    asked = {
+    """Pass the API's export of all matching alerts or events to the browser as a download."""
+    query, kind = visit.query, choose_alerts_or_events(visit.query)
+    parameters = {
         **parse_filters_with_period(query, is_live=False),
         "format": query["format"] or "csv",
         "partial": query["partial"] or None,
     }
-    answer = await visit.send("GET", f"/x/v1/{kind}/export", encode_query(asked))
-    name = f"{kind}-{visit.at:%Y%m%d-%H%M%S}{'-partial' if query['partial'] else ''}.{asked['format']}"
-    return File(answer.stream or answer.content, answer.content_type, name)
+    response = await visit.send_request("GET", f"/x/v1/{kind}/export", encode_query(parameters))
+    name = f"{kind}-{visit.at:%Y%m%d-%H%M%S}{'-partial' if query['partial'] else ''}.{parameters['format']}"
+    return File(response.stream or response.content, response.content_type, name)
 
 
 async def stream_alerts(visit: Visit) -> File:
-    """Forward the API's stream of alerts."""
-    answer = await visit.send("GET", "/x/v1/alerts/stream", encode_query(parse_filters(visit.query)))
-    assert answer.stream is not None
-    return File(_stream_with_fast_reconnect(answer.stream, visit.reader_locale.code), answer.content_type)
+    """Pass the API's live alert stream (server-sent events) to the browser."""
+    response = await visit.send_request(
+        "GET", "/x/v1/alerts/stream", encode_query(parse_filters(visit.query))
+    )
+    assert response.stream is not None
+    return File(_stream_with_fast_reconnect(response.stream, visit.reader_locale.code), response.content_type)
 
 
 async def _stream_with_fast_reconnect(events: AsyncIterator[bytes], language: str) -> AsyncIterator[bytes]:
-    """Yield the events. The stream ends with each token, so the first line tells the browser to reconnect at once."""
+    """Yield a server-sent `retry` line, and then the live alert events with their rule descriptions translated to
+    `language`.
+
+    The `retry` line makes the browser reconnect quickly when the stream ends because the API token has expired.
+    """
     yield RETRY
-    async for part in events:
-        yield part if language == ENGLISH else with_translations(part, load_phrasebook(language))
+    async for chunk in events:
+        yield chunk if language == ENGLISH else add_rule_translations(chunk, load_phrasebook(language))
 
 
-def parse_record_kind(query: FormFields) -> str:
-    """Return `alerts` or `events`. The live view has only alerts."""
+def choose_alerts_or_events(query: FormFields) -> str:
+    """Return the record type that the query searches: `"alerts"` or `"events"`. The live view always shows alerts."""
     return "events" if query["kind"] == "events" and query["live"] != "yes" else "alerts"
 
 
 def parse_filters(query: FormFields) -> dict[str, str | None]:
-    """Return the filters of a search without its period."""
+    """Return the alert search filters in the query string, without the time range."""
     return {name: query[name] or None for name in FILTERS}
 
 
 def parse_filters_with_period(query: FormFields, *, is_live: bool) -> dict[str, str | None]:
-    """Return all filters of a search."""
-    since = LIVE_SPAN if is_live else query["since"] or USUAL
+    """Return the alert search filters in the query string, including the time range (`since` and `until`)."""
+    since = LIVE_SPAN if is_live else query["since"] or DEFAULT_PERIOD
     return {**parse_filters(query), "since": since, "until": None if is_live else query["until"] or None}
 
 
-def _build_histogram_request(kind: str, wanted: Mapping[str, str | None]) -> tuple[str, Query]:
-    """Return path and query of the call that counts alerts over time."""
-    return f"/x/v1/{kind}/histogram", {**wanted, "buckets": SPANS.get(str(wanted["since"]), SPANS["1h"])}
+def _build_histogram_request(record_type: str, filters: Mapping[str, str | None]) -> tuple[str, Query]:
+    """Return the path and query parameters of the API call that fetches the histogram of alerts or events over time."""
+    return f"/x/v1/{record_type}/histogram", {
+        **filters,
+        "buckets": BARS_BY_PERIOD.get(str(filters["since"]), BARS_BY_PERIOD["1h"]),
+    }
 
 
-def _build_chart_values(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) -> dict[str, Any]:
-    tops = counted.value or {"rules": [], "agents": []}
+def _build_chart_template_values(
+    visit: Visit, filters: Mapping[str, str | None], histogram: PageData
+) -> dict[str, Any]:
+    tops = histogram.value or {"rules": [], "agents": []}
     link = partial(visit.query.with_changes, offset=None)
     return {
         "query": visit.query,
-        "is_events": parse_record_kind(visit.query) == "events",
-        "since": wanted["since"],
-        "until": wanted["until"],
-        "counted": counted,
-        "bars": build_histogram_bars(counted.value) if counted.value else None,
+        "is_events": choose_alerts_or_events(visit.query) == "events",
+        "since": filters["since"],
+        "until": filters["until"],
+        "counted": histogram,
+        "bars": build_histogram_bars(histogram.value) if histogram.value else None,
         "top_rules": [
             {
                 **rule,
@@ -185,13 +204,13 @@ def _build_chart_values(visit: Visit, wanted: Mapping[str, str | None], counted:
 
 
 async def _fetch_node_names(visit: Visit) -> list[str]:
-    """Return the names of the nodes, or none if the user may not see them."""
+    """Fetch the names of the cluster's nodes. Return an empty list if the user lacks the permission to see them."""
     response: PageData = await visit.try_get("/cluster/nodes", select="name")
     return [node["name"] for node in response.value["affected_items"]] if response.value else []
 
 
 def _convert_times_to_utc(query: FormFields, zone: tzinfo) -> dict[str, str | None]:
-    """Convert the form's times from the user's time zone to UTC, so that others can use the address."""
+    """Convert the form's times from the user's time zone to UTC, so that the URL can be shared across time zones."""
     return {
         "from": None,
         "to": None,
@@ -200,8 +219,8 @@ def _convert_times_to_utc(query: FormFields, zone: tzinfo) -> dict[str, str | No
     }
 
 
-def _yesterday_period(at: datetime, zone: tzinfo) -> dict[str, str]:
-    today = at.astimezone(zone).date()
+def _yesterday_period(current_time: datetime, zone: tzinfo) -> dict[str, str]:
+    today = current_time.astimezone(zone).date()
     return {
         "since": to_utc_text(str(today - timedelta(days=1)), zone),
         "until": to_utc_text(str(today), zone),

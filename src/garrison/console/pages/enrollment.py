@@ -1,21 +1,23 @@
-"""Enrollment of agents: commands to copy, manual keys, and the newest agents."""
+"""The console page for enrolling agents: it shows install commands to copy, creates agent keys manually, and lists the
+newest agents.
+"""
 
 from __future__ import annotations
 
 from typing import Any
 
-from garrison.console.choices import fetch_names
+from garrison.console.choices import fetch_names_for_dropdown
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.visit import FormFields, PageData, Visit
 from garrison.core.version import PROTOCOL
 
 SYSTEMS = ("deb", "rpm", "windows", "macos", "container")
-WAYS = ("package", "garrison")
-"""The package of a stock agent, or the Garrison agent."""
-OF_OWN_AGENT = ("deb", "rpm")
+INSTALL_METHODS = ("package", "garrison")
+"""The installation methods: the stock Wazuh agent package, or the Garrison agent."""
+GARRISON_AGENT_SYSTEMS = ("deb", "rpm")
 """Systems that support the Garrison agent."""
-RECENT = 15
+MAX_RECENT_AGENTS = 15
 
 
 def routes() -> list[PageRoute]:
@@ -23,49 +25,65 @@ def routes() -> list[PageRoute]:
     return [
         page_route("GET /enroll", show_enrollment),
         page_route("POST /enroll/password", reveal_password),
-        page_route("POST /enroll/key", make_key),
+        page_route("POST /enroll/key", create_agent_key),
     ]
 
 
 async def show_enrollment(visit: Visit) -> Page:
-    """Show the form with its commands. With `only=recent`, show only the newest agents, for updates of the page."""
+    """Show the enrollment form and the install commands.
+
+    With `only=recent`, render only the newest agents, for page refreshes.
+    """
     if visit.query["only"] == "recent":
         return Page("agents/enroll_recent.html", {"recent": await _fetch_recent_agents(visit)})
-    return await _render_page(visit, visit.query)
+    return await _render_enrollment_page(visit, visit.query)
 
 
 async def reveal_password(visit: Visit) -> Page:
-    """Show the password in the commands. This needs a form, because the journal records it."""
-    return await _render_page(visit, visit.form, is_revealed=True)
+    """Show the install commands with the enrollment password in clear text.
+
+    The route uses POST, because revealing the password adds an entry to the audit journal.
+    """
+    return await _render_enrollment_page(visit, visit.form, shows_password=True)
 
 
-async def make_key(visit: Visit) -> Page:
-    """Create an agent and show its key with the commands. Only this page shows them."""
+async def create_agent_key(visit: Visit) -> Page:
+    """Register an agent, and show its key with the matching install commands.
+
+    The console shows the key only in this response.
+    """
     name, ip = visit.form["name"], visit.form["ip"] or "any"
-    made = (await visit.do("POST", "/agents", {"name": name, "ip": ip}))["data"]
-    selection = _read_command_options(visit.form, await _fetch_node_addresses(visit))
-    order = {
+    created_agent = (await visit.call_api("POST", "/agents", {"name": name, "ip": ip}))["data"]
+    selection = _read_install_command_options(visit.form, await _fetch_node_addresses(visit))
+    request_body = {
         "os": selection["os"],
         "address": selection["address"],
         "way": "key",
-        "agent_id": made["id"],
+        "agent_id": created_agent["id"],
         "reveal": True,
     }
-    steps = await _fetch_commands(visit, order) if selection["address"] else None
-    return await _render_page(visit, visit.form, made={"name": name, **made, "steps": steps})
+    steps = await _fetch_install_commands(visit, request_body) if selection["address"] else None
+    return await _render_enrollment_page(
+        visit, visit.form, created_agent={"name": name, **created_agent, "steps": steps}
+    )
 
 
-def _read_command_options(given: FormFields, addresses: list[str]) -> dict[str, str]:
-    """Return the options of the commands. The default address is the first node, with the others as fallbacks."""
-    system = given["os"] if given["os"] in SYSTEMS else SYSTEMS[0]
-    falls_back = len(addresses) > 1 and (given["fallbacks"] == "yes" or not given["address"])
+def _read_install_command_options(form_fields: FormFields, node_addresses: list[str]) -> dict[str, str]:
+    """Read the options for the install commands from the form.
+
+    The default manager address is the first node, with the others as fallbacks.
+    """
+    system = form_fields["os"] if form_fields["os"] in SYSTEMS else SYSTEMS[0]
+    falls_back = len(node_addresses) > 1 and (form_fields["fallbacks"] == "yes" or not form_fields["address"])
     return {
         "os": system,
-        "way": given["way"] if given["way"] in WAYS and system in OF_OWN_AGENT else WAYS[0],
-        "address": given["address"] or (addresses[0] if addresses else ""),
+        "way": form_fields["way"]
+        if form_fields["way"] in INSTALL_METHODS and system in GARRISON_AGENT_SYSTEMS
+        else INSTALL_METHODS[0],
+        "address": form_fields["address"] or (node_addresses[0] if node_addresses else ""),
         "fallbacks": "yes" if falls_back else "",
-        "group": given["group"] or "default",
-        "name": given["host"],
+        "group": form_fields["group"] or "default",
+        "name": form_fields["host"],
     }
 
 
@@ -74,55 +92,64 @@ async def _fetch_node_addresses(visit: Visit) -> list[str]:
     return [node["address"] for node in cluster.value["view"]["nodes"]] if cluster.value else []
 
 
-async def _render_page(
-    visit: Visit, given: FormFields, *, is_revealed: bool = False, made: dict[str, Any] | None = None
+async def _render_enrollment_page(
+    visit: Visit,
+    fields: FormFields,
+    *,
+    shows_password: bool = False,
+    created_agent: dict[str, Any] | None = None,
 ) -> Page:
     addresses = await _fetch_node_addresses(visit)
-    selection = _read_command_options(given, addresses)
-    trust = await _fetch_trust_status(visit, selection)
+    selection = _read_install_command_options(fields, addresses)
+    trust = await _fetch_enrollment_trust_status(visit, selection)
     if trust is not None and trust.value and not trust.value["reason"]:
-        selection["verify_manager"] = "yes" if given["verify_manager"] == "yes" else ""
-    order: dict[str, Any] = {name: value for name, value in selection.items() if value}
-    order |= {name: True for name in ("fallbacks", "verify_manager") if selection.get(name)}
-    if is_revealed:
-        order["reveal"] = True
+        selection["verify_manager"] = "yes" if fields["verify_manager"] == "yes" else ""
+    request_body: dict[str, Any] = {name: value for name, value in selection.items() if value}
+    request_body |= {name: True for name in ("fallbacks", "verify_manager") if selection.get(name)}
+    if shows_password:
+        request_body["reveal"] = True
     return Page(
         "agents/enroll.html",
         {
             "selection": selection,
             "package_version": PROTOCOL,
-            "has_own": selection["os"] in OF_OWN_AGENT,
+            "has_own": selection["os"] in GARRISON_AGENT_SYSTEMS,
             "addresses": addresses,
             "trust": trust,
-            "groups": await fetch_names(visit, "/groups"),
-            "commands": await _fetch_commands(visit, order) if selection["address"] else None,
-            "made": made,
-            # An address that somebody gave is tried; one that is only proposed costs no time.
+            "groups": await fetch_names_for_dropdown(visit, "/groups"),
+            "commands": await _fetch_install_commands(visit, request_body) if selection["address"] else None,
+            "made": created_agent,
+            # Probe only an address that the user entered, so that the default address causes no delay.
             "reach": await visit.try_get("/x/v1/enrollment/reach", address=selection["address"])
-            if given["address"]
+            if fields["address"]
             else None,
             "recent": await _fetch_recent_agents(visit),
         },
     )
 
 
-async def _fetch_trust_status(visit: Visit, selection: dict[str, str]) -> PageData | None:
-    """Return whether agents can verify this cluster when they enroll."""
-    if not selection["address"]:
+async def _fetch_enrollment_trust_status(visit: Visit, install_options: dict[str, str]) -> PageData | None:
+    """Ask the API whether enrolling agents can verify this cluster's identity at the chosen manager address.
+
+    Return None if no address is chosen.
+    """
+    if not install_options["address"]:
         return None
-    falls_back = "true" if selection["fallbacks"] else "false"
-    return await visit.try_get("/x/v1/enrollment/trust", address=selection["address"], fallbacks=falls_back)
+    falls_back = "true" if install_options["fallbacks"] else "false"
+    return await visit.try_get(
+        "/x/v1/enrollment/trust", address=install_options["address"], fallbacks=falls_back
+    )
 
 
-async def _fetch_commands(visit: Visit, order: dict[str, Any]) -> PageData:
+async def _fetch_install_commands(visit: Visit, request_body: dict[str, Any]) -> PageData:
     try:
-        return PageData((await visit.do("POST", "/x/v1/enrollment/commands", order))["data"])
-    except ApiFault as fault:
-        if fault.status == 401:
+        return PageData((await visit.call_api("POST", "/x/v1/enrollment/commands", request_body))["data"])
+    except ApiFault as error:
+        if error.status == 401:
             raise
-        return PageData(fault=fault)
+        return PageData(fault=error)
 
 
 async def _fetch_recent_agents(visit: Visit) -> PageData:
-    part = await visit.try_get("/x/v1/enrollment/recent")
-    return part if part.value is None else PageData(part.value["affected_items"][:RECENT])
+    result = await visit.try_get("/x/v1/enrollment/recent")
+    return result if result.value is None else PageData(result.value["affected_items"][:MAX_RECENT_AGENTS])

@@ -1,4 +1,4 @@
-"""Groups, and the editor of their agent.conf."""
+"""Console pages for agent groups: the group list, each group's files, and the editor for its `agent.conf`."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from garrison.console.texts.differences import diff_texts
 from garrison.console.texts.drafts import (
     ConcurrentEdit,
     TextDraft,
-    draft_of_file,
-    draft_of_form,
+    draft_from_content,
+    draft_from_form,
     merge_drafts,
 )
-from garrison.console.texts.group_conf import find_conflicts
-from garrison.console.visit import CHANGED, WHOLE_LIST, PageData, Visit, quote_path_segment
+from garrison.console.texts.group_conf import find_conflicting_group_options
+from garrison.console.visit import MAX_API_LIMIT, PRECONDITION_FAILED, PageData, Visit, quote_path_segment
 
 ROWS = 100
 CONF = "agent.conf"
@@ -31,8 +31,8 @@ def routes() -> list[PageRoute]:
         page_route("GET /groups", list_groups),
         page_route("POST /groups", create_group),
         page_route("GET /groups/{group}", show_group),
-        page_route("POST /groups/{group}", save_draft),
-        page_route("POST /groups/{group}/check", check_draft),
+        page_route("POST /groups/{group}", save_edited_agent_conf),
+        page_route("POST /groups/{group}/check", validate_edited_agent_conf),
         page_route("POST /groups/{group}/delete", delete_group),
         page_route("GET /groups/{group}/files/{file}", show_group_file),
     ]
@@ -40,12 +40,12 @@ def routes() -> list[PageRoute]:
 
 async def list_groups(visit: Visit) -> Page:
     """Show all groups with their number of agents."""
-    offset = visit.query.whole("offset", 0, 10**6)
-    asked = {"search": visit.query["search"], "sort": visit.query["sort"]}
+    offset = visit.query.get_int("offset", 0, 10**6)
+    parameters = {"search": visit.query["search"], "sort": visit.query["sort"]}
     return Page(
         "agents/groups.html",
         {
-            "found": await visit.get("/groups", **asked, offset=offset, limit=ROWS),
+            "found": await visit.get("/groups", **parameters, offset=offset, limit=ROWS),
             "query": visit.query,
             "offset": offset,
             "limit": ROWS,
@@ -56,7 +56,7 @@ async def list_groups(visit: Visit) -> Page:
 async def create_group(visit: Visit) -> Redirect:
     """Create a group and open its editor."""
     name = visit.form["name"]
-    await visit.do("POST", "/groups", {"group_id": name})
+    await visit.call_api("POST", "/groups", {"group_id": name})
     visit.notify(
         message("The group %(group)s was created. It has no settings and no agents yet.", group=name)
     )
@@ -64,129 +64,152 @@ async def create_group(visit: Visit) -> Redirect:
 
 
 async def delete_group(visit: Visit) -> Redirect:
-    """Delete the group with its files."""
+    """Delete the agent group named in the URL, including its shared files, and redirect to the group list."""
     name = visit.parts["group"]
-    await visit.do("DELETE", "/groups", groups_list=name)
+    await visit.call_api("DELETE", "/groups", groups_list=name)
     visit.notify(message("The group %(group)s was deleted.", group=name))
     return Redirect("/groups")
 
 
 async def show_group_file(visit: Visit) -> Outcome:
     """Show one file of the group if it is text, else send it as a download."""
-    name, of_group = visit.parts["file"], visit.parts["group"]
-    content = await visit.raw(
-        f"/groups/{quote_path_segment(of_group)}/files/{quote_path_segment(name)}", raw=True
+    name, group = visit.parts["file"], visit.parts["group"]
+    content = await visit.get_bytes(
+        f"/groups/{quote_path_segment(group)}/files/{quote_path_segment(name)}", raw=True
     )
-    draft = draft_of_file(content) if len(content) <= MAX_SHOWN_BYTES else None
+    draft = draft_from_content(content) if len(content) <= MAX_SHOWN_BYTES else None
     if visit.query["save"] or draft is None:
         return File(content, "application/octet-stream", name)
-    return Page("agents/group_file.html", {"group": of_group, "file": name, "text": draft.text})
+    return Page("agents/group_file.html", {"group": group, "file": name, "text": draft.text})
 
 
 # -- the editor ---------------------------------------------------------------------------------------------------------
 
 
 async def show_group(visit: Visit) -> Page:
-    """Show the editor with the saved text. With `only=step`, show only the agents' state, for updates."""
+    """Show the editor for the group's `agent.conf`.
+
+    With `only=step`, render only the agents' sync status, for page refreshes.
+    """
     if visit.query["only"] == "step":
         return Page(
-            "agents/group_step.html", {"group": visit.parts["group"], "step": await _fetch_sync_counts(visit)}
+            "agents/group_step.html",
+            {"group": visit.parts["group"], "step": await _count_synced_agents_in_group(visit)},
         )
-    draft = draft_of_file(await _fetch_saved_file(visit) or b"")
-    findings = await _validate_draft(visit, draft) if draft else None
-    return await _render_editor(visit, draft, findings, is_saved=True)
+    draft = draft_from_content(await _fetch_saved_agent_conf(visit) or b"")
+    findings = await _fetch_agent_conf_diagnostics(visit, draft) if draft else None
+    return await _render_agent_conf_editor(visit, draft, findings, is_saved=True)
 
 
-async def check_draft(visit: Visit) -> Page:
-    """Check the text without saving it."""
-    draft = draft_of_form(visit.form)
-    return await _render_editor(visit, draft, await _validate_draft(visit, draft))
+async def validate_edited_agent_conf(visit: Visit) -> Page:
+    """Validate the edited `agent.conf` without saving it, and show the diagnostics in the editor."""
+    draft = draft_from_form(visit.form)
+    return await _render_agent_conf_editor(visit, draft, await _fetch_agent_conf_diagnostics(visit, draft))
 
 
-async def save_draft(visit: Visit, *, is_first: bool = True) -> Outcome:
-    """Save the text. If another person has saved since the beginning, show both changes merged instead."""
-    name, draft = visit.parts["group"], draft_of_form(visit.form)
-    now = await _fetch_saved_file(visit)
-    theirs = draft_of_file(now or b"")
-    if theirs is None:
-        fault = ApiFault(409, "the saved file is not UTF-8, so this editor would damage it")
-        return await _render_editor(
-            visit, draft, await _validate_draft(visit, draft), refusal=fault, status=409
+async def save_edited_agent_conf(visit: Visit, *, is_first_attempt: bool = True) -> Outcome:
+    """Save the edited `agent.conf`.
+
+    If someone else has saved the file since editing began, show a merge of both changes instead.
+    """
+    name, draft = visit.parts["group"], draft_from_form(visit.form)
+    saved_content = await _fetch_saved_agent_conf(visit)
+    saved_draft = draft_from_content(saved_content or b"")
+    if saved_draft is None:
+        error = ApiFault(409, "the saved file is not UTF-8, so this editor would damage it")
+        return await _render_agent_conf_editor(
+            visit, draft, await _fetch_agent_conf_diagnostics(visit, draft), save_error=error, status=409
         )
-    if theirs.started != draft.started and theirs.text != draft.text:
-        return await _render_both_changes(visit, draft, theirs)
+    if saved_draft.started != draft.started and saved_draft.text != draft.text:
+        return await _render_editor_after_edit_conflict(visit, draft, saved_draft)
     path, content = f"/groups/{quote_path_segment(name)}/configuration", draft.text.encode("utf-8", "replace")
     try:
-        await visit.replace(path, now, content, XML)
-    except ApiFault as fault:
-        if fault.status == 401:
+        await visit.upload_if_unchanged(path, saved_content, content, XML)
+    except ApiFault as error:
+        if error.status == 401:
             raise
-        if fault.status == CHANGED and is_first:  # between our look and the writing: look again
-            return await save_draft(visit, is_first=False)
-        return await _render_editor(
-            visit, draft, await _validate_draft(visit, draft), refusal=fault, status=409
+        if (
+            error.status == PRECONDITION_FAILED and is_first_attempt
+        ):  # the file changed between our read and our write: read it again
+            return await save_edited_agent_conf(visit, is_first_attempt=False)
+        return await _render_agent_conf_editor(
+            visit, draft, await _fetch_agent_conf_diagnostics(visit, draft), save_error=error, status=409
         )
     visit.notify(message("Saved. The agents get it with one of their next keepalives."))
     return Redirect(f"/groups/{quote_path_segment(name)}")
 
 
-async def _render_both_changes(visit: Visit, draft: TextDraft, theirs: TextDraft) -> Page:
-    """Show the editor with both changes in one text."""
-    both, other = merge_drafts(draft, theirs)
-    return await _render_editor(visit, both, await _validate_draft(visit, both), other=other, status=409)
+async def _render_editor_after_edit_conflict(visit: Visit, draft: TextDraft, saved_draft: TextDraft) -> Page:
+    """Show the editor with the user's draft merged with the version that someone else saved meanwhile."""
+    merged, concurrent_edit = merge_drafts(draft, saved_draft)
+    return await _render_agent_conf_editor(
+        visit,
+        merged,
+        await _fetch_agent_conf_diagnostics(visit, merged),
+        concurrent_edit=concurrent_edit,
+        status=409,
+    )
 
 
-async def _fetch_saved_file(visit: Visit) -> bytes | None:
-    """Return the saved file, or None if the group has none."""
+async def _fetch_saved_agent_conf(visit: Visit) -> bytes | None:
+    """Return the content of the group's saved `agent.conf`, or None if the group has none."""
     try:
-        return await visit.raw(f"/groups/{quote_path_segment(visit.parts['group'])}/files/{CONF}", raw=True)
-    except ApiFault as fault:
-        if fault.code != 1006:
+        return await visit.get_bytes(
+            f"/groups/{quote_path_segment(visit.parts['group'])}/files/{CONF}", raw=True
+        )
+    except ApiFault as error:
+        if error.code != 1006:
             raise
         return None
 
 
-async def _validate_draft(visit: Visit, draft: TextDraft) -> PageData:
-    """Return the result of `/x/v1/validate` for the draft."""
+async def _fetch_agent_conf_diagnostics(visit: Visit, draft: TextDraft) -> PageData:
+    """Validate the edited `agent.conf` through `/x/v1/validate`, and return its diagnostics."""
     try:
         content = draft.text.encode("utf-8", "replace")
-        return PageData((await visit.do("POST", "/x/v1/validate", content, kind=CONF))["data"]["faults"])
-    except ApiFault as fault:
-        if fault.status == 401:
+        return PageData(
+            (await visit.call_api("POST", "/x/v1/validate", content, kind=CONF))["data"]["faults"]
+        )
+    except ApiFault as error:
+        if error.status == 401:
             raise
-        return PageData(fault=fault)
+        return PageData(fault=error)
 
 
-async def _render_editor(
+async def _render_agent_conf_editor(
     visit: Visit,
     draft: TextDraft | None,
-    findings: PageData | None,
+    diagnostics: PageData | None,
     *,
-    other: ConcurrentEdit | None = None,
-    refusal: ApiFault | None = None,
+    concurrent_edit: ConcurrentEdit | None = None,
+    save_error: ApiFault | None = None,
     is_saved: bool = False,
     status: int = 200,
 ) -> Page:
-    """Return the editor's page. `other` is another person's change. Checks while typing leave out the rest."""
+    """Render the group's `agent.conf` editor.
+
+    For the validation requests that the browser sends while the user types, the file list, the sync status and the last
+    change are not fetched.
+    """
     name = visit.parts["group"]
     path = f"/groups/{quote_path_segment(name)}"
-    is_whole = not visit.form["only"]
+    is_full_page = not visit.form["only"]
     values: dict[str, Any] = {
         "group": name,
         "draft": draft,
-        "findings": findings,
+        "findings": diagnostics,
         "change": diff_texts(draft.base, draft.text) if draft else None,
-        "other": other,
-        "refusal": refusal,
-        "is_whole": is_whole,
+        "other": concurrent_edit,
+        "refusal": save_error,
+        "is_whole": is_full_page,
         "is_saved": is_saved,
         "merged": await _preview_agent_config(visit, draft) if draft else None,
     }
-    if is_whole:
+    if is_full_page:
         changes = await visit.try_get("/x/v1/files/versions", file=f"etc/shared/{name}/{CONF}", limit=1)
         values |= {
-            "step": await _fetch_sync_counts(visit),
-            "files": await visit.try_get(f"{path}/files", limit=WHOLE_LIST),
+            "step": await _count_synced_agents_in_group(visit),
+            "files": await visit.try_get(f"{path}/files", limit=MAX_API_LIMIT),
             "last": changes.value["affected_items"][0]
             if changes.value and changes.value["affected_items"]
             else None,
@@ -194,14 +217,14 @@ async def _render_editor(
     return Page("agents/group.html", values, status)
 
 
-async def _fetch_sync_counts(visit: Visit) -> PageData:
-    """Return the number of agents in the group, of active ones, and of those with the newest files."""
-    asked = {"fields": ["status", "group_config_status"], "q": f"group={visit.parts['group']};id!=000"}
-    part = await visit.try_get("/agents/stats/distinct", **asked)
-    if part.value is None:
-        return part
+async def _count_synced_agents_in_group(visit: Visit) -> PageData:
+    """Count the group's agents: in total, active, and active with up-to-date group files."""
+    parameters = {"fields": ["status", "group_config_status"], "q": f"group={visit.parts['group']};id!=000"}
+    result = await visit.try_get("/agents/stats/distinct", **parameters)
+    if result.value is None:
+        return result
     counts = {"total": 0, "active": 0, "synced": 0}
-    for row in part.value["affected_items"]:
+    for row in result.value["affected_items"]:
         is_active = row["status"] == "active"
         counts["total"] += row["count"]
         counts["active"] += row["count"] * is_active
@@ -210,26 +233,30 @@ async def _fetch_sync_counts(visit: Visit) -> PageData:
 
 
 async def _preview_agent_config(visit: Visit, draft: TextDraft) -> PageData | None:
-    """Return the texts that the chosen agent gets, with the draft instead of the saved file."""
-    wanted = visit.form["agent"] or visit.query["agent"]
-    if not wanted:
+    """Preview how the unsaved `agent.conf` would affect the agent chosen in the form.
+
+    Return the `agent.conf` texts of all of that agent's groups, and the settings on which they conflict. Return None if
+    no agent is chosen.
+    """
+    agent_id = visit.form["agent"] or visit.query["agent"]
+    if not agent_id:
         return None
-    part = await visit.try_get("/agents", agents_list=wanted, select="name,group")
-    if part.value is None:
-        return part
-    if not part.value["affected_items"]:
-        return PageData(fault=ApiFault(404, f"there is no agent {wanted}"))
-    agent = part.value["affected_items"][0]
+    result = await visit.try_get("/agents", agents_list=agent_id, select="name,group")
+    if result.value is None:
+        return result
+    if not result.value["affected_items"]:
+        return PageData(fault=ApiFault(404, f"there is no agent {agent_id}"))
+    agent = result.value["affected_items"][0]
     texts = {}
     for group_name in agent.get("group", []):
         if group_name == visit.parts["group"]:
             texts[group_name] = draft.text
             continue
         try:
-            saved = draft_of_file(
-                await visit.raw(f"/groups/{quote_path_segment(group_name)}/files/{CONF}", raw=True)
+            saved = draft_from_content(
+                await visit.get_bytes(f"/groups/{quote_path_segment(group_name)}/files/{CONF}", raw=True)
             )
             texts[group_name] = saved.text if saved else ""
-        except ApiFault as fault:
-            return PageData(fault=fault)
-    return PageData({"agent": agent, "texts": texts, "conflicts": find_conflicts(texts)})
+        except ApiFault as error:
+            return PageData(fault=error)
+    return PageData({"agent": agent, "texts": texts, "conflicts": find_conflicting_group_options(texts)})

@@ -1,4 +1,4 @@
-"""Agents that lost their connection unexpectedly. In the 4.x states they remain active for some time."""
+"""The page of agents that lost their connection unexpectedly. Their Wazuh 4.x status stays `active` for some time."""
 
 from __future__ import annotations
 
@@ -13,27 +13,30 @@ ROWS = 100
 
 
 def routes() -> list[PageRoute]:
-    """Return the route of `/agents/lost`. It must precede the pages of single agents."""
+    """Return the route of `/agents/lost`. It must be registered before `/agents/{id}`."""
     return [page_route("GET /agents/lost", list_lost_agents)]
 
 
 async def list_lost_agents(visit: Visit) -> Page:
-    """Show all lost agents, the latest loss first."""
-    offset = visit.query.whole("offset", 0, 10**8)
+    """Show the agents that lost their connection unexpectedly, most recent first."""
+    offset = visit.query.get_int("offset", 0, 10**8)
     response = await visit.get(PATH, offset=offset, limit=ROWS)
     return Page(
         "agents/lost.html", {"found": response, "offset": offset, "limit": ROWS, "query": visit.query}
     )
 
 
-async def fetch_loss_times(visit: Visit, agents: Iterable[Mapping[str, Any]]) -> dict[str, float]:
-    """Return the time of the loss for each lost agent, by id."""
+async def fetch_connection_loss_times(visit: Visit, agents: Iterable[Mapping[str, Any]]) -> dict[str, float]:
+    """Return the Unix time at which each of `agents` unexpectedly lost its connection, keyed by agent ID.
+
+    Agents without such a loss are omitted.
+    """
     ids = [agent["id"] for agent in agents if agent["status"] in ("active", "pending")]
     if not ids:
         return {}
-    part = await visit.try_get(PATH, agents_list=ids, limit=len(ids))
+    result = await visit.try_get(PATH, agents_list=ids, limit=len(ids))
     return (
-        {lost_agent["id"]: lost_agent["lost_at"] for lost_agent in part.value["affected_items"]}
-        if part.value
+        {lost_agent["id"]: lost_agent["lost_at"] for lost_agent in result.value["affected_items"]}
+        if result.value
         else {}
     )

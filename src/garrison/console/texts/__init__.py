@@ -1,1 +1,1 @@
-"""Editing of rules, lists and group files: drafts, differences, trials."""
+"""Editing of rules, lists and group files: drafts, diffs, and log test results."""

@@ -11,16 +11,16 @@ from typing import Any
 
 GB18030 = "gb18030"
 ENCODINGS = (GB18030,)
-LOST = "\ufffd"
-"""Replaces such bytes on pages until the user chooses an encoding."""
+REPLACEMENT_CHAR = "\ufffd"
+"""Shown in place of bytes that are not valid UTF-8, until the user chooses an encoding."""
 
 _FOREIGN = re.compile("[\ud800-\udfff]")
 
 
 def decode_for_display(value: Any, encoding: str) -> Any:
-    """Return the values of an answer. Texts with such bytes are decoded in the encoding."""
+    """Return a JSON value in which each string that holds non-UTF-8 bytes is decoded again with `encoding`."""
     if isinstance(value, str):
-        return text_read_as(value, encoding) if _FOREIGN.search(value) else value
+        return redecode_text(value, encoding) if _FOREIGN.search(value) else value
     if isinstance(value, list):
         return [decode_for_display(child, encoding) for child in value]
     if isinstance(value, dict):
@@ -31,9 +31,9 @@ def decode_for_display(value: Any, encoding: str) -> Any:
     return value
 
 
-def text_read_as(text: str, encoding: str) -> str:
-    """Return the text decoded from its bytes in the encoding."""
+def redecode_text(text: str, encoding: str) -> str:
+    """Recover the original bytes of a surrogate-escaped string, and decode them with `encoding`."""
     try:
         return text.encode("utf-8", "surrogateescape").decode(encoding, "replace")
     except UnicodeEncodeError:  # halves of pairs that stand for no byte
-        return _FOREIGN.sub(LOST, text)
+        return _FOREIGN.sub(REPLACEMENT_CHAR, text)

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from xml.parsers import expat
 
 MAX_DEPTH = 40
-"""Real files nest a few levels, so half would do."""
+"""The maximum XML nesting depth. Real files nest only a few levels."""
 
-ADDING = frozenset(
+CUMULATIVE_ELEMENTS = frozenset(
     "agent_config localfile wodle directories ignore nodiff registry_ignore windows_registry registry_limit label policy "
     "command query only-future-events".split()
 )
-"""Elements that add up instead of replacing each other."""
+"""Elements whose values from several groups accumulate instead of overriding each other."""
 
 Way = tuple[str, ...]
 
@@ -26,45 +26,56 @@ class OptionConflict:
     groups: tuple[str, ...]
 
 
-def find_conflicts(texts: Mapping[str, str]) -> list[OptionConflict]:
-    """Return options with several values. `texts` are `agent.conf` files by group, in order; invalid XML is skipped."""
+def find_conflicting_group_options(agent_conf_by_group: Mapping[str, str]) -> list[OptionConflict]:
+    """Return the options that an agent's groups set to different values.
+
+    `agent_conf_by_group` maps each group, in order, to its `agent.conf`; invalid XML is skipped.
+    """
     values_by_option: dict[Way, dict[str, str]] = {}
-    for group, text in texts.items():
-        for way, value in _parse_options(text):
-            values_by_option.setdefault(way, {})[group] = value
+    for group, text in agent_conf_by_group.items():
+        for option_path, value in _parse_agent_conf_options(text):
+            values_by_option.setdefault(option_path, {})[group] = value
     return [
-        OptionConflict("/".join(way), tuple(values))
-        for way, values in values_by_option.items()
+        OptionConflict("/".join(option_path), tuple(values))
+        for option_path, values in values_by_option.items()
         if len(set(values.values())) > 1
     ]
 
 
-def _parse_options(text: str) -> Iterable[tuple[Way, str]]:
-    """Return every option with its value. Conditions of a block are a part of the option's name."""
-    way: list[str] = []
-    words: list[str] = []
-    options: dict[Way, str] = {}
-    has_inner = False
+def _parse_agent_conf_options(text: str) -> Iterable[tuple[Way, str]]:
+    """Return the path and value of each option in an `agent.conf`.
 
-    def begin(name: str, attributes: dict[str, str]) -> None:
-        nonlocal has_inner
-        if len(way) >= MAX_DEPTH:
+    Attributes, such as a block's conditions, are part of the path.
+    """
+    path: list[str] = []
+    text_chunks: list[str] = []
+    options: dict[Way, str] = {}
+    has_children = False
+
+    def push_element_onto_path(name: str, attributes: dict[str, str]) -> None:
+        nonlocal has_children
+        if len(path) >= MAX_DEPTH:
             raise RecursionError
         conditions = "".join(f"[{key}={value}]" for key, value in sorted(attributes.items()))
-        way.append(name + conditions)
-        words.clear()
-        has_inner = False
+        path.append(name + conditions)
+        text_chunks.clear()
+        has_children = False
 
-    def end(name: str) -> None:
-        nonlocal has_inner
-        if not has_inner and not any(segment.partition("[")[0] in ADDING for segment in way[2:]):
-            options[_to_display_path(way)] = "".join(words).strip()
-        way.pop()
-        has_inner = True
+    def record_option_and_pop_element(name: str) -> None:
+        nonlocal has_children
+        if not has_children and not any(
+            segment.partition("[")[0] in CUMULATIVE_ELEMENTS for segment in path[2:]
+        ):
+            options[_strip_wrapper_elements(path)] = "".join(text_chunks).strip()
+        path.pop()
+        has_children = True
 
     parser = expat.ParserCreate()
-    parser.StartElementHandler, parser.EndElementHandler = begin, end
-    parser.CharacterDataHandler = words.append
+    parser.StartElementHandler, parser.EndElementHandler = (
+        push_element_onto_path,
+        record_option_and_pop_element,
+    )
+    parser.CharacterDataHandler = text_chunks.append
     try:
         # The file has several roots. Inside of an element no document type, and so no entity, can be declared.
         parser.Parse(f"<all>{text}</all>", True)
@@ -73,7 +84,10 @@ def _parse_options(text: str) -> Iterable[tuple[Way, str]]:
     return options.items()
 
 
-def _to_display_path(way: list[str]) -> Way:
-    """Return the path without the added root, and without a block that has no condition."""
-    block = way[1].removeprefix("agent_config") if len(way) > 1 else ""
-    return (*((block,) if block else ()), *way[2:])
+def _strip_wrapper_elements(option_path: list[str]) -> Way:
+    """Shorten the XML path of an option for display.
+
+    Drop the synthetic root element, and drop `<agent_config>` unless that block has conditions.
+    """
+    block = option_path[1].removeprefix("agent_config") if len(option_path) > 1 else ""
+    return (*((block,) if block else ()), *option_path[2:])

@@ -1,6 +1,6 @@
 """Results of the log test for one log: the three phases, and the tested rules. Pure.
 
-Source: the answer of `/x/v1/logtest`.
+Source: the response of `/x/v1/logtest`.
 """
 
 from __future__ import annotations
@@ -11,19 +11,19 @@ from typing import Any
 
 from garrison.console.alerts.rows import AlertField, get_nested, severity_band
 
-MAX_REFUSALS = 40
-MAX_COUNTING = 10
-"""Rules in an explanation."""
+MAX_UNMATCHED_RULES = 40
+MAX_FREQUENCY_RULES = 10
+"""The maximum number of frequency (counting) rules in the explanation of a log test."""
 
 Items = Sequence[Mapping[str, Any]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogTestResult:
-    """The result for one log. `rule` is empty if no rule matched.
+    """The result of testing one log line against the decoders and rules. `rule` is empty if no rule matched.
 
-    Tested rules and decoders are the API's values. `way` is the path from the root to the rule. `counting` contains rules
-    that count events, beginning with the one that is closest to its limit.
+    The tested rules and decoders are stored as the API returned them. `way` is the chain of rules from the root to the
+    matching rule. `counting` contains rules that count events, beginning with the one that is closest to its limit.
     """
 
     log: str
@@ -51,46 +51,48 @@ class LogTestResult:
     """Number of rules for other decoders among those that did not match."""
 
 
-def make_failed_result(log: str, fault: str) -> LogTestResult:
+def make_failed_result(log: str, error: str) -> LogTestResult:
     """Return the result for a log that could not be tested."""
-    return LogTestResult(log=log, fault=fault)
+    return LogTestResult(log=log, fault=error)
 
 
-def parse_logtest_result(log: str, answer: Mapping[str, Any]) -> LogTestResult:
-    """Return the result in an answer of the log test."""
-    output, explained = answer["output"], answer.get("explain") or {}
-    way, refused = explained.get("way", ()), explained.get("refused", ())
+def parse_logtest_result(log: str, response: Mapping[str, Any]) -> LogTestResult:
+    """Convert the API's log test response for one log line to a `LogTestResult`."""
+    output, explained = response["output"], response.get("explain") or {}
+    matched_path, refused = explained.get("way", ()), explained.get("refused", ())
     level = get_nested(output, "rule", "level") or 0
     return LogTestResult(
         log=log,
         header=tuple(_flatten_fields(output.get("predecoder") or {})),
-        decoder=_format_value(get_nested(output, "decoder", "name")),
-        parent=_format_value(get_nested(output, "decoder", "parent")),
+        decoder=_to_str_or_empty(get_nested(output, "decoder", "name")),
+        parent=_to_str_or_empty(get_nested(output, "decoder", "parent")),
         fields=tuple(_flatten_fields(output.get("data") or {})),
-        rule=_format_value(get_nested(output, "rule", "id")),
+        rule=_to_str_or_empty(get_nested(output, "rule", "id")),
         level=level,
         band=severity_band(level),
-        description=_format_value(get_nested(output, "rule", "description")),
+        description=_to_str_or_empty(get_nested(output, "rule", "description")),
         groups=tuple(get_nested(output, "rule", "groups") or ()),
-        is_alert=bool(answer.get("alert")),
-        messages=tuple(text for text in answer.get("messages", ()) if not text.startswith("INFO")),
-        sigma_matches=get_nested(answer, "sigma", "output", "rule", "sigma") or (),
-        is_sigma_alert=bool(get_nested(answer, "sigma", "alert")),
-        way=way,
+        is_alert=bool(response.get("alert")),
+        messages=tuple(text for text in response.get("messages", ()) if not text.startswith("INFO")),
+        sigma_matches=get_nested(response, "sigma", "output", "rule", "sigma") or (),
+        is_sigma_alert=bool(get_nested(response, "sigma", "alert")),
+        way=matched_path,
         decoders=explained.get("decoders", ()),
         decoders_tried=explained.get("decoders_tried", 0),
-        refused=[tested_rule for tested_rule in refused if not tested_rule["count"]][:MAX_REFUSALS],
+        refused=[tested_rule for tested_rule in refused if not tested_rule["count"]][:MAX_UNMATCHED_RULES],
         counting=sorted(
-            (tested_rule for tested_rule in (*way, *refused) if tested_rule["count"]),
-            key=_remaining_event_share,
-        )[:MAX_COUNTING],
+            (tested_rule for tested_rule in (*matched_path, *refused) if tested_rule["count"]),
+            key=_fraction_left_until_rule_fires,
+        )[:MAX_FREQUENCY_RULES],
         refused_count=explained.get("refused_count", 0),
         foreign=explained.get("of_other_decoders", 0),
     )
 
 
-def _remaining_event_share(rule: Mapping[str, Any]) -> float:
-    """Return the share of events that a counting rule still needs."""
+def _fraction_left_until_rule_fires(rule: Mapping[str, Any]) -> float:
+    """Return how far a frequency rule is from firing: the number of events still missing, divided by the number
+    required.
+    """
     seen, needed = int(rule["count"]["seen"]), int(rule["count"]["needed"])
     return 1 - seen / max(1, needed)
 
@@ -101,9 +103,9 @@ def _flatten_fields(members: Mapping[str, Any], prefix: str = "") -> list[AlertF
         if isinstance(value, dict):
             fields += _flatten_fields(value, f"{prefix}{name}.")
         else:
-            fields.append(AlertField(name=f"{prefix}{name}", value=_format_value(value)))
+            fields.append(AlertField(name=f"{prefix}{name}", value=_to_str_or_empty(value)))
     return fields
 
 
-def _format_value(value: Any) -> str:
+def _to_str_or_empty(value: Any) -> str:
     return "" if value is None else str(value)

@@ -1,4 +1,4 @@
-"""Translates finished English sentences of the API: descriptions of rules, problems, entries of the journal. Pure.
+"""Translates already formatted English sentences from the API: rule descriptions, problems, and journal entries. Pure.
 
     msgctxt "rule 810001"
     msgid "sshd: login of $(dstuser) failed from $(srcip)."
@@ -14,20 +14,26 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 PLACEHOLDER = re.compile(r"\$\(([^)]*)\)")
-NESTED = "phrase"
+NESTED_PLACEHOLDER = "phrase"
 """The value of `$(phrase)` is itself a sentence of the same topic."""
 
 
 @dataclass(frozen=True, slots=True)
 class Phrase:
-    """A sentence with placeholders. `words` are the fixed parts before, between and after the `names`."""
+    """An English sentence pattern with its translation.
+
+    `names` are the placeholders, and `words` are the fixed texts around them.
+    """
 
     words: tuple[str, ...]
     names: tuple[str, ...]
     translation: str
 
-    def extract_values(self, text: str) -> dict[str, str] | None:
-        """Return the values by name, or None for another sentence. It never backtracks, because logs are hostile."""
+    def extract_placeholder_values(self, text: str) -> dict[str, str] | None:
+        """Match `text` against this sentence pattern and return the placeholder values, or None if it does not match.
+
+        Matching never backtracks, because log content is untrusted.
+        """
         if not self.names:
             return {} if text == self.words[0] else None
         first, *inner, last = self.words
@@ -44,7 +50,10 @@ class Phrase:
 
 
 class Phrasebook:
-    """The phrases of one language, from (topic, English, translation). Placeholders must not touch each other."""
+    """Translates API sentences to one language.
+
+    It is built from (topic, English pattern, translation) entries, whose placeholders must not be adjacent.
+    """
 
     def __init__(self, entries: Iterable[tuple[str, str, str]]) -> None:
         self._topics: dict[str, list[Phrase]] = {}
@@ -54,12 +63,18 @@ class Phrasebook:
             self._topics.setdefault(topic, []).append(Phrase(parts[::2], parts[1::2], translation))
 
     def translate(self, topic: str, text: str, *, is_nested: bool = False) -> str | None:
-        """Return the translation, or None for an unknown or ambiguous sentence."""
+        """Translate an English sentence from the API, using the patterns of `topic`.
+
+        Return None if the sentence is unknown or ambiguous.
+        """
         for phrase in self._topics.get(topic, ()):
-            if (values := phrase.extract_values(text)) is not None:
+            if (values := phrase.extract_placeholder_values(text)) is not None:
                 break
         else:
             return None
-        if NESTED in values and not is_nested:
-            values[NESTED] = self.translate(topic, values[NESTED], is_nested=True) or values[NESTED]
+        if NESTED_PLACEHOLDER in values and not is_nested:
+            values[NESTED_PLACEHOLDER] = (
+                self.translate(topic, values[NESTED_PLACEHOLDER], is_nested=True)
+                or values[NESTED_PLACEHOLDER]
+            )
         return PLACEHOLDER.sub(lambda name: values[name[1]], phrase.translation)

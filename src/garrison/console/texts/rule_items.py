@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-OWN_FOLDERS = "etc/"
+CUSTOM_FOLDER_PREFIX = "etc/"
 """Files below this folder are custom. All others belong to the ruleset and cannot be changed."""
 
 COMPLIANCE = {
@@ -32,57 +32,60 @@ class ShownOption:
     more: str = ""
 
 
-def is_custom_rule(item: Item) -> bool:
-    """Return True for rules in custom files."""
-    return str(item["relative_dirname"]).startswith(OWN_FOLDERS)
+def is_custom_rule(rule: Item) -> bool:
+    """Return True if the rule comes from a user's file below `etc/`, not from the bundled ruleset."""
+    return str(rule["relative_dirname"]).startswith(CUSTOM_FOLDER_PREFIX)
 
 
-def find_effective_rule(items: Sequence[Item]) -> Item:
-    """Return the active rule among those with one id: the last that overwrites, else the first."""
-    loaded = [item for item in items if item["status"] == "enabled"] or items
+def find_effective_rule(definitions: Sequence[Item]) -> Item:
+    """Return the definition that is in effect among several rules with the same ID.
+
+    The last definition with `overwrite="yes"` wins. If there is none, the first definition wins.
+    """
+    loaded = [item for item in definitions if item["status"] == "enabled"] or definitions
     return next(
         (item for item in reversed(loaded) if item["details"].get("overwrite", "").lower() == "yes"),
         loaded[0],
     )
 
 
-def parents_of(item: Item) -> list[int]:
-    """Return the ids of the parent rules."""
-    texts = [text for name in _PARENTS for text in _extract_texts(item["details"].get(name))]
+def list_parent_ids(rule: Item) -> list[int]:
+    """Return the IDs of the parent rules that a rule names in `if_sid` and `if_matched_sid`."""
+    texts = [text for name in _PARENTS for text in _extract_option_texts(rule["details"].get(name))]
     return list(dict.fromkeys(int(number) for text in texts for number in re.findall(r"[0-9]{1,9}", text)))
 
 
-def children_of(items: Iterable[Item], rule: int) -> list[Item]:
-    """Return the child rules of `rule`."""
-    return [item for item in items if rule in parents_of(item)]
+def list_child_rules(rules: Iterable[Item], parent_id: int) -> list[Item]:
+    """Return those of `rules` that name `parent_id` in `if_sid` or `if_matched_sid`."""
+    return [candidate for candidate in rules if parent_id in list_parent_ids(candidate)]
 
 
-def conditions_of(item: Item) -> list[ShownOption]:
-    """Return all options of a rule in their order."""
+def list_rule_conditions(rule: Item) -> list[ShownOption]:
+    """Return the XML options of a rule, such as `match` and `if_sid`, in their original order for display."""
     return [
         condition
-        for name, value in item["details"].items()
+        for name, value in rule["details"].items()
         for option_value in (value if isinstance(value, list) else [value])
-        for condition in _format_conditions(name, option_value)
+        for condition in _format_rule_option(name, option_value)
     ]
 
 
-def compliance_of(item: Item) -> list[tuple[str, str, list[str]]]:
-    """Return the rule's compliance standards as (name in the API, shown name, values)."""
-    return [(name, shown, item[name]) for name, shown in COMPLIANCE.items() if item.get(name)]
+def list_compliance_tags(rule: Item) -> list[tuple[str, str, list[str]]]:
+    """Return an (API field name, display name, tags) tuple for each compliance standard for which the rule has tags."""
+    return [(name, shown, rule[name]) for name, shown in COMPLIANCE.items() if rule.get(name)]
 
 
-def _format_conditions(name: str, value: Any) -> Iterator[ShownOption]:
+def _format_rule_option(name: str, value: Any) -> Iterator[ShownOption]:
     if isinstance(value, Mapping):
-        more = " ".join(f'{key}="{text}"' for key, text in value.items() if key != "pattern")
-        yield ShownOption(name=name, text=str(value.get("pattern", "")), more=more)
+        attributes = " ".join(f'{key}="{text}"' for key, text in value.items() if key != "pattern")
+        yield ShownOption(name=name, text=str(value.get("pattern", "")), more=attributes)
     else:
         yield ShownOption(name=name, text=str(value))
 
 
-def _extract_texts(value: Any) -> list[str]:
-    if value is None:
+def _extract_option_texts(option_value: Any) -> list[str]:
+    if option_value is None:
         return []
-    if isinstance(value, list):
-        return [text for element in value for text in _extract_texts(element)]
-    return [str(value.get("pattern", "")) if isinstance(value, Mapping) else str(value)]
+    if isinstance(option_value, list):
+        return [text for element in option_value for text in _extract_option_texts(element)]
+    return [str(option_value.get("pattern", "")) if isinstance(option_value, Mapping) else str(option_value)]

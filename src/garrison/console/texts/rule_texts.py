@@ -29,41 +29,43 @@ class RuleSource:
 
     @property
     def shown(self) -> str:
-        """The text without its common indentation."""
+        """The rule's XML without its common indentation, for display."""
         first, end, rest = self.text.partition("\n")
         return first + end + dedent(rest)
 
 
-def find_rule_source(file: str, rule: int) -> RuleSource | None:
-    """Return the last rule with this id in the text of a file, or None."""
-    plain = _COMMENT.sub(lambda found: re.sub(r"[^\n]", " ", found[0]), file)
-    pattern = rf"""<rule\b(?=[^>]*?\sid=["']0*{rule}["'])[^>]*>.*?</rule\s*>"""
-    every = list(re.finditer(pattern, plain, re.IGNORECASE | re.DOTALL))
-    if not every:
+def find_rule_source(file_text: str, rule_id: int) -> RuleSource | None:
+    """Return the XML source and line number of the last rule with this ID in a rule file, or None if there is no such
+    rule.
+    """
+    plain = _COMMENT.sub(lambda comment: re.sub(r"[^\n]", " ", comment[0]), file_text)
+    pattern = rf"""<rule\b(?=[^>]*?\sid=["']0*{rule_id}["'])[^>]*>.*?</rule\s*>"""
+    matches = list(re.finditer(pattern, plain, re.IGNORECASE | re.DOTALL))
+    if not matches:
         return None
-    begin, end = every[-1].span()
+    begin, end = matches[-1].span()
     groups = _GROUP.findall(plain, 0, begin)
     return RuleSource(
-        text=file[begin:end],
-        line=file.count("\n", 0, begin) + 1,
+        text=file_text[begin:end],
+        line=file_text.count("\n", 0, begin) + 1,
         groups=groups[-1] if groups else "",
         variables={name.lower(): value for name, value in _VARIABLE.findall(plain, 0, begin)},
     )
 
 
-def make_overwriting_copy(found: RuleSource) -> str:
-    """Return a copy of the rule that overwrites the original, in its own group.
+def build_overwrite_rule_xml(source: RuleSource) -> str:
+    """Return a copy of the rule's XML with `overwrite="yes"`, wrapped in its own `<group>`.
 
-    The other file lacks the variables of this one, so the copy contains their values.
+    Variables are expanded, because the destination file does not define them.
     """
-    head, end, rest = found.text.partition(">")
-    text = _NAME.sub(lambda name: found.variables.get(name[1].lower(), name[0]), rest)
+    head, end, rest = source.text.partition(">")
+    text = _NAME.sub(lambda name: source.variables.get(name[1].lower(), name[0]), rest)
     return (
-        f'<group name="{found.groups}">\n  {_OVERWRITE.sub("", head)} overwrite="yes"{end}{text}\n</group>\n'
+        f'<group name="{source.groups}">\n  {_OVERWRITE.sub("", head)} overwrite="yes"{end}{text}\n</group>\n'
     )
 
 
-def with_copy(file: str, copy: str) -> tuple[str, int]:
-    """Return the file's text with the copy at its end, and the first line of the copy."""
-    before = f"{file.rstrip()}\n\n" if file.strip() else ""
-    return before + copy, before.count("\n") + 1
+def append_rule_text(file_text: str, rule_text: str) -> tuple[str, int]:
+    """Append a rule's XML to the text of a rule file. Return the new text and the line number where the rule starts."""
+    before = f"{file_text.rstrip()}\n\n" if file_text.strip() else ""
+    return before + rule_text, before.count("\n") + 1

@@ -11,10 +11,13 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-FILE = "zz_silenced.xml"
-"""Files load in the order of their names, and a rule must load after its parent."""
-IDS = range(119_000, 120_000)
-"""The end of the range for custom rules, which people fill from 100000 upwards."""
+SILENCE_FILE_NAME = "zz_silenced.xml"
+"""The file for silencing rules.
+
+Its name sorts last, because files load in name order and a rule must load after its parent.
+"""
+SILENCE_RULE_IDS = range(119_000, 120_000)
+"""The IDs for silencing rules: the end of the custom rule range, which people fill from 100000 upwards."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,8 +29,11 @@ class SilenceScope:
     user: str = ""
     location: str = ""
 
-    def conditions(self) -> Iterator[str]:
-        """Yield the rule's options. Raises `ValueError` if `address` is neither an IP address nor a network."""
+    def render_conditions(self) -> Iterator[str]:
+        """Yield the XML conditions that restrict a rule to this scope.
+
+        Raises `ValueError` if `address` is neither an IP address nor a network.
+        """
         if self.host:
             yield f'<hostname type="pcre2">^{_escape_pattern(self.host)}$</hostname>'
         if self.address:
@@ -40,26 +46,34 @@ class SilenceScope:
             yield rf'<location type="pcre2">(?:^|-\x3e){_escape_pattern(self.location)}$</location>'
 
 
-def render_silence_rule(number: int, parent: int, scope: SilenceScope, reason: str) -> str:
-    """Return the text of rule `number` in its own group. Raises `ValueError` for an invalid address."""
-    words = re.sub(r"[^\w.,:;/#@()，。-]+", " ", reason).strip()
+def render_silence_rule(rule_id: int, parent_id: int, scope: SilenceScope, reason: str) -> str:
+    """Return the XML of a child rule that suppresses the alerts of `parent_id` within `scope`.
+
+    Raises `ValueError` for an invalid address.
+    """
+    safe_reason = re.sub(r"[^\w.,:;/#@()，。-]+", " ", reason).strip()
     options = (
-        f"<if_sid>{parent}</if_sid>",
-        *scope.conditions(),
+        f"<if_sid>{parent_id}</if_sid>",
+        *scope.render_conditions(),
         "<options>no_log</options>",
-        f"<description>Silences rule {parent}{f': {words}' if words else '.'}</description>",
+        f"<description>Silences rule {parent_id}{f': {safe_reason}' if safe_reason else '.'}</description>",
     )
     lines = "".join(f"    {option}\n" for option in options)
-    return f'<group name="silenced,">\n  <rule id="{number}" level="1">\n{lines}  </rule>\n</group>\n'
+    return f'<group name="silenced,">\n  <rule id="{rule_id}" level="1">\n{lines}  </rule>\n</group>\n'
 
 
-def find_free_id(file: str, loaded: Iterable[int]) -> int | None:
-    """Return the first id that neither the file's text nor a loaded rule has; None if all are taken."""
-    taken = {*loaded, *map(int, re.findall(r"""\sid=["']([0-9]{6})["']""", file))}
-    return next((number for number in IDS if number not in taken), None)
+def find_free_rule_id(file_text: str, loaded_ids: Iterable[int]) -> int | None:
+    """Return the first unused ID in the range for silencing rules, or None if the range is full.
+
+    An ID is used if it occurs in `file_text` or in `loaded_ids`.
+    """
+    taken = {*loaded_ids, *map(int, re.findall(r"""\sid=["']([0-9]{6})["']""", file_text))}
+    return next((number for number in SILENCE_RULE_IDS if number not in taken), None)
 
 
 def _escape_pattern(text: str) -> str:
-    """Return a pattern for exactly these bytes, without characters that have a meaning in rule files."""
+    """Return a PCRE2 pattern that matches `text` literally, with hex escapes for characters that are special in rule
+    files.
+    """
     escaped = re.sub(rb"[^A-Za-z0-9_/:@.-]", lambda byte: rb"\x%02x" % byte[0][0], text.encode())
     return escaped.decode().replace(".", r"\.")

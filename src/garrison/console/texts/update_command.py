@@ -1,6 +1,7 @@
-"""The command that installs an update. Pure.
+"""Builds the shell command that upgrades vulnerable packages on a host. Pure.
 
-Operators paste it into a root shell, and agents choose the names in it. So only plain package names get there.
+Operators paste the command into a root shell, and the package names come from untrusted agents. So the command includes
+only plain package names.
 """
 
 from __future__ import annotations
@@ -9,7 +10,10 @@ import re
 from collections.abc import Sequence
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,100}(?<!-)")
-"""A dash at the start is an option, and a dash at the end makes APT remove the package."""
+"""Matches a package name that is safe in a command.
+
+A leading dash would be an option, and a trailing dash makes APT remove the package.
+"""
 
 _APT = "apt-get update && sudo apt-get install --only-upgrade"
 _COMMANDS = (
@@ -21,7 +25,7 @@ _COMMANDS = (
 
 
 def build_update_command(release: str, packages: Sequence[str]) -> str:
-    """Return the command for hosts of this release; an empty text if the console knows none."""
+    """Return the shell command that upgrades `packages` on this Linux release, or an empty string if none is known."""
     command = next((text for names, text in _COMMANDS if release.lower().startswith(names)), "")
     plain = [name for name in packages if _PLAIN_NAME.fullmatch(name)]
     if command == _APT and any(name.startswith("linux-image-") for name in plain):

@@ -1,1 +1,3 @@
-"""How a restricted node reaches the cluster: only through a trusted one, by a table of rights."""
+"""The gateway through which a restricted node reaches the cluster: a trusted node checks each request against a table
+of permissions.
+"""

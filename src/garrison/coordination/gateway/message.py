@@ -1,10 +1,10 @@
-"""Requests of restricted nodes to the gateway of a trusted node, and the answers. Pure.
+"""The requests of restricted nodes to the gateway of a trusted node, and the responses. Pure.
 
     gate.<node>.any.<command>          any gateway
     gate.<node>.<gateway>.<command>    this gateway: a watch stays where it began
 
 Both are JSON, with bytes in Base64; see `ChunkRequest` for the exception.
-An answer has the type in its question's row, or is a `GatewayFailure`.
+A response has the type that its request declares, or is a `GatewayFailure`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from garrison.core.errors import (
     WrongRevision,
 )
 from garrison.core.rpc import (
-    PACKED,
+    MSGPACK_PREFIX,
     A,
     Acknowledged,
     ChunkRequest,
@@ -33,29 +33,32 @@ from garrison.core.rpc import (
     Name,
     Request,
     Via,
-    convert,
+    decode_msgpack_response,
     encode,
-    parse,
+    max_length_constraint,
+    parse_json,
     rpc,
-    text_limit,
-    unpack,
+    validate_and_convert,
 )
 
 PAGE_BYTES = 64 * 1024
-"""A page ends after the entry that exceeds this size. It arrives within the client's timeout down to 128 kbit/s."""
+"""The target size of one page of bucket entries; the last entry may exceed it.
+
+A page arrives within the client's timeout even at 128 kbit/s.
+"""
 
 CHUNK_BYTES = 512 * 1024
-"""Part of a file in one answer to a node of 0.3.0, which names no length."""
+"""The size of a file chunk for nodes of version 0.3.0, whose requests specify no length."""
 
-HELD_S = 5.0
-"""Time for which a gateway holds a request for changes while there are none."""
+LONG_POLL_S = 5.0
+"""How long a gateway holds a request for changes open while there are none."""
 
 MAX_CALL_S = 90.0
-"""Longest call through a gateway."""
+"""The longest timeout of an RPC call that a gateway relays."""
 
-ANY = "any"
+ANY_GATEWAY = "any"
 
-_KINDS: tuple[tuple[str, type[Exception]], ...] = (
+_ERROR_TYPES: tuple[tuple[str, type[Exception]], ...] = (
     ("taken", KeyTaken),
     ("revision", WrongRevision),
     ("away", ClusterUnavailable),
@@ -65,11 +68,11 @@ _KINDS: tuple[tuple[str, type[Exception]], ...] = (
 
 
 def gateway_subject(node: str, gateway: str, command: str) -> str:
-    """The subject for requests of `node` to `gateway` (a node's name, or ANY)."""
-    return f"gate.{escape(node)}.{gateway if gateway == ANY else escape(gateway)}.{command}"
+    """Return the NATS subject on which `node` sends `command` to `gateway` (a node's name, or ANY_GATEWAY)."""
+    return f"gate.{escape(node)}.{gateway if gateway == ANY_GATEWAY else escape(gateway)}.{command}"
 
 
-_Short = Annotated[str, text_limit(64)]
+_Short = Annotated[str, max_length_constraint(64)]
 _Key = Annotated[str, Meta(max_length=1024)]
 
 
@@ -85,8 +88,8 @@ class ChangeRow(Struct, omit_defaults=True, frozen=True):
         if self.value is None and not self.removed:
             raise ValueError("an entry has no value")
 
-    def entry(self) -> BucketEntry | None:
-        """The entry; None for a removal."""
+    def to_entry(self) -> BucketEntry | None:
+        """Convert this row to a `BucketEntry`, or return None if it describes a removal."""
         return (
             None
             if self.removed
@@ -95,28 +98,31 @@ class ChangeRow(Struct, omit_defaults=True, frozen=True):
 
 
 def to_change_row(change: BucketEntry | Removed) -> ChangeRow:
-    """A change as a row of an answer."""
+    """Convert a bucket entry or removal to its wire format for a gateway response."""
     if isinstance(change, BucketEntry):
         return ChangeRow(change.key, change.revision, change.value)
     return ChangeRow(change.key, change.revision, removed=True)
 
 
 class FoundEntry(Struct, frozen=True):
-    """The present entry; None when there is none."""
+    """The response to `GetEntry`: the key's current entry, or None if the key does not exist."""
 
     entry: ChangeRow | None
 
 
 @rpc("get", Via.GATEWAY)
 class GetEntry(Request[FoundEntry], frozen=True):
-    """Return one entry."""
+    """A gateway request for the entry of one key in a bucket."""
 
     bucket: _Short
     key: _Key
 
 
 class EntryPage(Struct, frozen=True):
-    """One page of a bucket. `gate` names the gateway; `GetChanges` continues there from `epoch` and `position`."""
+    """A gateway's response with one page of bucket entries.
+
+    To follow later changes, send `GetChanges` with this `epoch` and `position` to the gateway named in `gate`.
+    """
 
     gate: Name
     epoch: _Short
@@ -127,14 +133,17 @@ class EntryPage(Struct, frozen=True):
 
 @rpc("page", Via.GATEWAY)
 class GetPage(Request[EntryPage], frozen=True):
-    """Return the entries whose keys follow `after`."""
+    """A gateway request for the next page of a bucket: the entries whose keys sort after `after`."""
 
     bucket: _Short
     after: _Key
 
 
 class ChangePage(Struct, frozen=True):
-    """The changes up to `position`. With `reset` the gateway has forgotten them, and the client starts again."""
+    """A gateway's response with the changes of a bucket, up to `position` in the gateway's change log.
+
+    `reset` means that the gateway no longer has the requested changes, so the client must reload the bucket.
+    """
 
     position: Count = 0
     changes: Sequence[ChangeRow] = ()
@@ -143,7 +152,10 @@ class ChangePage(Struct, frozen=True):
 
 @rpc("changes", Via.GATEWAY)
 class GetChanges(Request[ChangePage], frozen=True):
-    """Return the changes after the position `since`; wait up to HELD_S for the first one."""
+    """A gateway request for a bucket's changes after the position `since`.
+
+    The gateway waits up to LONG_POLL_S for the first change.
+    """
 
     bucket: _Short
     epoch: _Short
@@ -151,14 +163,17 @@ class GetChanges(Request[ChangePage], frozen=True):
 
 
 class WrittenEntry(Struct, frozen=True):
-    """The revision of a new entry."""
+    """The response to `WriteEntry`: the revision of the written entry."""
 
     revision: Count
 
 
 @rpc("write", Via.GATEWAY)
 class WriteEntry(Request[WrittenEntry], frozen=True):
-    """Write an entry. `expected` is its present revision: 0 for no entry, None for any."""
+    """A gateway request to write a bucket entry.
+
+    `expected` is the required current revision: 0 if the key must not exist, None for no check.
+    """
 
     bucket: _Short
     key: _Key
@@ -168,7 +183,7 @@ class WriteEntry(Request[WrittenEntry], frozen=True):
 
 @rpc("delete", Via.GATEWAY)
 class DeleteEntry(Request[Acknowledged], frozen=True):
-    """Delete an entry that has the revision `expected`, or any."""
+    """A gateway request to delete a bucket entry. If `expected` is set, the entry must have that revision."""
 
     bucket: _Short
     key: _Key
@@ -176,7 +191,7 @@ class DeleteEntry(Request[Acknowledged], frozen=True):
 
 
 class FileChunk(Struct, frozen=True):
-    """At most CHUNK_BYTES of a file of `size` bytes."""
+    """The response to `GetChunk`: one chunk of a file whose total length is `size` bytes."""
 
     size: Count
     data: bytes
@@ -184,7 +199,7 @@ class FileChunk(Struct, frozen=True):
 
 @rpc("file", Via.GATEWAY)
 class GetChunk(ChunkRequest[FileChunk], frozen=True):
-    """Return a part of a file."""
+    """A gateway request for the chunk of a stored file that starts at `offset`."""
 
     store: _Short
     digest: _Short
@@ -193,21 +208,21 @@ class GetChunk(ChunkRequest[FileChunk], frozen=True):
 
 @rpc("publish", Via.GATEWAY)
 class PublishData(Request[Acknowledged], frozen=True):
-    """Send to all subscribers of a subject."""
+    """A gateway request to publish `data` to all subscribers of a subject."""
 
-    subject: Annotated[str, text_limit(512)]
+    subject: Annotated[str, max_length_constraint(512)]
     data: bytes
 
 
 class RelayedAnswer(Struct, frozen=True):
-    """The answer of the called node."""
+    """The response to `RelayCall`: the called node's response."""
 
     data: bytes
 
 
 @rpc("call", Via.GATEWAY)
 class RelayCall(Request[RelayedAnswer], frozen=True):
-    """Pass a call on to another node."""
+    """A gateway request to relay an RPC call to another node."""
 
     node: Name
     command: _Short
@@ -217,13 +232,18 @@ class RelayCall(Request[RelayedAnswer], frozen=True):
 
 @rpc("host_states", Via.GATEWAY)
 class PassHostStates(Request[Acknowledged], frozen=True):
-    """Pass on the messages of the node's agents about their hosts; see `garrison.hosts.store.batch`."""
+    """A gateway request that forwards a batch of host state messages from the restricted node's agents; see
+    `garrison.hosts.store.batch`.
+    """
 
     batch: bytes
 
 
 class GatewayFailure(Struct, frozen=True):
-    """`error` is `refused`, or the name of a `CoordinationError`; other answers have none."""
+    """An error response of a gateway.
+
+    `error` is `refused` or names a kind of `CoordinationError`; successful responses have no `error`.
+    """
 
     error: str | None = None
     text: Annotated[str, Meta(max_length=500)] = ""
@@ -231,24 +251,28 @@ class GatewayFailure(Struct, frozen=True):
 
 
 def encode_error(error: CoordinationError | Refused) -> bytes:
-    """An answer that raises the same kind of error on the other side."""
+    """Encode an error as a gateway response, from which the client raises the same type of error."""
     if isinstance(error, Refused):
         return encode(GatewayFailure("refused", error.message[:500], error.code))
     return encode(
         GatewayFailure(
-            next(kind for kind, error_class in _KINDS if isinstance(error, error_class)), str(error)[:500]
+            next(kind for kind, error_class in _ERROR_TYPES if isinstance(error, error_class)),
+            str(error)[:500],
         )
     )
 
 
-def decode_answer(text: bytes, kind: type[A]) -> A:
-    """The answer as `kind`. Raises the error that it holds, or `PeerError`."""
-    if kind is FileChunk and text.startswith(PACKED):
-        return unpack(text, kind)
-    values = parse(text)
-    failure = convert(values, GatewayFailure)
+def decode_response(data: bytes, response_type: type[A]) -> A:
+    """Decode a gateway response as `response_type`.
+
+    If the response reports an error, raise that error. A malformed response raises `PeerError`.
+    """
+    if response_type is FileChunk and data.startswith(MSGPACK_PREFIX):
+        return decode_msgpack_response(data, response_type)
+    values = parse_json(data)
+    failure = validate_and_convert(values, GatewayFailure)
     if failure.error is None:
-        return convert(values, kind)
+        return validate_and_convert(values, response_type)
     if failure.error == "refused":
         raise Refused(failure.text, failure.code)
-    raise dict(_KINDS).get(failure.error, CoordinationError)(failure.text)
+    raise dict(_ERROR_TYPES).get(failure.error, CoordinationError)(failure.text)

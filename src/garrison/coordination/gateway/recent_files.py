@@ -1,24 +1,27 @@
-"""Keeps the files that restricted nodes are reading, so that a gateway loads each file once and not for every chunk."""
+"""Caches the files that restricted nodes are reading, so that a gateway loads each file once and not for every chunk."""
 
 from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
 
-from garrison.coordination.gateway.message import HELD_S
+from garrison.coordination.gateway.message import LONG_POLL_S
 from garrison.coordination.link import MAX_FILE_BYTES, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, CoordinationError
-from garrison.core.tasks import first_of, start
+from garrison.core.tasks import start_task, wait_for_first
 
-KEPT_S = 30.0
-"""A file without a request for this time leaves the memory."""
+FILE_CACHE_TTL_S = 30.0
+"""A cached file is evicted after this time without a request."""
 
-MAX_KEPT_BYTES = 2 * MAX_FILE_BYTES
-"""Loaded files in memory. Beyond it, the file with the oldest request leaves, and a later request loads it again."""
+MAX_CACHED_BYTES = 2 * MAX_FILE_BYTES
+"""The size limit of the file cache. Beyond it, the least recently requested file is evicted."""
 
-MAX_LOADING = 32
-"""Files that load at the same time. The request for a further one fails, and the restricted node asks again."""
+MAX_CONCURRENT_LOADS = 32
+"""The maximum number of files that load concurrently.
+
+A request for another file fails, and the restricted node retries.
+"""
 
 
 @dataclass(slots=True)
@@ -33,7 +36,7 @@ class _RecentFile:
 
 
 class RecentFiles:
-    """The files of the engine that one gateway has loaded or is loading."""
+    """A gateway's in-memory cache of the files that it has loaded, or is loading, from the cluster engine."""
 
     def __init__(self, link: ClusterLink, clock: Clock) -> None:
         self._link = link
@@ -41,15 +44,20 @@ class RecentFiles:
         self._files: dict[tuple[str, str], _RecentFile] = {}
 
     async def get(self, store: str, digest: str) -> bytes:
-        """Return the content. `ClusterUnavailable` when it takes longer than HELD_S; the load then goes on."""
+        """Return a file's content, loading it if it is not cached.
+
+        Raises `ClusterUnavailable` if loading takes longer than LONG_POLL_S; the load then continues.
+        """
         key = store, digest
         if (file := self._files.get(key)) is None:
-            if sum(not other.load.done() for other in self._files.values()) >= MAX_LOADING:
+            if sum(not other.load.done() for other in self._files.values()) >= MAX_CONCURRENT_LOADS:
                 raise ClusterUnavailable("the gateway is loading too many files")
-            file = self._files[key] = _RecentFile(start(self._load(store, digest), name="gateway file"))
+            file = self._files[key] = _RecentFile(
+                start_task(self._download_file_or_return_error(store, digest), name="gateway file")
+            )
         file.used_at = self._clock.monotonic()
         if not file.load.done():
-            await first_of(file.load, self._clock.sleep(HELD_S))
+            await wait_for_first(file.load, self._clock.sleep(LONG_POLL_S))
         if not file.load.done():
             raise ClusterUnavailable("the gateway is still loading the file")
         content = file.load.result()
@@ -58,24 +66,27 @@ class RecentFiles:
             raise content
         return content
 
-    async def _load(self, store: str, digest: str) -> bytes | CoordinationError:
+    async def _download_file_or_return_error(self, store: str, digest: str) -> bytes | CoordinationError:
         try:
-            content = await (await self._link.files(store)).get(digest)
+            content = await (await self._link.open_file_store(store)).get(digest)
         except CoordinationError as error:
             return error
-        self.expire(len(content))
+        self.evict_files(len(content))
         return content
 
-    def expire(self, new_bytes: int = 0) -> None:
-        """Forget idle files, and make room for `new_bytes`."""
-        since, total_bytes = self._clock.monotonic() - KEPT_S, new_bytes
+    def evict_files(self, new_bytes: int = 0) -> None:
+        """Evict idle files from the cache.
+
+        Also evict the least recently used files until there is room for `new_bytes` more bytes.
+        """
+        since, total_bytes = self._clock.monotonic() - FILE_CACHE_TTL_S, new_bytes
         for key, file in sorted(self._files.items(), key=lambda item: -item[1].used_at):
             total_bytes += file.size_bytes
-            if file.load.done() and (file.used_at < since or total_bytes > MAX_KEPT_BYTES):
+            if file.load.done() and (file.used_at < since or total_bytes > MAX_CACHED_BYTES):
                 del self._files[key]
 
-    async def end(self) -> None:
-        """End all loads."""
+    async def close(self) -> None:
+        """Cancel all running file loads and empty the cache."""
         loads = [file.load for file in self._files.values()]
         self._files.clear()
         for load in loads:

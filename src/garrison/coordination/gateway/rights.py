@@ -1,4 +1,4 @@
-"""The rights of a restricted node: one table, and everything else is refused. Pure.
+"""The allowlist of operations for a restricted node. Everything else is refused. Pure.
 
 Such a node reads the registry and the shared files, keeps its own presence, reports the status and the host states of
 its own agents, and answers calls.
@@ -31,53 +31,72 @@ READABLE_BUCKETS = frozenset(
     }
 )
 READABLE_FILES = frozenset({"shared"})
-PUBLISHED = frozenset({"status.seen"})
-ALERTS = "alerts.live"
-"""The subject for a node's alerts while somebody listens, followed by the node's name."""
+PUBLISHABLE_SUBJECTS = frozenset({"status.seen"})
+LIVE_ALERTS_SUBJECT = "alerts.live"
+"""The prefix of the NATS subject on which a node publishes its alerts while someone is listening.
 
-CALLABLE = frozenset(
+The node's name follows it.
+"""
+
+CALLABLE_COMMANDS = frozenset(
     {"release", "own_health", "own_report", "clock", "enroll_for", "confirm_for", "default_group_for"}
 )
-"""Commands of other nodes that a worker needs for its own agents and for `cluster_control`."""
+"""The RPC commands that a restricted node may call on other nodes.
+
+It needs them for its own agents and for `cluster_control`.
+"""
 
 
-def may_read(bucket: str) -> bool:
-    """True when a worker may read and watch the bucket."""
+def may_read_bucket(bucket: str) -> bool:
+    """Return True if a restricted node may read and watch the bucket."""
     return bucket in READABLE_BUCKETS
 
 
 def may_publish(node: str, subject: str, data: bytes) -> bool:
-    """True when the worker `node` may publish this: keepalives in its own name, and its own alerts."""
-    if subject in PUBLISHED:
+    """Return True if the restricted `node` may publish `data` on `subject`.
+
+    It may publish only keepalives in its own name, and its own alerts.
+    """
+    if subject in PUBLISHABLE_SUBJECTS:
         return _read_json_field(data, "node") == node
-    return subject == f"{ALERTS}.{escape(node)}"
+    return subject == f"{LIVE_ALERTS_SUBJECT}.{escape(node)}"
 
 
-def may_write(node: str, bucket: str, key: str, value: bytes) -> bool:
-    """True when the worker `node` may write this entry: its own presence, or the status of an agent in its own name.
+def may_write_bucket_entry(node: str, bucket: str, key: str, value: bytes) -> bool:
+    """Return True if the restricted `node` may write this bucket entry.
 
-    The gateway then checks with `registry.statuses.claims` if the status can be true.
+    It may write only its own presence entry, and agent statuses that name it as the agent's node.
+
+    The gateway separately checks that an agent status is plausible; see `registry.statuses.claims`.
     """
     match bucket:
         case "nodes":
-            return key == node and _read_json_field(value, "name") == node and _describes_a_worker(value)
+            return (
+                key == node and _read_json_field(value, "name") == node and _is_valid_worker_presence(value)
+            )
         case "status":
             return _read_json_field(value, "node") == node and _read_json_field(value, "id") == key
     return False
 
 
-def may_delete(node: str, bucket: str, key: str) -> bool:
-    """True when the worker `node` may delete this entry."""
+def may_delete_bucket_entry(node: str, bucket: str, key: str) -> bool:
+    """Return True if the restricted `node` may delete this bucket entry, which must be its own presence entry."""
     return bucket == "nodes" and key == node
 
 
-def _describes_a_worker(value: bytes) -> bool:
-    """False for an entry that poses as a member or a candidate, or whose version would keep other nodes from joining."""
+def _is_valid_worker_presence(value: bytes) -> bool:
+    """Return True if a presence entry describes a plain worker node.
+
+    The entry must not claim to be a cluster engine member or a master candidate. Its protocol version must be
+    compatible, because an incompatible version would keep other nodes from joining.
+    """
     protocol = _read_json_field(value, "protocol")
     return (
         _read_json_field(value, "is_member") is not True
         and _read_json_field(value, "type") in (None, "worker")
-        and version.are_compatible(protocol if isinstance(protocol, int) else 1, version.NODE_PROTOCOL)
+        and version.are_node_protocols_compatible(
+            protocol if isinstance(protocol, int) else 1, version.NODE_PROTOCOL
+        )
     )
 
 

@@ -1,9 +1,9 @@
-"""A bucket for restricted nodes: all entries, and the last changes by position. Pure.
+"""A gateway's local copy of a bucket, for restricted nodes: all entries, and a numbered log of recent changes. Pure.
 
     table = GatewayTable(epoch="7f..")
-    table.take(change)                       a change from the bucket's watch
-    table.page(after="agent.017", ...)       entries by key, a limited number of bytes at a time
-    table.since(120, ...)                    the changes after that position; None when they are forgotten
+    table.apply_change(change)                       a change from the bucket's watch
+    table.get_page("agent.017", ...)       entries by key, a limited number of bytes at a time
+    table.get_changes_since(120, ...)                    the changes after that position; None when they are forgotten
 
 A client reads all pages, and then all changes since the position of the first page. It then has the whole table, even
 if the table changed meanwhile.
@@ -17,29 +17,37 @@ from itertools import islice
 
 from garrison.coordination.link import BucketEntry, Removed
 
-MAX_REMEMBERED = 20_000
-"""Changes that a gateway remembers. A client that is further behind reads the whole table again."""
+MAX_RETAINED_CHANGES = 20_000
+"""The number of recent changes that a gateway retains per bucket.
+
+A client that is further behind reads the whole bucket again.
+"""
 
 
 class GatewayTable:
-    """The present entries and the last changes. `epoch` distinguishes the tables of two gateways, or of two
-    processes."""
+    """A gateway's local copy of a bucket, with its recent changes.
 
-    def __init__(self, epoch: str, max_remembered: int = MAX_REMEMBERED) -> None:
+    `epoch` distinguishes the copies of different gateways or processes.
+    """
+
+    def __init__(self, epoch: str, max_changes: int = MAX_RETAINED_CHANGES) -> None:
         self.epoch = epoch
         self.position = 0
-        """The number of all changes."""
+        """The number of changes applied so far, which is the position of the newest change."""
         self._entries: dict[str, BucketEntry] = {}
         self._keys: list[str] = []
-        self._changes: deque[BucketEntry | Removed] = deque(maxlen=max_remembered)
+        self._changes: deque[BucketEntry | Removed] = deque(maxlen=max_changes)
 
-    def take(self, change: BucketEntry | Removed) -> None:
-        """Applies a change of the bucket. A repeated entry is no change."""
+    def apply_change(self, change: BucketEntry | Removed) -> None:
+        """Apply a bucket change to the local copy and add it to the change log.
+
+        An entry whose revision is already known is ignored.
+        """
         if isinstance(change, BucketEntry):
-            known = self._entries.get(change.key)
-            if known is None:
+            existing = self._entries.get(change.key)
+            if existing is None:
                 insort(self._keys, change.key)
-            elif known.revision == change.revision:
+            elif existing.revision == change.revision:
                 return
             self._entries[change.key] = change
         elif self._entries.pop(change.key, None) is not None:
@@ -49,19 +57,25 @@ class GatewayTable:
         self._changes.append(change)
         self.position += 1
 
-    def page(self, after: str, max_bytes: int) -> tuple[list[BucketEntry], bool]:
-        """Entries whose keys follow `after`, about `max_bytes` of them; True when there are more."""
-        place = bisect_right(self._keys, after) if after else 0
+    def get_page(self, after_key: str, max_bytes: int) -> tuple[list[BucketEntry], bool]:
+        """Return the next page of bucket entries, and True if more entries follow.
+
+        The page starts after the key `after_key` and holds about `max_bytes`.
+        """
+        index = bisect_right(self._keys, after_key) if after_key else 0
         entries, size = [], 0
-        while place < len(self._keys) and size < max_bytes:
-            entry = self._entries[self._keys[place]]
+        while index < len(self._keys) and size < max_bytes:
+            entry = self._entries[self._keys[index]]
             entries.append(entry)
             size += len(entry.key) + len(entry.value) + 50
-            place += 1
-        return entries, place < len(self._keys)
+            index += 1
+        return entries, index < len(self._keys)
 
-    def since(self, position: int, max_bytes: int) -> list[BucketEntry | Removed] | None:
-        """The changes after `position`, about `max_bytes` of them; None when they are forgotten."""
+    def get_changes_since(self, position: int, max_bytes: int) -> list[BucketEntry | Removed] | None:
+        """Return the bucket changes that follow `position` in the change log, up to about `max_bytes`.
+
+        Return None if the change log does not cover that position.
+        """
         first = self.position - len(self._changes)
         if not first <= position <= self.position:
             return None

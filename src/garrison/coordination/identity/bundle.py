@@ -1,4 +1,4 @@
-"""An issued identity as one file, which an operator copies to the new node. Pure.
+"""Encodes and verifies a node identity file, which an operator copies to a new node in place of the cluster key. Pure.
 
     # Garrison identity 1 ...            comments for people
     certificate of the node
@@ -24,38 +24,50 @@ from garrison.coordination.identity.certificates import Authorities, NodeCertifi
 from garrison.core.errors import PeerError
 
 MAX_BYTES = 64 * 1024
-"""A bundle has a few kilobytes, so half would do."""
+"""The maximum size of an identity file. A real one has only a few kilobytes."""
 _PEM = re.compile(rb"-----BEGIN ([A-Z ]+)-----\n[A-Za-z0-9+/=\n]+-----END \1-----\n")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdentityBundle:
-    """A verified bundle: the certificate belongs to its key, and one of the two authorities signed it."""
+    """A verified node identity file: the certificate matches its private key, and one of the cluster's two certificate
+    authorities signed it.
+    """
 
     cluster: str
     node: str
     role: str
     is_issued: bool
-    """False when the authority of trusted nodes signed the certificate: such a node has all rights."""
+    """True if the authority for restricted nodes signed the certificate.
+
+    False if the authority for trusted nodes did, which grants all rights.
+    """
     leaf: NodeCertificate = field(repr=False)
     authority_pem: bytes = field(repr=False)
     issued_pem: bytes = field(repr=False)
 
 
 def encode_bundle(authorities: Authorities, leaf: NodeCertificate) -> bytes:
-    """The file's content."""
+    """Return the content of a node identity file: the node's certificate and private key, and both authority
+    certificates, as PEM.
+    """
     certificate = x509.load_pem_x509_certificate(leaf.certificate_pem)
     cluster, node, role = _parse_subject_names(certificate)
-    words = (
+    header = (
         "# Garrison identity 1. Keep it secret: whoever holds this file is this node.\n"
         f"# cluster: {cluster}\n# node: {node}\n# role: {role}\n"
     )
-    parts = (leaf.certificate_pem, leaf.key_pem, authorities.nodes.pem(), authorities.issued.pem())
-    return words.encode() + b"".join(parts)
+    parts = (
+        leaf.certificate_pem,
+        leaf.key_pem,
+        authorities.nodes.certificate_pem(),
+        authorities.issued.certificate_pem(),
+    )
+    return header.encode() + b"".join(parts)
 
 
 def decode_bundle(text: bytes) -> IdentityBundle:
-    """The bundle; `PeerError` with the fault of the file."""
+    """Parse and verify a node identity file. Raises `PeerError` with the reason if it is invalid."""
     if len(text) > MAX_BYTES:
         raise PeerError("it is far longer than an identity")
     parts = [(match[1].decode(), match[0]) for match in _PEM.finditer(text)]
@@ -76,17 +88,17 @@ def decode_bundle(text: bytes) -> IdentityBundle:
         cluster=cluster,
         node=node,
         role=role,
-        is_issued=_find_signer(leaf, nodes, issued) is issued,
+        is_issued=_find_signing_authority(leaf, nodes, issued) is issued,
         leaf=NodeCertificate(certificate_pem=certificate_pem, key_pem=key_pem),
         authority_pem=authority_pem,
         issued_pem=issued_pem,
     )
 
 
-def _find_signer(
-    leaf: x509.Certificate, nodes: x509.Certificate, issued: x509.Certificate
+def _find_signing_authority(
+    leaf: x509.Certificate, trusted_authority: x509.Certificate, restricted_authority: x509.Certificate
 ) -> x509.Certificate:
-    for authority in (nodes, issued):
+    for authority in (trusted_authority, restricted_authority):
         try:
             leaf.verify_directly_issued_by(authority)
         except (ValueError, TypeError, InvalidSignature):
@@ -96,7 +108,9 @@ def _find_signer(
 
 
 def _parse_subject_names(certificate: x509.Certificate) -> tuple[str, str, str]:
-    """Cluster, node and role from the subject that `issue_leaf` wrote."""
+    """Return the cluster name, node name and role from the subject of a certificate that `issue_node_certificate`
+    created.
+    """
     kinds = (NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME, NameOID.ORGANIZATIONAL_UNIT_NAME)
     cluster, node, role = (str(certificate.subject.get_attributes_for_oid(kind)[0].value) for kind in kinds)
     return cluster, node, role

@@ -1,4 +1,4 @@
-"""Derives all certificates of a cluster from its key. Pure except `write_identity`.
+"""Derives all certificates of a cluster from its key. Pure except `write_identity_files`.
 
     key, cluster name ──HKDF-SHA256──▶ seed ──Ed25519──▶ two authorities (the same bytes on every node)
     authority + node name + role ─────────────────────▶ node certificate (with a random private key)
@@ -33,8 +33,10 @@ from garrison.core.errors import ConfigError, Diagnostic, StoreError
 from garrison.core.files import write_atomic
 
 SERVER_NAME = "garrison-node"
-"""The name in the certificate of every trusted node. Clients check it, because the address identifies the member. The
-engine gives it all rights."""
+"""The DNS name in the certificate of every trusted node.
+
+Clients verify this name instead of the member's address, and the cluster engine grants it all rights.
+"""
 
 MEMBERSHIP_NAME = "garrison-membership"
 """The name in a certificate that may list and remove the engine's members. A node with the key can issue it."""
@@ -42,7 +44,10 @@ MEMBERSHIP_NAME = "garrison-membership"
 KEY_CHARACTERS = 32
 
 _SALT = b"garrison cluster authority 1"
-"""The version of this scheme. After a change, new nodes cannot connect to old ones."""
+"""The HKDF salt, which carries the version of the derivation scheme.
+
+After a change, new nodes cannot connect to old ones.
+"""
 
 _ISSUED_SALT = b"garrison cluster issued authority 1"
 
@@ -55,19 +60,19 @@ _MAX_NAME_CHARACTERS = 64
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Authority:
-    """Signs the certificates of nodes. The private key never leaves memory."""
+    """A certificate authority that signs node certificates. Its private key never leaves memory."""
 
     certificate: x509.Certificate
     key: Ed25519PrivateKey = field(repr=False)
 
-    def pem(self) -> bytes:
-        """The certificate; it is not secret."""
+    def certificate_pem(self) -> bytes:
+        """Return the authority's public certificate as PEM."""
         return self.certificate.public_bytes(serialization.Encoding.PEM)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Authorities:
-    """Both authorities of a cluster."""
+    """The two certificate authorities of a cluster: `nodes` signs trusted nodes, and `issued` signs restricted nodes."""
 
     nodes: Authority
     issued: Authority
@@ -90,13 +95,14 @@ class IdentityFiles:
     certificate: Path
     key: Path
     clients: Path
-    """Both authorities. An engine member accepts their certificates from clients."""
+    """The PEM file with both authorities. A cluster engine member accepts client certificates that either one signed."""
 
 
 def derive_authorities(key: str, cluster_name: str) -> Authorities:
-    """The authorities of the cluster `cluster_name` with `key`; equal arguments give equal bytes.
+    """Derive the two certificate authorities, for trusted and for restricted nodes, deterministically from the cluster
+    key and the cluster name.
 
-    `ConfigError` for a key that is not 32 characters of one byte each (docs/protocol/manager-tools.md 1.1).
+    Raises `ConfigError` for a key that is not 32 characters of one byte each (docs/protocol/manager-tools.md 1.1).
     """
     return Authorities(
         nodes=derive_authority(key, cluster_name),
@@ -105,60 +111,62 @@ def derive_authorities(key: str, cluster_name: str) -> Authorities:
 
 
 def derive_authority(key: str, cluster_name: str) -> Authority:
-    """The authority of nodes, as `derive_authorities` makes it."""
+    """Derive the certificate authority for trusted nodes from the cluster key and the cluster name."""
     return _derive_named_authority(key, cluster_name, _SALT, f"{cluster_name} authority")
 
 
-def _derive_named_authority(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
+def _derive_named_authority(key: str, cluster_name: str, salt: bytes, common_name: str) -> Authority:
     if len(key) != KEY_CHARACTERS or len(key.encode()) != KEY_CHARACTERS:
-        fault = Diagnostic(
+        diagnostic = Diagnostic(
             path="cluster key",
             line=0,
             found=f"a key of {len(key)} characters",
             expected="32 characters, letters, digits and _ only",
         )
-        raise ConfigError([fault])
+        raise ConfigError([diagnostic])
     derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=salt, info=cluster_name.encode())
     private = Ed25519PrivateKey.from_private_bytes(derivation.derive(key.encode()))
-    name = _build_x509_name(title, cluster_name, "authority")
+    name = _build_x509_name(common_name, cluster_name, "authority")
     return Authority(
         certificate=_build_authority_certificate(name, private.public_key(), private, 1), key=private
     )
 
 
-def cross_sign_authority(present: Authority, former: Authority) -> bytes:
-    """PEM that lets a node which trusts only `former` accept certificates of `present`, when it is shown beside them.
+def cross_sign_authority(current: Authority, former: Authority) -> bytes:
+    """Sign the certificate of the `current` CA with the key of the `former` CA, and return it as PEM.
 
-    It is the certificate of `present`, signed by `former` ("new with old", RFC 4210 4.4). Both have the same name, so
-    that the path is not longer than `former` allows. Never create the opposite, old with new: the former key could
-    then issue valid nodes for ever.
+    A node that trusts only the former CA then accepts certificates from the current CA.
+
+    This is a "new with old" cross-certificate (RFC 4210 4.4). Both CAs have the same name, so the chain stays within
+    the former CA's path length limit. Never sign the former CA with the current one: the former key could then issue
+    valid node certificates forever.
     """
-    subject = present.certificate.subject
-    certificate = _build_authority_certificate(subject, present.key.public_key(), former.key, 2)
+    subject = current.certificate.subject
+    certificate = _build_authority_certificate(subject, current.key.public_key(), former.key, 2)
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def _build_authority_certificate(
-    name: x509.Name, public: Ed25519PublicKey, signer: Ed25519PrivateKey, serial: int
+    name: x509.Name, public_key: Ed25519PublicKey, signer: Ed25519PrivateKey, serial: int
 ) -> x509.Certificate:
-    """The certificate of the authority `name` with the key `public`, signed with the key `signer`."""
+    """Build a CA certificate for the subject `name` and its `public_key`, and sign it with the private key `signer`."""
     return (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
-        .public_key(public)
+        .public_key(public_key)
         .serial_number(serial)
         .not_valid_before(NOT_BEFORE)
         .not_valid_after(NOT_AFTER)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_build_key_usage(signs_certificates=True), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
-        .add_extension(_authority_identifier(signer.public_key()), critical=False)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
+        .add_extension(_build_authority_key_identifier(signer.public_key()), critical=False)
         .sign(signer, None)
     )
 
 
-def issue_leaf(
+def issue_node_certificate(
     authority: Authority,
     node_name: str,
     role: str,
@@ -167,10 +175,12 @@ def issue_leaf(
     *,
     user: str = SERVER_NAME,
 ) -> NodeCertificate:
-    """A certificate for the node, valid as server and client.
+    """Generate a private key for a node, and return it with a certificate signed by `authority`.
 
-    `addresses` are the node's IP addresses or host names for the other members. `user` selects the rights in the
-    engine.
+    The certificate is valid for both TLS servers and TLS clients.
+
+    `addresses` are the IP addresses or host names at which other members reach the node. `user` is the NATS user name,
+    which determines the node's permissions.
     """
     private = Ed25519PrivateKey.from_private_bytes(entropy.bytes(32))
     public = private.public_key()
@@ -188,9 +198,9 @@ def issue_leaf(
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_build_key_usage(signs_certificates=False), critical=True)
         .add_extension(uses, critical=False)
-        .add_extension(_alternative_names(user, addresses), critical=False)
+        .add_extension(_build_subject_alternative_names(user, addresses), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
-        .add_extension(_authority_identifier(authority.key.public_key()), critical=False)
+        .add_extension(_build_authority_key_identifier(authority.key.public_key()), critical=False)
         .sign(authority.key, None)
     )
     return NodeCertificate(
@@ -203,10 +213,12 @@ def issue_leaf(
     )
 
 
-def write_identity(
-    folder: Path, authority_pem: bytes, issued_pem: bytes, leaf: NodeCertificate
+def write_identity_files(
+    folder: Path, authority_pem: bytes, restricted_authority_pem: bytes, leaf: NodeCertificate
 ) -> IdentityFiles:
-    """Writes the PEM files into `folder` (made with mode 0700), the files with mode 0600."""
+    """Write the node's certificate, key and authorities as PEM files (mode 0600) into `folder` (mode 0700), and return
+    their paths.
+    """
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         folder.chmod(0o700)
@@ -219,22 +231,22 @@ def write_identity(
         clients=folder / "clients.pem",
     )
     write_atomic(files.authority, authority_pem, 0o600)
-    write_atomic(files.clients, authority_pem + issued_pem, 0o600)
+    write_atomic(files.clients, authority_pem + restricted_authority_pem, 0o600)
     write_atomic(files.key, leaf.key_pem, 0o600)
     write_atomic(files.certificate, leaf.certificate_pem, 0o600)
     return files
 
 
 def certificate_digests(pem: bytes) -> frozenset[str]:
-    """The SHA-256 of each certificate in the text, in hex. `ValueError` for a text without certificates."""
+    """Return the hexadecimal SHA-256 fingerprint of each certificate in `pem`. Raises `ValueError` if there is none."""
     return frozenset(
         certificate.fingerprint(hashes.SHA256()).hex() for certificate in x509.load_pem_x509_certificates(pem)
     )
 
 
-def _build_x509_name(common: str, cluster_name: str, unit: str) -> x509.Name:
+def _build_x509_name(common_name: str, cluster_name: str, unit: str) -> x509.Name:
     parts = [
-        (NameOID.COMMON_NAME, common),
+        (NameOID.COMMON_NAME, common_name),
         (NameOID.ORGANIZATION_NAME, cluster_name),
         (NameOID.ORGANIZATIONAL_UNIT_NAME, unit),
     ]
@@ -255,12 +267,12 @@ def _build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _authority_identifier(public: Ed25519PublicKey) -> x509.AuthorityKeyIdentifier:
-    return x509.AuthorityKeyIdentifier.from_issuer_public_key(public)
+def _build_authority_key_identifier(public_key: Ed25519PublicKey) -> x509.AuthorityKeyIdentifier:
+    return x509.AuthorityKeyIdentifier.from_issuer_public_key(public_key)
 
 
-def _alternative_names(user: str, addresses: Iterable[str]) -> x509.SubjectAlternativeName:
-    names: list[x509.GeneralName] = [x509.DNSName(user)]
+def _build_subject_alternative_names(nats_user: str, addresses: Iterable[str]) -> x509.SubjectAlternativeName:
+    names: list[x509.GeneralName] = [x509.DNSName(nats_user)]
     for address in dict.fromkeys(addresses):
         try:
             names.append(x509.IPAddress(ipaddress.ip_address(address)))

@@ -10,13 +10,13 @@ from msgspec import Meta, to_builtins
 from garrison.core.errors import PeerError
 from garrison.core.rpc import Count, decode, encode
 
-UNKNOWN_ROOM = 10_000
-"""Free places that a node of an earlier release is assumed to have, because it does not report them."""
+ASSUMED_FREE_CAPACITY = 10_000
+"""The free agent capacity that is assumed for a node of an earlier release. Such nodes do not report their capacity."""
 
-MAX_TEXT = 256
-"""Characters of a text."""
+MAX_TEXT_CHARS = 256
+"""The maximum length of a text field of `NodeInfo`."""
 
-_Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+_Text = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
 _Port = Annotated[int, Meta(ge=0, le=65535)]
 _Time = Annotated[float, Meta(ge=0, le=1e11)]
 """Seconds since 1970, within the range of `datetime`."""
@@ -24,12 +24,15 @@ _Time = Annotated[float, Meta(ge=0, le=1e11)]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeInfo:
-    """The data of a node. `instance` distinguishes two processes with one name. Times are seconds since 1970."""
+    """The metadata of a cluster node, such as its address, ports and load.
 
-    name: Annotated[str, Meta(min_length=1, max_length=MAX_TEXT)]
+    `instance` distinguishes two processes with one name. Times are Unix timestamps.
+    """
+
+    name: Annotated[str, Meta(min_length=1, max_length=MAX_TEXT_CHARS)]
     address: _Text
     type: _Text = "worker"
-    """`master` for a candidate. The API's list of nodes has the present role here."""
+    """`master` for a node that can become master. In the API's node list, this field holds the current role instead."""
     instance: _Text = ""
     version: _Text = ""
     joined_at: _Time = 0.0
@@ -41,22 +44,25 @@ class NodeInfo:
     answers_checks: bool = False
     """True when its enrollment port answers the health checks of balancers. Nodes of 0.3.0 do not."""
     takes_udp: bool = False
-    """True when its agents' port also takes datagrams."""
+    """True if the node's agent port also accepts UDP."""
     is_member: bool = False
     config_digest: _Text = ""
     closed: _Text = ""
     """The reason why the node accepts no agents; empty when it does."""
     most_agents: Annotated[int, Meta(ge=-1, le=(1 << 63) - 1)] = -1
-    """The number of agents that it can serve; 0 for a node that serves none, -1 when it is unknown."""
+    """The maximum number of agents that the node can serve; 0 if it serves none, -1 if unknown."""
     events_per_s: Annotated[float, Meta(ge=0, le=1e12)] = 0.0
     host_name: _Text = ""
     history_since: int = 0
     """The time of the oldest record in its history; 0 without one."""
     alerts_deleted_until: Count = 0
     events_deleted_until: Count = 0
-    """The times of the newest records that the retention of its history has deleted; 0 without one."""
+    """The time of the newest event that retention has deleted from the node's history, or 0.
+
+    `alerts_deleted_until` is the same for alerts.
+    """
     kept_agents: Count = 0
-    """The number of agents that the node keeps from an engine that lost them."""
+    """The number of agents that the node still retains locally although the cluster engine lost them."""
     protocol: int = 1
     """The node's `version.NODE_PROTOCOL`. Older nodes without this member use 1."""
     left_at: _Time = 0.0
@@ -64,22 +70,25 @@ class NodeInfo:
 
     @property
     def serves_agents(self) -> bool:
-        """False when the node has no agent port at all."""
+        """True if the node has a port for agent connections."""
         return self.most_agents != 0
 
     @property
-    def room(self) -> int:
+    def free_agent_capacity(self) -> int:
         """The number of further agents that the node can serve."""
-        return UNKNOWN_ROOM if self.most_agents < 0 else max(0, self.most_agents - self.agents)
+        return ASSUMED_FREE_CAPACITY if self.most_agents < 0 else max(0, self.most_agents - self.agents)
 
 
 def encode_node_info(node_info: NodeInfo) -> bytes:
-    """The entry's text."""
+    """Serialize a node's metadata as the value of a bucket entry."""
     return encode(node_info)
 
 
 def decode_node_info(text: bytes) -> NodeInfo:
-    """The node; `PeerError` for a member of another type or with control characters. Unknown members are ignored."""
+    """Parse a node's metadata.
+
+    Raises `PeerError` if a field has the wrong type or contains control characters. Unknown fields are ignored.
+    """
     node_info = decode(text, NodeInfo)
     for name, value in to_builtins(node_info).items():
         if isinstance(value, str) and not value.isprintable():

@@ -9,12 +9,16 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 
-from garrison.coordination.identity.restricted_nodes import RestrictedNode, decode_issued, encode_issued
+from garrison.coordination.identity.restricted_nodes import (
+    RestrictedNode,
+    decode_identity_entry,
+    encode_identity_entry,
+)
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, follow
+from garrison.core.tasks import Stop, keep_bucket_watch_running
 
 log = logging.getLogger(__name__)
 
@@ -24,83 +28,98 @@ Admit = Callable[[Sequence[RestrictedNode]], None]
 
 
 class RestrictedNodeStore:
-    """The issued identities as this node knows them. `admit` gets all of them after every change."""
+    """Stores the certificate identities of restricted nodes, which lack the cluster key, in a NATS key-value bucket.
+
+    It also holds a local copy of the bucket.
+
+    After every change, the `admit` callback receives all valid identities, so that the local NATS server can accept
+    their nodes.
+    """
 
     def __init__(self, link: ClusterLink, clock: Clock, admit: Admit) -> None:
         self._link = link
         self._clock = clock
         self._admit = admit
-        self._known: dict[str, RestrictedNode] = {}
+        self._identities: dict[str, RestrictedNode] = {}
         self.is_caught_up = False
         """True once all identities were read."""
 
-    def all(self) -> tuple[RestrictedNode, ...]:
-        """All valid identities, the oldest first."""
-        return tuple(sorted(self._known.values(), key=lambda each: (each.issued_at, each.id)))
+    def list_identities(self) -> tuple[RestrictedNode, ...]:
+        """Return all identities (certificates) that were issued to nodes and are not revoked, oldest first."""
+        return tuple(
+            sorted(self._identities.values(), key=lambda identity: (identity.issued_at, identity.id))
+        )
 
-    def of_node(self, node: str) -> tuple[RestrictedNode, ...]:
-        """The valid identities of one node."""
-        return tuple(identity for identity in self.all() if identity.node == node)
+    def list_node_identities(self, node: str) -> tuple[RestrictedNode, ...]:
+        """Return the identities issued to `node` that are not revoked."""
+        return tuple(identity for identity in self.list_identities() if identity.node == node)
 
     def is_restricted(self, node: str) -> bool:
-        """True when the node has a worker's identity. Other nodes then check its reports."""
-        return any(identity.node == node and identity.role == "worker" for identity in self._known.values())
+        """Return True if `node` has a worker certificate instead of the cluster key.
 
-    async def add(self, issued: RestrictedNode) -> None:
-        """Makes the identity valid."""
-        await (await self._open_bucket()).create(issued.id, encode_issued(issued))
-        self._remember_identity(issued)
+        Other nodes validate the reports of such a node.
+        """
+        return any(
+            identity.node == node and identity.role == "worker" for identity in self._identities.values()
+        )
 
-    async def revoke(self, identity: str) -> None:
-        """Revokes the identity. Every member disconnects its node."""
-        await (await self._open_bucket()).delete(identity)
-        if self._known.pop(identity, None) is not None:
-            self._update_engine_member()
+    async def add(self, identity: RestrictedNode) -> None:
+        """Store a newly issued identity, so that all cluster engine members accept its node."""
+        await (await self._open_bucket()).create(identity.id, encode_identity_entry(identity))
+        self._add_identity_to_local_copy(identity)
+
+    async def revoke(self, identity_id: str) -> None:
+        """Delete an issued identity, so that every cluster engine member disconnects its node."""
+        await (await self._open_bucket()).delete(identity_id)
+        if self._identities.pop(identity_id, None) is not None:
+            self._send_allowed_nodes_to_nats_server()
 
     async def run(self, stop: Stop) -> None:
-        """Follows the identities until `stop`."""
-        await follow(self._clock, self._watch_table, stop, name="identities")
+        """Keep the local copy of the issued identities up to date until `stop` is set."""
+        await keep_bucket_watch_running(self._clock, self._watch_bucket, stop, name="identities")
 
-    async def _watch_table(self, stop: Stop) -> None:
+    async def _watch_bucket(self, stop: Stop) -> None:
         try:
-            await self._follow_bucket(await self._open_bucket(), stop)
+            await self._apply_bucket_changes(await self._open_bucket(), stop)
         except Refused as error:  # a gateway of an earlier version refuses this
             raise CoordinationError(str(error)) from error
 
     async def _open_bucket(self) -> Bucket:
-        return await self._link.bucket(BUCKET)
+        return await self._link.open_bucket(BUCKET)
 
-    async def _follow_bucket(self, bucket: Bucket, stop: Stop) -> None:
-        fresh: dict[str, RestrictedNode] | None = {}
+    async def _apply_bucket_changes(self, bucket: Bucket, stop: Stop) -> None:
+        initial_snapshot: dict[str, RestrictedNode] | None = {}
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
-                if fresh is not None:
-                    self._known, fresh = fresh, None
+                if initial_snapshot is not None:
+                    self._identities, initial_snapshot = initial_snapshot, None
                 self.is_caught_up = True
-                self._update_engine_member()
+                self._send_allowed_nodes_to_nats_server()
             elif isinstance(change, BucketEntry):
-                self._apply_entry(change, fresh)
-            elif fresh is None and self._known.pop(change.key, None) is not None:
-                self._update_engine_member()
+                self._decode_and_cache_identity(change, initial_snapshot)
+            elif initial_snapshot is None and self._identities.pop(change.key, None) is not None:
+                self._send_allowed_nodes_to_nats_server()
 
-    def _apply_entry(self, entry: BucketEntry, fresh: dict[str, RestrictedNode] | None) -> None:
+    def _decode_and_cache_identity(
+        self, entry: BucketEntry, initial_snapshot: dict[str, RestrictedNode] | None
+    ) -> None:
         try:
-            issued = decode_issued(entry.key, entry.value)
+            issued = decode_identity_entry(entry.key, entry.value)
         except PeerError as error:
             log.warning("Identity %s ignored: %s", printable(entry.key, 40), error.reason)
             return
-        if fresh is not None:
-            fresh[issued.id] = issued
+        if initial_snapshot is not None:
+            initial_snapshot[issued.id] = issued
         else:
-            self._remember_identity(issued)
+            self._add_identity_to_local_copy(issued)
 
-    def _remember_identity(self, issued: RestrictedNode) -> None:
-        if self._known.get(issued.id) != issued:
-            self._known[issued.id] = issued
-            self._update_engine_member()
+    def _add_identity_to_local_copy(self, identity: RestrictedNode) -> None:
+        if self._identities.get(identity.id) != identity:
+            self._identities[identity.id] = identity
+            self._send_allowed_nodes_to_nats_server()
 
-    def _update_engine_member(self) -> None:
+    def _send_allowed_nodes_to_nats_server(self) -> None:
         try:
-            self._admit(self.all())
+            self._admit(self.list_identities())
         except StoreError as error:
             log.error("The engine member did not get the issued identities: %s", error)

@@ -17,7 +17,7 @@ from garrison.core.errors import PeerError
 from garrison.core.rpc import decode
 
 MAX_ISSUED = 1000
-"""Restricted nodes of a cluster. Each has an entry in the engine's configuration."""
+"""The maximum number of restricted nodes in a cluster. Each has an entry in the cluster engine's configuration."""
 
 
 _ID = re.compile(r"[0-9a-f]{16}")
@@ -26,7 +26,10 @@ _NODE = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestrictedNode:
-    """One valid identity. `issued_at` is seconds since 1970, `by` the node that issued it."""
+    """An identity that was issued to a node in place of the cluster key.
+
+    `issued_at` is a Unix timestamp, and `by` is the issuing node.
+    """
 
     id: str
     node: str
@@ -35,40 +38,45 @@ class RestrictedNode:
     by: StoredName = ""
 
 
-def engine_user_name(identity: str) -> str:
-    """The name in the certificate. The engine selects the rights of the identity by it."""
-    return f"issued-{identity}.garrison"
+def engine_user_name(identity_id: str) -> str:
+    """Return the NATS user name for an issued identity.
+
+    The certificate carries this name, and NATS selects the permissions by it.
+    """
+    return f"issued-{identity_id}.garrison"
 
 
-def is_issuable_name(node: str) -> bool:
-    """True when a certificate can carry the node's name."""
+def is_valid_certificate_node_name(node: str) -> bool:
+    """Return True if the node name is allowed in a certificate: 1 to 64 letters, digits, `_` or `-`."""
     return _NODE.fullmatch(node) is not None
 
 
-def encode_issued(issued: RestrictedNode) -> bytes:
-    """The entry's text. The id is its key."""
-    return encode_record(issued, key="id")
+def encode_identity_entry(identity: RestrictedNode) -> bytes:
+    """Serialize an issued identity as the value of a bucket entry. The ID is omitted, because it is the entry's key."""
+    return encode_record(identity, key_field="id")
 
 
-def decode_issued(identity: str, text: bytes) -> RestrictedNode:
-    """The identity; `PeerError` for anything else."""
-    return _validate_identity(decode_record(text, RestrictedNode, id=identity))
+def decode_identity_entry(identity_id: str, text: bytes) -> RestrictedNode:
+    """Parse an issued identity from its bucket entry. Raises `PeerError` if the entry is invalid."""
+    return _validate_identity(decode_record(text, RestrictedNode, id=identity_id))
 
 
-def encode_view(issued: Iterable[RestrictedNode]) -> bytes:
-    """All identities as one text, for this node's disk."""
-    rows = [asdict(identity) for identity in sorted(issued, key=lambda identity: identity.id)]
+def encode_identity_list(identities: Iterable[RestrictedNode]) -> bytes:
+    """Serialize all issued identities as JSON, for the local copy on this node's disk."""
+    rows = [asdict(identity) for identity in sorted(identities, key=lambda identity: identity.id)]
     return json.dumps(rows, indent=1).encode() + b"\n"
 
 
-def decode_view(text: bytes) -> tuple[RestrictedNode, ...]:
-    """The identities of `encode_view`; `PeerError` when the text is damaged."""
+def decode_identity_list(text: bytes) -> tuple[RestrictedNode, ...]:
+    """Parse the issued identities that `encode_identity_list` wrote. Raises `PeerError` if the data is damaged."""
     return tuple(map(_validate_identity, decode(text, list[RestrictedNode])))
 
 
-def _validate_identity(issued: RestrictedNode) -> RestrictedNode:
+def _validate_identity(identity: RestrictedNode) -> RestrictedNode:
     if not (
-        _ID.fullmatch(issued.id) and is_issuable_name(issued.node) and issued.role in ("worker", "master")
+        _ID.fullmatch(identity.id)
+        and is_valid_certificate_node_name(identity.node)
+        and identity.role in ("worker", "master")
     ):
         raise PeerError("an identity's entry without an id, a node and its role")
-    return issued
+    return identity

@@ -7,7 +7,7 @@ of requests connect the accounts:
     gate.<node>.<gateway>.<command>    from a restricted node to the gateway of a trusted node, under its own name only
     node.<node>.<command>              from a trusted node to a restricted one; there `issued.<node>.<command>`
 
-Answers return through the engine's own mapping. So no request can make a trusted node or the engine write to another
+Responses return through the engine's own mapping. So no request can make a trusted node or the engine write to another
 subject. The third account, SYSTEM, is only for `peers_client`, which lists the engine's members and removes one.
 
 A single member keeps its data alone. Three or more members replicate it, and work while a majority is up. A change
@@ -34,41 +34,47 @@ MAX_PAYLOAD_BYTES = 2 << 20
 """`link.MAX_VALUE_BYTES` with room for headers and envelopes."""
 
 MAX_CONNECTIONS = 16384
-"""Far more than a cluster needs."""
+"""The client connection limit of one NATS server, far more than a cluster needs."""
 
-HEARD_BY_ISSUED = ("status.seen", "alerts.wanted")
+RESTRICTED_SUBSCRIPTIONS = ("status.seen", "alerts.wanted")
 """Subjects that restricted nodes may subscribe to."""
 
-MEMBER_LEAVES = "$JS.API.SERVER.REMOVE"
-MEMBERS_ASKED = "$SYS.REQ.SERVER.PING.JSZ"
-"""The engine's own subjects: remove a member, and list the members."""
+REMOVE_MEMBER_SUBJECT = "$JS.API.SERVER.REMOVE"
+LIST_MEMBERS_SUBJECT = "$SYS.REQ.SERVER.PING.JSZ"
+"""The NATS system subject that lists the JetStream members."""
 
-TLS_TIME_LIMIT_S = 5
+TLS_HANDSHAKE_TIMEOUT_S = 5
 """Time for a peer's TLS handshake."""
 
 CATCH_UP_BYTES = 256 << 10
-"""Bytes in flight to a member that copies a table. All tables wait behind them: for one second at 2 Mbit/s."""
+"""The maximum bytes in flight to a member whose replica is catching up.
+
+All buckets wait behind this data: one second at 2 Mbit/s.
+"""
 
 LOG_SIZE_BYTES = 8 << 20
 LOG_FILES = 4
 FILE_STORE_BYTES = 8 << 30
-"""Disk space of a member's tables and files."""
+"""The disk space limit for one member's buckets and file stores."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EngineSettings:
-    """The settings of one member. `folder` is HOME/queue/engine, `log_path` HOME/logs/engine.log."""
+    """The settings of one cluster engine member (a `nats-server`).
+
+    `folder` is HOME/queue/engine, and `log_path` is HOME/logs/engine.log.
+    """
 
     cluster_name: str
     node_name: str
     bind_address: str
     """0.0.0.0 stands for all addresses, those of IPv6 too."""
     own: str
-    """This member's entry of `members`."""
+    """This member's own address in `members`."""
     port: int
     engine_port: int
     members: tuple[str, ...]
-    """The addresses of all members for each other, including this one (`<nodes>`)."""
+    """The addresses at which all members, including this one, reach each other (`<nodes>`)."""
     folder: Path
     log_path: Path
 
@@ -85,7 +91,7 @@ class EngineSettings:
         return self.folder / "engine.pid"
 
     @property
-    def issued_path(self) -> Path:
+    def restricted_nodes_path(self) -> Path:
         return self.folder / "issued.json"
 
     @property
@@ -97,30 +103,43 @@ class EngineSettings:
         return len(self.members) > 1
 
 
-def check_members(members: tuple[str, ...]) -> None:
-    """Raises `ConfigError` for a number of members that cannot form a useful majority."""
+def validate_member_list(members: tuple[str, ...]) -> None:
+    """Raise `ConfigError` if the list of cluster engine members is invalid.
+
+    It must have no duplicates and from 1 to MAX_MEMBERS entries. Exactly two members are rejected, because they cannot
+    tolerate a failure.
+    """
     count = len(members)
     if len(set(members)) != count:
-        raise ConfigError([_make_diagnostic("a node is listed twice", "each member once")])
+        raise ConfigError([_make_member_list_diagnostic("a node is listed twice", "each member once")])
     if count == 2:
-        raise ConfigError([_make_diagnostic("two nodes", "two cannot form a majority: list one or three")])
+        raise ConfigError(
+            [_make_member_list_diagnostic("two nodes", "two cannot form a majority: list one or three")]
+        )
     if not 1 <= count <= MAX_MEMBERS:
         raise ConfigError(
-            [_make_diagnostic(f"{count} nodes", "list one, three or five members; others need no entry")]
+            [
+                _make_member_list_diagnostic(
+                    f"{count} nodes", "list one, three or five members; others need no entry"
+                )
+            ]
         )
 
 
-def _make_diagnostic(found: str, expected: str) -> Diagnostic:
-    return Diagnostic(path="<cluster><nodes>", line=0, found=found, expected=expected)
+def _make_member_list_diagnostic(problem: str, expected: str) -> Diagnostic:
+    return Diagnostic(path="<cluster><nodes>", line=0, found=problem, expected=expected)
 
 
-def replicas(members: tuple[str, ...]) -> int:
-    """The number of members that keep each entry. It is odd, because an even number survives no more losses."""
+def choose_replica_count(members: tuple[str, ...]) -> int:
+    """Return the JetStream replica count for these members.
+
+    The count is always odd, because an even count tolerates no more failures than the odd count below it.
+    """
     return min(len(members) - (len(members) + 1) % 2, MAX_REPLICAS) if len(members) >= 3 else 1
 
 
 def format_host_port(host: str, port: int) -> str:
-    """`host:port`, an IPv6 address in brackets."""
+    """Return `host:port`, with an IPv6 address in brackets."""
     try:
         return f"[{host}]:{port}" if ipaddress.ip_address(host).version == 6 else f"{host}:{port}"
     except ValueError:
@@ -128,25 +147,25 @@ def format_host_port(host: str, port: int) -> str:
 
 
 def render_engine_conf(
-    settings: EngineSettings, files: IdentityFiles, issued: Sequence[RestrictedNode] = ()
+    settings: EngineSettings, identity_files: IdentityFiles, restricted_nodes: Sequence[RestrictedNode] = ()
 ) -> str:
-    """The text of the `nats-server` configuration file; `ConfigError` for members that cannot work.
+    """Return the text of the `nats-server` configuration file. Raises `ConfigError` for an invalid member list.
 
-    `issued` are the valid identities of restricted nodes. The engine refuses all others.
+    `restricted_nodes` are the valid identities of restricted nodes. The engine refuses all others.
     """
-    check_members(settings.members)
+    validate_member_list(settings.members)
     parts = [
-        _render_general(settings),
-        _render_client_port(settings, files),
-        _render_accounts(issued),
+        _render_general_server_options(settings),
+        _render_client_listener_section(settings, identity_files),
+        _render_accounts(restricted_nodes),
         _render_jetstream(settings),
     ]
     if settings.is_clustered:
-        parts.append(_render_routes(settings, files))
+        parts.append(_render_cluster_routes_section(settings, identity_files))
     return "\n".join(parts)
 
 
-def _render_general(settings: EngineSettings) -> str:
+def _render_general_server_options(settings: EngineSettings) -> str:
     return f"""\
 # The cluster engine of node {escape(settings.node_name)}. Every start overwrites this file: changes here are lost.
 # There is no monitoring port on purpose; `garrison` shows the engine's state.
@@ -165,21 +184,22 @@ write_deadline: "10s"
 """
 
 
-def _render_client_port(settings: EngineSettings, files: IdentityFiles) -> str:
+def _render_client_listener_section(settings: EngineSettings, files: IdentityFiles) -> str:
     return f"""\
 # Nodes connect here (<port>). Both sides first show a certificate of this cluster.
 listen: {_quote_value(format_host_port(settings.bind_address, settings.port))}
 tls {{
-{_render_tls(files, files.clients)}
+{_render_tls_options(files, files.clients)}
   verify_and_map: true
   handshake_first: true
 }}
 """
 
 
-def _render_accounts(issued: Sequence[RestrictedNode]) -> str:
+def _render_accounts(restricted_nodes: Sequence[RestrictedNode]) -> str:
     users = "\n".join(
-        _render_issued_user(identity) for identity in sorted(issued, key=lambda identity: identity.id)
+        _render_restricted_node_user(identity)
+        for identity in sorted(restricted_nodes, key=lambda identity: identity.id)
     )
     return f"""\
 # Accounts and rights. The name in the certificate selects the user.
@@ -190,7 +210,7 @@ accounts {{
       {{
         user: {_quote_value(MEMBERSHIP_NAME)}
         permissions: {{
-          publish: {{ allow: [{_quote_value(MEMBER_LEAVES)}, {_quote_value(MEMBERS_ASKED)}] }}
+          publish: {{ allow: [{_quote_value(REMOVE_MEMBER_SUBJECT)}, {_quote_value(LIST_MEMBERS_SUBJECT)}] }}
           subscribe: {{ allow: ["_INBOX.>"] }}
         }}
       }}
@@ -223,23 +243,23 @@ accounts {{
 """
 
 
-def _render_issued_user(issued: RestrictedNode) -> str:
-    node = escape(issued.node)
-    inbox = _quote_value(f"{inbox_subject(issued.node)}.>")
-    heard = ", ".join(_quote_value(f"topic.{subject}") for subject in HEARD_BY_ISSUED)
+def _render_restricted_node_user(restricted_node: RestrictedNode) -> str:
+    node = escape(restricted_node.node)
+    inbox = _quote_value(f"{inbox_subject(restricted_node.node)}.>")
+    subscriptions = ", ".join(_quote_value(f"topic.{subject}") for subject in RESTRICTED_SUBSCRIPTIONS)
     return f"""\
       {{
-        user: {_quote_value(engine_user_name(issued.id))}
+        user: {_quote_value(engine_user_name(restricted_node.id))}
         permissions: {{
           publish: {{ allow: [{_quote_value(f"gate.{node}.*.*")}] }}
-          subscribe: {{ allow: [{_quote_value(f"node.{node}.*")}, {inbox}, {heard}] }}
+          subscribe: {{ allow: [{_quote_value(f"node.{node}.*")}, {inbox}, {subscriptions}] }}
           allow_responses: {{ max: 1, expires: "90s" }}
         }}
       }}"""
 
 
 def inbox_subject(node: str) -> str:
-    """The subject for answers to a restricted node. No other node may listen there."""
+    """Return the NATS reply subject of a restricted node. No other node may subscribe to it."""
     return f"_INBOX_{escape(node)}"
 
 
@@ -256,7 +276,7 @@ jetstream {{
 """
 
 
-def _render_routes(settings: EngineSettings, files: IdentityFiles) -> str:
+def _render_cluster_routes_section(settings: EngineSettings, files: IdentityFiles) -> str:
     others = [member for member in settings.members if member != settings.own]
     routes = "\n".join(
         f"    {_quote_value('tls://' + format_host_port(host, settings.engine_port))}" for host in others
@@ -272,19 +292,19 @@ cluster {{
 {routes}
   ]
   tls {{
-{_indent(_render_tls(files, files.authority))}
+{_indent(_render_tls_options(files, files.authority))}
     verify: true
   }}
 }}
 """
 
 
-def _render_tls(files: IdentityFiles, accepted: Path) -> str:
+def _render_tls_options(files: IdentityFiles, ca_file: Path) -> str:
     return f"""\
   cert_file: {_quote_value(files.certificate)}
   key_file: {_quote_value(files.key)}
-  ca_file: {_quote_value(accepted)}
-  timeout: {TLS_TIME_LIMIT_S}
+  ca_file: {_quote_value(ca_file)}
+  timeout: {TLS_HANDSHAKE_TIMEOUT_S}
   min_version: "1.3\""""
 
 
@@ -293,7 +313,7 @@ def _indent(text: str) -> str:
 
 
 def _quote_value(value: str | Path) -> str:
-    """`value` as a quoted string in the engine's syntax."""
+    """Return `value` as a quoted string in the `nats-server` configuration syntax."""
     text = str(value)
     if any(not char.isprintable() for char in text):
         raise ConfigError(

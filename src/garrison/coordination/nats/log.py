@@ -1,4 +1,4 @@
-"""Translates the engine's log lines into events for an operator. Pure.
+"""Translates `nats-server` log lines into events for an operator. Pure.
 
     [7109] 2026/11/25 05:10:50.442346 [ERR] 127.0.0.1:40448 - rid:13 - TLS route handshake error: remote ...
 
@@ -16,7 +16,7 @@ from enum import Enum
 
 
 class EngineEvent(Enum):
-    """The kind of an event."""
+    """The kinds of `nats-server` log events that matter to an operator."""
 
     READY = "the engine takes connections"
     FOREIGN_KEY = "TLS handshake refused: another cluster key or cluster name"
@@ -28,7 +28,7 @@ class EngineEvent(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogEvent:
-    """One event. `peer` is the other side's address without port, empty when there is none."""
+    """One event from the `nats-server` log. `peer` is the remote address without port, or empty if there is none."""
 
     kind: EngineEvent
     peer: str = ""
@@ -46,7 +46,7 @@ _DISK = re.compile(
 
 
 def parse_log_line(line: str) -> LogEvent | None:
-    """The event of a line; None when it means nothing to an operator."""
+    """Parse one `nats-server` log line into an event. Return None if the line is irrelevant to an operator."""
     if line.startswith("nats-server: "):
         return LogEvent(kind=EngineEvent.FAILED, detail=line.removeprefix("nats-server: ")[:300])
     match = _LINE.match(line)

@@ -14,7 +14,7 @@ import nats.js.errors
 from nats.js.api import StorageType, StreamConfig
 
 from garrison.coordination.connection import EngineConnection
-from garrison.coordination.link import check_size
+from garrison.coordination.link import require_within_max_value_size
 from garrison.coordination.session import MESSAGE_ABSENT
 from garrison.coordination.stream_writer import store_messages
 from garrison.coordination.transfer import ENGINE
@@ -27,7 +27,10 @@ MAX_LOG_BYTES, MAX_AGE_S = 512 << 20, 3 * 86400.0
 
 
 class LogSpan(NamedTuple):
-    """The log `id` has the entries `first` to `last`. The default stands for a log that does not exist."""
+    """The ID of a replicated log, and the sequence numbers of its first and last entry.
+
+    The default value means that the log does not exist.
+    """
 
     id: str = ""
     first: int = 1
@@ -35,20 +38,23 @@ class LogSpan(NamedTuple):
 
 
 class EngineLog:
-    """One log. All methods raise `CoordinationError` without the engine."""
+    """A replicated append-only log in a JetStream stream.
+
+    All methods raise `CoordinationError` while the cluster engine is unavailable.
+    """
 
     def __init__(self, connection: EngineConnection, name: str, entropy: Entropy) -> None:
         self._connection = connection
         self._stream, self._subject = f"LOG_{name}", f"log.{name}"
         self._entropy = entropy
-        self._is_proven = False
-        self._entry_bytes = MIN_CHUNK_BYTES
+        self._is_stream_confirmed = False
+        self._expected_entry_bytes = MIN_CHUNK_BYTES
         """The expected size of the next entry, from the recent ones."""
 
-    async def span(self) -> LogSpan:
-        """Return the present entries."""
-        session = self._connection.session()
-        with session.operation(f"reading {self._stream}"):
+    async def get_sequence_range(self) -> LogSpan:
+        """Return the log's ID and the sequence numbers of its first and last retained entry."""
+        session = self._connection.require_session()
+        with session.translate_errors(f"reading {self._stream}"):
             try:
                 info = await session.streams.stream_info(self._stream)
             except nats.js.errors.NotFoundError:
@@ -58,10 +64,13 @@ class EngineLog:
         return LogSpan(info.config.description or "?", max(1, info.state.first_seq), info.state.last_seq)
 
     async def read(self, sequence: int) -> tuple[datetime, bytes] | None:
-        """Return an entry with the time at which the engine took it; None when the log does not have it."""
-        async with self._connection.transfers.paced(ENGINE, self._entry_bytes) as timeout_s:
-            session = self._connection.session()
-            with session.operation(f"reading {self._stream}"):
+        """Return the timestamp and the content of the log entry with this sequence number.
+
+        Return None if the log has no such entry.
+        """
+        async with self._connection.transfers.reserve_window(ENGINE, self._expected_entry_bytes) as timeout_s:
+            session = self._connection.require_session()
+            with session.translate_errors(f"reading {self._stream}"):
                 try:
                     message = await session.client.jetstream(timeout=timeout_s).get_msg(
                         self._stream, sequence
@@ -71,20 +80,25 @@ class EngineLog:
                         raise
                     return None
         assert message.time is not None
-        self._entry_bytes = max(len(message.data or b""), self._entry_bytes * 7 // 8, MIN_CHUNK_BYTES)
+        self._expected_entry_bytes = max(
+            len(message.data or b""), self._expected_entry_bytes * 7 // 8, MIN_CHUNK_BYTES
+        )
         return message.time, message.data or b""
 
     async def append(self, entry: bytes) -> int:
-        """Return the sequence of the entry, once a majority has it. After an error it may still be in the log."""
-        check_size(entry)
-        session = self._connection.session()
-        is_proven, self._is_proven = self._is_proven, False
-        with session.operation(f"writing to {self._stream}"):
-            if not is_proven and not (await self.span()).id:
+        """Append an entry and return its sequence number once a majority of replicas has stored it.
+
+        After an error, the entry may still be in the log.
+        """
+        require_within_max_value_size(entry)
+        session = self._connection.require_session()
+        is_stream_confirmed, self._is_stream_confirmed = self._is_stream_confirmed, False
+        with session.translate_errors(f"writing to {self._stream}"):
+            if not is_stream_confirmed and not (await self.get_sequence_range()).id:
                 # fails if another node was faster
                 await session.streams.add_stream(self._build_stream_config())
             sequence = await store_messages(session, [(self._subject, entry, {})])
-        self._is_proven = True
+        self._is_stream_confirmed = True
         return sequence
 
     def _build_stream_config(self) -> StreamConfig:

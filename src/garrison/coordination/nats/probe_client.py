@@ -1,8 +1,9 @@
-"""Asks who answers at a port of the cluster engine, and stands in for an engine that does not run yet.
+"""Probes the ports of the cluster engine to diagnose connectivity, and answers such probes while the local engine is
+not running yet.
 
     connect ─▶ TLS with this node's certificate ─▶ the engine's greeting names its node ─▶ many pings in large packets
 
-The step that fails tells the cause. All calls block.
+The step that fails reveals the cause. All calls block.
 Source: the client protocol of NATS (`INFO`, `CONNECT`, `PING`); nats-server 2.15, observed.
 """
 
@@ -24,14 +25,14 @@ from msgspec import Meta
 
 from garrison.coordination.escape import unescape
 from garrison.coordination.identity.certificates import SERVER_NAME, IdentityFiles
-from garrison.coordination.session import client_context
+from garrison.coordination.session import build_client_tls_context
 from garrison.core.errors import PeerError
 from garrison.core.listener import open_listening_socket
 from garrison.core.log import printable
 from garrison.core.rpc import Name
 
 STEP_TIMEOUT_S = 2.5
-"""Time without any answer after which a step fails. It allows one lost first packet."""
+"""The timeout of each step of a probe. It is long enough for one lost first packet."""
 
 MAX_GREETING_BYTES = 16 << 10
 PINGS = 2000
@@ -41,11 +42,14 @@ _SELF_SIGNED = 18
 """OpenSSL's X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT."""
 
 _PROBE_PROTOCOL = "garrison-probe"
-"""The TLS application protocol of a probe. A stand-in greets nobody else, so that no engine takes it for a member."""
+"""The TLS ALPN protocol of a probe.
+
+The stand-in server greets only such clients, so that no NATS server mistakes it for a member.
+"""
 
 
 class Reach(Enum):
-    """How far a probe came."""
+    """The result of a port probe: success, or the way in which the connection failed."""
 
     ANSWERS = "answers"
     NO_ROUTE = "no route"
@@ -70,10 +74,13 @@ class PortProbe:
 
 
 class Prober:
-    """Probes with the identity in `files`, which is read at once; `StoreError` when it cannot be read."""
+    """Probes cluster engine ports over mutual TLS with the certificate in `files`.
+
+    The constructor raises `StoreError` if the files cannot be read.
+    """
 
     def __init__(self, files: IdentityFiles) -> None:
-        self._client = client_context(files)
+        self._client = build_client_tls_context(files)
         self._server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._server.minimum_version = ssl.TLSVersion.TLSv1_3
         self._server.verify_mode = ssl.CERT_REQUIRED
@@ -83,28 +90,39 @@ class Prober:
             context.set_alpn_protocols([_PROBE_PROTOCOL])
 
     def probe_engine(self, address: str, port: int, *, with_pings: bool = False) -> PortProbe:
-        """Return who answers at an engine's port. `with_pings` also tries large packets, on the port for nodes only."""
-        probe, connection = _connect(address, port)
+        """Probe a cluster engine port, and return which node responds or how the connection fails.
+
+        With `with_pings`, also test whether large packets get through. That test works only on the NATS client port.
+        """
+        probe, connection = _connect_and_measure_round_trip(address, port)
         if connection is None:
             return probe
         try:
             with connection, self._client.wrap_socket(connection, server_hostname=SERVER_NAME) as secured:
                 with secured.makefile("rb") as lines:
-                    probe = _parse_greeting(probe, lines.readline(MAX_GREETING_BYTES))
+                    probe = _parse_nats_info_greeting(probe, lines.readline(MAX_GREETING_BYTES))
                 if with_pings and probe.node and not probe.is_stand_in:
-                    return replace(probe, reach=_ping(secured))
+                    return replace(probe, reach=_test_large_packets(secured))
                 return probe
         except TimeoutError:
             is_alive = _answers_small_packet(address, port)
             return replace(probe, reach=Reach.LOSES_LARGE_PACKETS if is_alive else Reach.STALLS)
         except OSError as error:
-            return replace(probe, reach=Reach.OTHER_KEY if _is_other_key(error) else Reach.OTHER_PROGRAM)
+            return replace(
+                probe, reach=Reach.OTHER_KEY if _is_cluster_key_mismatch(error) else Reach.OTHER_PROGRAM
+            )
 
     @contextlib.contextmanager
-    def answering_probes(self, address: str, port: int, name: str) -> Iterator[bool]:
-        """Answer probes at this port under `name` inside the block. Yields False when the port cannot be opened."""
+    def serve_probes(self, address: str, port: int, node_name: str) -> Iterator[bool]:
+        """Respond to connectivity probes on this port during the `with` block, in place of a `nats-server` that is not
+        running yet.
+
+        The responses carry `node_name`.
+
+        Yield False if the port cannot be opened.
+        """
         try:
-            server = _StandIn(open_listening_socket(address, port), self._server, name)
+            server = _StandInServer(open_listening_socket(address, port), self._server, node_name)
         except OSError:
             yield False
             return
@@ -116,15 +134,15 @@ class Prober:
                 server.shutdown()
 
 
-def try_port(address: str, port: int) -> PortProbe:
-    """Return whether any program accepts a connection there. Nothing is sent."""
-    probe, connection = _connect(address, port)
+def probe_tcp_port(address: str, port: int) -> PortProbe:
+    """Test whether a TCP connection to `address` and `port` succeeds, without sending any data."""
+    probe, connection = _connect_and_measure_round_trip(address, port)
     if connection is not None:
         connection.close()
     return probe
 
 
-def _connect(address: str, port: int) -> tuple[PortProbe, socket.socket | None]:
+def _connect_and_measure_round_trip(address: str, port: int) -> tuple[PortProbe, socket.socket | None]:
     began = time.monotonic()
     try:
         connection = socket.create_connection((address, port), STEP_TIMEOUT_S)
@@ -135,14 +153,17 @@ def _connect(address: str, port: int) -> tuple[PortProbe, socket.socket | None]:
     return PortProbe(address=address, port=port, reach=Reach.ANSWERS, round_trip_s=round_trip_s), connection
 
 
-def _is_other_key(error: OSError) -> bool:
-    """An authority signs the certificate of every engine. The ports for enrollment and the API sign their own."""
+def _is_cluster_key_mismatch(error: OSError) -> bool:
+    """Return True if a TLS error indicates a different cluster key.
+
+    A self-signed certificate is not such a sign. It means that the probe reached an enrollment or API port.
+    """
     if isinstance(error, ssl.SSLCertVerificationError):
         return error.verify_code != _SELF_SIGNED
     return "_ALERT_" in str(error)
 
 
-def _parse_greeting(probe: PortProbe, line: bytes) -> PortProbe:
+def _parse_nats_info_greeting(probe: PortProbe, line: bytes) -> PortProbe:
     try:
         greeting = json.loads(line.removeprefix(b"INFO "))
         is_stand_in = "stand_in" in greeting
@@ -152,15 +173,20 @@ def _parse_greeting(probe: PortProbe, line: bytes) -> PortProbe:
         return replace(probe, reach=Reach.OTHER_PROGRAM)
 
 
-def _ping(connection: ssl.SSLSocket) -> Reach:
-    """Return whether all pings are answered. An engine that closes the connection does not know this identity."""
-    wanted = len(b"PONG\r\n") * PINGS
+def _test_large_packets(connection: ssl.SSLSocket) -> Reach:
+    """Test whether large packets get through, by sending many NATS pings in one write and waiting for all responses.
+
+    Return the outcome as a `Reach`.
+
+    A closed connection means that the server rejects this node's identity.
+    """
+    remaining_bytes = len(b"PONG\r\n") * PINGS
     try:
         connection.sendall(b'CONNECT {"verbose":false,"tls_required":true}\r\n' + b"PING\r\n" * PINGS)
-        while wanted > 0:
+        while remaining_bytes > 0:
             if not (data := connection.recv(1 << 16)):
                 return Reach.OTHER_KEY
-            wanted -= len(data)
+            remaining_bytes -= len(data)
     except TimeoutError:
         return Reach.LOSES_LARGE_PACKETS
     except OSError:
@@ -169,7 +195,10 @@ def _ping(connection: ssl.SSLSocket) -> Reach:
 
 
 def _answers_small_packet(address: str, port: int) -> bool:
-    """A living engine closes a connection that does not begin with TLS."""
+    """Return True if the port reacts to a small plain-text packet.
+
+    A running NATS server closes a connection that does not begin with TLS.
+    """
     try:
         with socket.create_connection((address, port), STEP_TIMEOUT_S) as connection:
             connection.sendall(b"PING\r\n")
@@ -179,7 +208,7 @@ def _answers_small_packet(address: str, port: int) -> bool:
     return True
 
 
-class _StandIn(socketserver.ThreadingTCPServer):
+class _StandInServer(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
     def __init__(self, listener: socket.socket, context: ssl.SSLContext, name: str) -> None:

@@ -1,14 +1,14 @@
-"""Runs the engine of a member node as a child process: starts, watches, restarts and ends it.
+"""Runs the cluster engine (nats-server) of a member node as a child process: starts, monitors, restarts and stops it.
 
     queue/engine/engine.conf   written at every start
-    queue/engine/engine.pid    written by the engine; identifies a stale engine of this home
+    queue/engine/engine.pid    written by the engine; identifies a stale engine of this installation
     queue/engine/data/         its data
     queue/engine/tls/          its certificate, see `identity.certificates`
     queue/engine/issued.json   the valid identities of restricted nodes, see `identity.restricted_nodes`
     logs/engine.log            its own log, which it rotates; important events are also in logs/cluster.log
 
-When a single member gets two companions, the replicated engine cannot use the old data. The data is then moved to
-`queue/engine/data.alone`, and the node fills the new engine from its copies (see `cluster.joining`).
+When a single-member cluster grows to three members, the replicated engine cannot use the old data. The data is then
+moved to `queue/engine/data.alone`, and the node fills the new engine from its copies (see `cluster.joining`).
 """
 
 from __future__ import annotations
@@ -25,10 +25,14 @@ from itertools import count
 from pathlib import Path
 
 from garrison.coordination.identity.certificates import IdentityFiles
-from garrison.coordination.identity.restricted_nodes import RestrictedNode, decode_view, encode_view
+from garrison.coordination.identity.restricted_nodes import (
+    RestrictedNode,
+    decode_identity_list,
+    encode_identity_list,
+)
 from garrison.coordination.nats.conf import EngineSettings, format_host_port, render_engine_conf
 from garrison.coordination.nats.log import EngineEvent, LogEvent, parse_log_line
-from garrison.coordination.nats.program import ServerProgram, find_server
+from garrison.coordination.nats.program import ServerProgram, find_nats_server_executable
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError, StoreError
@@ -36,26 +40,29 @@ from garrison.core.files import write_atomic
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import ClusterAdapter, printable
 from garrison.core.process import describe_exit_code, die_with_parent
-from garrison.core.tasks import Backoff, Stop, first_of, pause, start
+from garrison.core.tasks import Backoff, Stop, sleep_or_stop, start_task, wait_for_first
 
 log = ClusterAdapter("Engine", "Main")
 
-GRACE_S = 10.0
+SHUTDOWN_GRACE_S = 10.0
 """Time from SIGTERM to SIGKILL; the engine usually ends in less than a second."""
 
-STEADY_S = 60.0
-"""Running time after which the next restart is fast again."""
+BACKOFF_RESET_AFTER_S = 60.0
+"""Uptime of the engine process after which the restart backoff is reset."""
 
-RENEW_AFTER_S = 1.0
-"""Time for the answer to the command that requested the restart."""
+RESTART_DELAY_S = 1.0
+"""Delay before a requested restart, so that the command that requested it still gets its response."""
 
-_LOOK_INTERVAL_S = 0.5
+_LOG_POLL_INTERVAL_S = 0.5
 
 _MAX_LOG_BYTES = 256 << 10
-"""Part of a log that is read at once."""
+"""Maximum number of bytes of the engine log that are read at once."""
 
-FOREIGN_FOR_S = 5.0
-"""Members retry each second."""
+FOREIGN_MEMBER_TTL_S = 5.0
+"""How long a member is reported as foreign after it presented another cluster's certificate.
+
+Members retry each second.
+"""
 
 
 class EngineState(Enum):
@@ -69,7 +76,7 @@ class EngineState(Enum):
 
 
 class NatsServer:
-    """One supervised engine member."""
+    """Supervisor of this node's nats-server child process, which is one member of the cluster engine."""
 
     def __init__(
         self,
@@ -85,123 +92,134 @@ class NatsServer:
         self._files = files
         self._clock = clock
         self._backoff = Backoff(entropy, first_s=0.5, max_s=30.0)
-        self._program = program or find_server()
+        self._program = program or find_nats_server_executable()
         self._process: asyncio.subprocess.Process | None = None
         self._state = EngineState.STOPPED
-        self._why = ""
-        self._issued: tuple[RestrictedNode, ...] = ()
-        self._foreign_at: dict[str, float] = {}
+        self._state_reason = ""
+        self._restricted_nodes: tuple[RestrictedNode, ...] = ()
+        self._foreign_seen_at: dict[str, float] = {}
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
-        self._renew_at: float | None = None
+        self._restart_at: float | None = None
         self._quit = Stop()
 
     def state(self) -> EngineState:
-        """The present state."""
+        """The current state of the nats-server process."""
         return self._state
 
-    def why(self) -> str:
-        """The reason of the present state; empty when there is none."""
-        return self._why
+    def state_reason(self) -> str:
+        """The reason for the current state, such as an error message; empty if there is none."""
+        return self._state_reason
 
     def pid(self) -> int | None:
-        """The process id; None while no engine runs."""
+        """The process id of nats-server, or None while it is not running."""
         return self._process.pid if self._process is not None else None
 
-    def admit(self, issued: Sequence[RestrictedNode]) -> None:
-        """Accepts exactly these restricted nodes from now on, and disconnects all others. `StoreError`."""
-        wanted = tuple(sorted(issued, key=lambda each: each.id))
-        if wanted == self._issued:
+    def set_allowed_nodes(self, restricted_nodes: Sequence[RestrictedNode]) -> None:
+        """Allow exactly these restricted nodes to connect, and disconnect all other restricted nodes.
+
+        Raises `StoreError` if a file cannot be written.
+        """
+        sorted_nodes = tuple(sorted(restricted_nodes, key=lambda node: node.id))
+        if sorted_nodes == self._restricted_nodes:
             return
-        self._issued = wanted
-        write_atomic(self.settings.issued_path, encode_view(wanted), 0o600)
+        self._restricted_nodes = sorted_nodes
+        write_atomic(self.settings.restricted_nodes_path, encode_identity_list(sorted_nodes), 0o600)
         self._write_conf()
         self.reload()
 
     def change_members(self, members: tuple[str, ...]) -> None:
-        """Sets the members, including this one. Connections between remaining members continue."""
+        """Set the cluster's member list, including this node, and reload nats-server.
+
+        Connections between remaining members stay open.
+        """
         self.settings = replace(self.settings, members=members)
         self._write_conf()
         self.reload()
 
-    def retire(self) -> None:
-        """Ends the engine for good, because this member leaves the cluster. Its data is kept in another folder."""
+    def stop_permanently(self) -> None:
+        """Stop nats-server permanently because this member leaves the cluster. Its data is moved to another folder."""
         self._quit.set()
 
     def reload(self) -> None:
-        """Makes the engine read its configuration and certificates again. Connections that are still allowed
-        continue."""
+        """Send SIGHUP so that nats-server reloads its configuration and certificates.
+
+        Connections that are still allowed stay open.
+        """
         if self._process is not None and self._process.returncode is None:
             self._process.send_signal(signal.SIGHUP)
 
-    def renew(self) -> None:
-        """Restarts the engine soon. A reload would keep connections that are not allowed any more."""
-        self._renew_at = self._clock.monotonic() + RENEW_AFTER_S
+    def schedule_restart(self) -> None:
+        """Schedule a restart of nats-server, because a reload would keep connections that are no longer allowed."""
+        self._restart_at = self._clock.monotonic() + RESTART_DELAY_S
 
-    def is_renewed(self) -> bool:
-        """False from `renew` until the new process is ready."""
-        return self._renew_at is None and self._state is EngineState.READY
+    def is_restart_complete(self) -> bool:
+        """Return True if nats-server is ready and no restart from `schedule_restart` is pending."""
+        return self._restart_at is None and self._state is EngineState.READY
 
     async def run(self, stop: Stop) -> None:
-        """Keeps the engine running until `stop`, then ends it. No engine runs when this returns.
+        """Keep nats-server running until `stop` is set, then terminate it before returning.
 
-        Raises `ConfigError` or `StoreError` for faults that no restart repairs.
+        Raises `ConfigError` or `StoreError` for failures that a restart cannot fix.
         """
-        self._prepare()
+        self._prepare_folders_and_config()
         log.info("The cluster engine is %s", self._program)
         await terminate_stale_server(self.settings, self._clock)
-        quitting = start(self._quit_on_stop(stop), name="engine.quit")
+        quitting = start_task(self._set_quit_event_when_stopped(stop), name="engine.quit")
         try:
             while not self._quit.is_set():
-                await self._run_once(self._quit)
+                await self._start_and_monitor_process(self._quit)
                 if not self._quit.is_set():
-                    await pause(self._clock, self._backoff.next_s(), self._quit)
+                    await sleep_or_stop(self._clock, self._backoff.next_delay_s(), self._quit)
         finally:
             quitting.cancel()
             await asyncio.gather(quitting, return_exceptions=True)
             await self._terminate_child()
             self._set_state(EngineState.STOPPED)
         if not stop.is_set():
-            put_data_aside(self.settings.folder, "left")
+            archive_engine_data(self.settings.folder, "left")
             await stop.wait()
 
-    async def _quit_on_stop(self, stop: Stop) -> None:
+    async def _set_quit_event_when_stopped(self, stop: Stop) -> None:
         await stop.wait()
         self._quit.set()
 
-    def _prepare(self) -> None:
+    def _prepare_folders_and_config(self) -> None:
         settings = self.settings
         try:
             settings.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             settings.log_path.parent.mkdir(parents=True, exist_ok=True)
         except OSError as error:
             raise StoreError(str(settings.folder), error.strerror or str(error)) from error
-        self._issued = _read_issued(settings.issued_path)
+        self._restricted_nodes = _read_restricted_nodes(settings.restricted_nodes_path)
         self._write_conf()
-        self._keep_lone_data()
+        self._archive_data_if_cluster_mode_changed()
 
     def _write_conf(self) -> None:
-        text = render_engine_conf(self.settings, self._files, self._issued)
+        text = render_engine_conf(self.settings, self._files, self._restricted_nodes)
         write_atomic(self.settings.conf_path, text.encode(), 0o600)
 
-    def _keep_lone_data(self) -> None:
-        """Moves the data of a single member away before the replicated engine starts.
+    def _archive_data_if_cluster_mode_changed(self) -> None:
+        """Move the engine's data to another folder when the engine switches between single-member and replicated mode.
 
-        The replicated engine would delete streams that its new cluster does not know.
+        Otherwise, the replicated NATS server would delete the streams that are unknown to its new cluster.
         """
         settings = self.settings
-        layout, wanted = settings.folder / "layout", "replicated" if settings.is_clustered else "alone"
-        present = layout.read_text("ascii").strip() if layout.exists() else wanted
-        if present != wanted:
-            put_data_aside(self.settings.folder, present)
-        write_atomic(layout, wanted.encode())
+        layout_path, new_layout = (
+            settings.folder / "layout",
+            "replicated" if settings.is_clustered else "alone",
+        )
+        old_layout = layout_path.read_text("ascii").strip() if layout_path.exists() else new_layout
+        if old_layout != new_layout:
+            archive_engine_data(self.settings.folder, old_layout)
+        write_atomic(layout_path, new_layout.encode())
 
-    async def _run_once(self, stop: Stop) -> None:
-        """Starts the engine and watches it until it ends or `stop`."""
-        if taken := find_port_in_use(self.settings):
-            self._set_state(EngineState.PORT_TAKEN, f"{taken} is in use by another program")
+    async def _start_and_monitor_process(self, stop: Stop) -> None:
+        """Start nats-server and monitor it until it exits, a restart is due or `stop` is set."""
+        if busy_address := find_port_in_use(self.settings):
+            self._set_state(EngineState.PORT_TAKEN, f"{busy_address} is in use by another program")
             return
-        began = self._clock.monotonic()
-        tail = _Tail(self.settings.log_path)
+        started_at = self._clock.monotonic()
+        tail = _LogTail(self.settings.log_path)
         try:
             self._process = await self._spawn()
         except OSError as error:
@@ -209,62 +227,66 @@ class NatsServer:
             return
         self.starts += 1
         self._set_state(EngineState.STARTING)
-        ended = start(self._process.wait(), name="engine.wait")
+        ended = start_task(self._process.wait(), name="engine.wait")
         try:
-            while not (stop.is_set() or ended.done() or self._is_to_renew()):
-                await first_of(ended, pause(self._clock, _LOOK_INTERVAL_S, stop))
-                self._handle_lines(tail.read())
+            while not (stop.is_set() or ended.done() or self._is_restart_due()):
+                await wait_for_first(ended, sleep_or_stop(self._clock, _LOG_POLL_INTERVAL_S, stop))
+                self._update_state_from_log_lines(tail.read())
         finally:
             ended.cancel()
             await asyncio.gather(ended, return_exceptions=True)
-        if self._is_to_renew() and not stop.is_set():
+        if self._is_restart_due() and not stop.is_set():
             self._set_state(
                 EngineState.STOPPED, "it restarts, so that all connected nodes authenticate again"
             )
             await self._terminate_child()
-            self._renew_at = None
+            self._restart_at = None
             self._backoff.reset()
             return
         if stop.is_set() or self._process.returncode is None:
             return
-        self._handle_lines(tail.read())
-        why = self._why if self._state is EngineState.FAILED else ""
-        self._set_state(EngineState.FAILED, why or describe_exit_code(self._process.returncode))
+        self._update_state_from_log_lines(tail.read())
+        reason = self._state_reason if self._state is EngineState.FAILED else ""
+        self._set_state(EngineState.FAILED, reason or describe_exit_code(self._process.returncode))
         self._process = None
-        if self._clock.monotonic() - began >= STEADY_S:
+        if self._clock.monotonic() - started_at >= BACKOFF_RESET_AFTER_S:
             self._backoff.reset()
 
-    def _is_to_renew(self) -> bool:
-        return self._renew_at is not None and self._clock.monotonic() >= self._renew_at
+    def _is_restart_due(self) -> bool:
+        return self._restart_at is not None and self._clock.monotonic() >= self._restart_at
 
     async def _spawn(self) -> asyncio.subprocess.Process:
-        words = self.settings.log_path.open("ab")
+        log_file = self.settings.log_path.open("ab")
         try:
             return await asyncio.create_subprocess_exec(
                 str(self._program.path),
                 "-c",
                 str(self.settings.conf_path),
                 stdin=asyncio.subprocess.DEVNULL,
-                stdout=words,
-                stderr=words,
+                stdout=log_file,
+                stderr=log_file,
                 start_new_session=True,
                 preexec_fn=die_with_parent(),
             )
         finally:
-            words.close()
+            log_file.close()
 
-    def _handle_lines(self, lines: list[str]) -> None:
+    def _update_state_from_log_lines(self, lines: list[str]) -> None:
         for line in lines:
             if (event := parse_log_line(line)) is not None:
-                self._handle_event(event)
+                self._update_state_or_report_log_event(event)
 
-    def foreign_members(self) -> list[str]:
-        """Return the members that have just shown the certificate of another cluster."""
-        since = self._clock.monotonic() - FOREIGN_FOR_S
-        return sorted(member for member, at in self._foreign_at.items() if at > since)
+    def list_members_with_foreign_certificate(self) -> list[str]:
+        """Return the members that presented another cluster's certificate in the last few seconds."""
+        since = self._clock.monotonic() - FOREIGN_MEMBER_TTL_S
+        return sorted(member for member, seen_at in self._foreign_seen_at.items() if seen_at > since)
 
     def _find_member_by_address(self, address: str) -> str:
-        """The log has addresses only. Where members have host names, any peer may be one of them."""
+        """Return `address` if it is the IP address of a configured member.
+
+        Otherwise return "a peer" if some members are configured by host name, because the address may belong to one of
+        them. In all other cases, return an empty string.
+        """
         members = self.settings.members
         if address in members:
             return address
@@ -274,7 +296,7 @@ class NatsServer:
             else ""
         )
 
-    def _handle_event(self, event: LogEvent) -> None:
+    def _update_state_or_report_log_event(self, event: LogEvent) -> None:
         if event.kind is EngineEvent.READY:
             self._set_state(EngineState.READY)
             return
@@ -282,21 +304,21 @@ class NatsServer:
             self._set_state(EngineState.FAILED, printable(event.detail, 300))
             return
         if event.kind is EngineEvent.FOREIGN_KEY and (member := self._find_member_by_address(event.peer)):
-            self._foreign_at[member] = self._clock.monotonic()
-        if not self._log_limit.allows(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
+            self._foreign_seen_at[member] = self._clock.monotonic()
+        if not self._log_limit.try_acquire(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
             return
         peer = f" ({event.peer})" if event.peer else ""
         detail = f": {printable(event.detail, 300)}" if event.detail else ""
         log.error("%s%s%s", event.kind.value, peer, detail)
 
-    def _set_state(self, state: EngineState, why: str = "") -> None:
-        if (state, why) == (self._state, self._why):
+    def _set_state(self, state: EngineState, reason: str = "") -> None:
+        if (state, reason) == (self._state, self._state_reason):
             return
-        self._state, self._why = state, why
-        where = format_host_port(self.settings.bind_address, self.settings.port)
-        bad = state in (EngineState.FAILED, EngineState.PORT_TAKEN)
-        tell = log.error if bad else log.info
-        tell("The cluster engine on %s: %s%s", where, state.value, f": {why}" if why else "")
+        self._state, self._state_reason = state, reason
+        address = format_host_port(self.settings.bind_address, self.settings.port)
+        is_failure = state in (EngineState.FAILED, EngineState.PORT_TAKEN)
+        log_function = log.error if is_failure else log.info
+        log_function("The cluster engine on %s: %s%s", address, state.value, f": {reason}" if reason else "")
 
     async def _terminate_child(self) -> None:
         process = self._process
@@ -305,62 +327,75 @@ class NatsServer:
             return
         process.terminate()
         try:
-            await first_of(process.wait(), self._clock.sleep(GRACE_S))
+            await wait_for_first(process.wait(), self._clock.sleep(SHUTDOWN_GRACE_S))
         finally:
             if process.returncode is None:
-                log.error("The cluster engine did not end within %d s and is killed", GRACE_S)
+                log.error("The cluster engine did not end within %d s and is killed", SHUTDOWN_GRACE_S)
                 process.kill()
             await process.wait()
             self._process = None
 
 
-def put_data_aside(folder: Path, what: str) -> None:
-    """Moves the data in an engine's `folder` to `data.WHAT`; an earlier one gets a number. `StoreError`."""
-    data, kept = folder / "data", folder / f"data.{what}"
+def archive_engine_data(folder: Path, suffix: str) -> None:
+    """Rename the engine's `data` folder to `data.<suffix>`.
+
+    If that folder already exists, it is first renamed with a numeric suffix. Raises `StoreError` on failure.
+    """
+    data, archive_path = folder / "data", folder / f"data.{suffix}"
     if not data.exists():
         return
     try:
-        if kept.exists():
-            kept.rename(next(path for n in count(1) if not (path := folder / f"{kept.name}.{n}").exists()))
-        data.rename(kept)
+        if archive_path.exists():
+            archive_path.rename(
+                next(path for n in count(1) if not (path := folder / f"{archive_path.name}.{n}").exists())
+            )
+        data.rename(archive_path)
     except OSError as error:
         raise StoreError(str(data), error.strerror or str(error)) from error
-    log.warning("The members changed: the engine's former data (%s) is kept in %s", what, kept)
+    log.warning("The members changed: the engine's former data (%s) is kept in %s", suffix, archive_path)
 
 
 def has_replicated_data(folder: Path) -> bool:
-    """True when an engine's `folder` has the data of one of several members; False when it cannot be read."""
+    """Return True if the engine's `folder` holds data of a multi-member cluster. Return False if it cannot be read."""
     try:
         return (folder / "layout").read_bytes().strip() == b"replicated" and (folder / "data").exists()
     except OSError:
         return False
 
 
-def take_lone_data_back(folder: Path) -> None:
-    """Undoes the move of a single member's data to `data.alone`, if the engine has not run alone since. `StoreError`."""
-    layout, kept = folder / "layout", folder / "data.alone"
+def restore_single_member_data(folder: Path) -> None:
+    """Restore the data that the cluster engine had as a single member, by renaming `data.alone` to `data`.
+
+    Do nothing unless the engine last ran in replicated mode.
+
+    Raises `StoreError` on failure.
+    """
+    layout, archive_path = folder / "layout", folder / "data.alone"
     try:
-        if not kept.exists() or not layout.exists() or layout.read_bytes().strip() != b"replicated":
+        if not archive_path.exists() or not layout.exists() or layout.read_bytes().strip() != b"replicated":
             return
-        put_data_aside(folder, "replicated")
+        archive_engine_data(folder, "replicated")
         layout.unlink()  # first, or a start after a crash would move the returned data away again
-        kept.rename(folder / "data")
+        archive_path.rename(folder / "data")
     except OSError as error:
-        raise StoreError(str(kept), error.strerror or str(error)) from error
+        raise StoreError(str(archive_path), error.strerror or str(error)) from error
     log.warning("This node is the only member again: the engine goes on with its former data")
 
 
-def _read_issued(path: Path) -> tuple[RestrictedNode, ...]:
-    """The identities of the last run; none when the file is missing or damaged, because the engine brings them again."""
+def _read_restricted_nodes(path: Path) -> tuple[RestrictedNode, ...]:
+    """Return the restricted nodes saved by the last run.
+
+    If the file is missing or damaged, return no nodes. The list is read again from the cluster engine once it runs.
+    """
     try:
-        return decode_view(path.read_bytes()) if path.is_file() else ()
+        return decode_identity_list(path.read_bytes()) if path.is_file() else ()
     except (OSError, PeerError) as error:
         log.error("%s: %s; restricted nodes can connect again once the engine runs", path, error)
         return ()
 
 
 def find_port_in_use(settings: EngineSettings) -> str | None:
-    """`address:port` of the first port that another program uses; None when all are free."""
+    """Return `address:port` of the first engine port that another program uses, or None if all ports are free."""
     ports = [settings.port, settings.engine_port] if settings.is_clustered else [settings.port]
     family = socket.AF_INET6 if ":" in settings.bind_address else socket.AF_INET
     for port in ports:
@@ -375,41 +410,44 @@ def find_port_in_use(settings: EngineSettings) -> str | None:
 
 
 async def terminate_stale_server(settings: EngineSettings, clock: Clock) -> None:
-    """Ends an engine of this home that survived its node. It ends no other process."""
+    """Terminate a nats-server process left over from an earlier run of this installation.
+
+    No other process is signaled.
+    """
     pid = _find_stale_pid(settings)
     if pid is None:
         return
     log.warning("A stale cluster engine of this home (pid %d) is ended first", pid)
-    for number in (signal.SIGTERM, signal.SIGKILL):
+    for signal_number in (signal.SIGTERM, signal.SIGKILL):
         try:
-            os.kill(pid, number)
+            os.kill(pid, signal_number)
         except ProcessLookupError:
             return
-        for _ in range(int(GRACE_S / 0.1)):
+        for _ in range(int(SHUTDOWN_GRACE_S / 0.1)):
             await clock.sleep(0.1)
             if _find_stale_pid(settings) != pid:
                 return
 
 
 def _find_stale_pid(settings: EngineSettings) -> int | None:
-    """The pid of a running engine with the configuration file of this home, from the pid file."""
+    """Return the pid in the pid file if that process runs with this installation's engine configuration, else None."""
     try:
         pid = int(settings.pid_path.read_text("ascii"))
-        words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+        arguments = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except (OSError, ValueError):
         return None
-    return pid if os.fsencode(settings.conf_path) in words else None
+    return pid if os.fsencode(settings.conf_path) in arguments else None
 
 
-class _Tail:
-    """New whole lines of a log that its writer may rotate."""
+class _LogTail:
+    """Reads the complete lines appended to a log file, and handles rotation of the file."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._rest = b""
-        self._inode, self._position = self._end()
+        self._partial_line = b""
+        self._inode, self._position = self._get_inode_and_size()
 
-    def _end(self) -> tuple[int, int]:
+    def _get_inode_and_size(self) -> tuple[int, int]:
         try:
             status = self._path.stat()
         except OSError:
@@ -417,20 +455,20 @@ class _Tail:
         return status.st_ino, status.st_size
 
     def read(self) -> list[str]:
-        """The lines since the last call. After a flood only the last _MAX_LOG_BYTES are read."""
-        inode, size = self._end()
+        """Return the log lines appended since the last call. At most the last _MAX_LOG_BYTES are read."""
+        inode, size = self._get_inode_and_size()
         if inode != self._inode or size < self._position:
-            self._inode, self._position, self._rest = inode, 0, b""
+            self._inode, self._position, self._partial_line = inode, 0, b""
         if size == self._position:
             return []
         begin = max(self._position, size - _MAX_LOG_BYTES)
         try:
             with self._path.open("rb") as file:
                 file.seek(begin)
-                data = self._rest + file.read(size - begin)
+                data = self._partial_line + file.read(size - begin)
         except OSError:
             return []
         self._position = size
-        *lines, self._rest = data.split(b"\n")
-        self._rest = self._rest[-4096:]
+        *lines, self._partial_line = data.split(b"\n")
+        self._partial_line = self._partial_line[-4096:]
         return [line.decode("utf-8", "backslashreplace") for line in lines]

@@ -1,12 +1,15 @@
-"""Budgets of events and bytes, for senders that are slowed down instead of refused. Pure; `now` is monotonic seconds."""
+"""Event and byte rate limits for senders that are throttled instead of refused. Pure."""
 
 from __future__ import annotations
 
 
 class Budget:
-    """Each key may spend `events_per_s` and `bytes_per_s`, and may save them for `burst_s`. A rate of 0 is no limit.
+    """Rate limiter that allows each key `events_per_s` and `bytes_per_s`, with bursts of up to `burst_s` seconds.
 
-    A key can overspend, because its data has arrived already. It then waits until the debt is paid.
+    A rate of 0 means no limit.
+
+    Data is charged after it has arrived, so a sender can exceed its budget. The sender must then wait until the budget
+    has recovered.
     """
 
     def __init__(self, events_per_s: float = 0, bytes_per_s: float = 0, burst_s: float = 0) -> None:
@@ -17,17 +20,22 @@ class Budget:
         self.is_limited = bool(events_per_s or bytes_per_s)
 
     def spend(self, key: str, events: int, size_bytes: int, now: float) -> float:
-        """Count the data, and return the seconds that the key has to wait now; 0 or less within its budget."""
+        """Charge received events and bytes to the rate budget of the sender `key`.
+
+        Return the seconds that the sender must now wait.
+
+        A result of 0 or less means that the sender is within its budget.
+        """
         earliest = now - self._burst_s
         cost_s = max(events * self._event_s, size_bytes * self._byte_s)
         paid_until = self._paid_until[key] = max(self._paid_until.get(key, earliest), earliest) + cost_s
         return paid_until - now
 
-    def wait_s(self, key: str, now: float) -> float:
-        """The seconds that the key has to wait; 0 or less within its budget."""
+    def remaining_wait_s(self, key: str, now: float) -> float:
+        """Return the seconds that the key must wait before it sends more; 0 or less if it is within its budget."""
         return self._paid_until.get(key, now) - now
 
-    def forget_idle(self, now: float) -> None:
-        """Forget the keys that have their whole burst again."""
+    def drop_idle_keys(self, now: float) -> None:
+        """Drop the state of the keys whose burst allowance is fully restored."""
         earliest = now - self._burst_s
         self._paid_until = {key: until for key, until in self._paid_until.items() if until > earliest}

@@ -8,16 +8,16 @@ from collections import Counter
 class ConnectionLimit:
     """Counts open connections in total and per address, and refuses those above the limits."""
 
-    def __init__(self, max_count: int, max_of_address: int) -> None:
+    def __init__(self, max_count: int, max_per_address: int) -> None:
         self._max_count = max_count
-        self._max_of_address = max_of_address
+        self._max_per_address = max_per_address
         self._count = 0
         self._by_address: Counter[str] = Counter()
         self.refused = 0
 
     def acquire(self, address: str) -> bool:
-        """Count one more connection of the address; False when a limit is reached."""
-        if self._count >= self._max_count or self._by_address[address] >= self._max_of_address:
+        """Count a new connection from the address. Return False, without counting it, if a limit is reached."""
+        if self._count >= self._max_count or self._by_address[address] >= self._max_per_address:
             self.refused += 1
             return False
         self._by_address[address] += 1
@@ -31,6 +31,6 @@ class ConnectionLimit:
         if self._by_address[address] <= 0:
             del self._by_address[address]
 
-    def open(self) -> int:
+    def open_count(self) -> int:
         """Number of connections that are open now."""
         return self._count

@@ -1,4 +1,4 @@
-"""Connections without an identified agent, with limits for their number, time and memory. Pure.
+"""Tracks connections whose agent is not yet identified, and limits their number, age and memory. Pure.
 
 Attackers without a key can only fill this table. When it is full, the oldest connection of the largest source is
 closed, so that one source cannot block the agents of others. All connections share one memory limit. Beyond it, a
@@ -10,45 +10,52 @@ from __future__ import annotations
 
 from garrison.core.limits.source_queue import P, SourceQueue
 
-SMALL_BYTES = 2048
-"""Bytes that every peer may hold. The first message of an agent has some 300."""
+GUARANTEED_BUFFER_BYTES = 2048
+"""Buffer size that every peer may use, even at the memory limit. An agent's first message has about 300 bytes."""
 
 
 class PendingConnections(SourceQueue[P]):
-    """The unidentified peers of one port, and the bytes that they hold."""
+    """Tracks the unidentified peers of one port, and the bytes buffered for each peer."""
 
-    def __init__(self, *, max_count: int, max_of_source: int, max_bytes: int, timeout_s: float) -> None:
+    def __init__(self, *, max_count: int, max_per_source: int, max_bytes: int, timeout_s: float) -> None:
         super().__init__()
         self._max_count = max_count
-        self._max_of_source = max_of_source
+        self._max_per_source = max_per_source
         self._max_bytes = max_bytes
         self._timeout_s = timeout_s
         self._bytes: dict[P, int] = {}
         self._all_bytes = 0
 
     def add(self, peer: P, source: str, now: float, *, is_shared: bool = False) -> list[P]:
-        """Add `peer` and return the peers to close. `is_shared` marks a source with many hosts, such as a balancer."""
+        """Start tracking a connection whose agent is not yet identified.
+
+        Return the older connections that the caller must close to stay within the limits. `is_shared` exempts a source
+        with many hosts, such as a load balancer, from the per-source limit.
+        """
         self.remove(peer)
-        group = self._append(peer, source, now)
-        if len(group) > self._max_of_source and not is_shared:
+        group = self._append_and_get_source_peers(peer, source, now)
+        if len(group) > self._max_per_source and not is_shared:
             return [self._pop(next(iter(group)))]
         if len(self) > self._max_count:
-            return [self._pop(next(iter(self._largest_group())))]
+            return [self._pop(next(iter(self._peers_of_busiest_source())))]
         return []
 
-    def may_hold(self, peer: P, held_bytes: int) -> bool:
-        """False when `peer` must be closed, because it holds `held_bytes` and the memory limit is reached."""
+    def try_reserve_bytes(self, peer: P, buffered_bytes: int) -> bool:
+        """Record the bytes buffered for `peer`.
+
+        Return False if the peer must be closed because the shared memory limit is exceeded.
+        """
         if peer not in self:
             return True
-        self._all_bytes += held_bytes - self._bytes.get(peer, 0)
-        self._bytes[peer] = held_bytes
-        return held_bytes <= SMALL_BYTES or self._all_bytes <= self._max_bytes
+        self._all_bytes += buffered_bytes - self._bytes.get(peer, 0)
+        self._bytes[peer] = buffered_bytes
+        return buffered_bytes <= GUARANTEED_BUFFER_BYTES or self._all_bytes <= self._max_bytes
 
     def remove(self, peer: P) -> None:
         """Remove a peer that was identified or closed."""
         super().remove(peer)
         self._all_bytes -= self._bytes.pop(peer, 0)
 
-    def expire(self, now: float) -> list[P]:
+    def pop_expired(self, now: float) -> list[P]:
         """Remove and return the peers that waited too long."""
-        return self._pop_late(now, self._timeout_s)
+        return self._pop_timed_out(now, self._timeout_s)

@@ -9,59 +9,61 @@ from __future__ import annotations
 from collections import OrderedDict
 
 MAX_KEYS = 4096
-"""Keys of a `RateLimit`."""
+"""Maximum number of keys that a `RateLimit` tracks."""
 
 MAX_CLIENTS = 10_000
-"""Keys of a `WindowLimit`."""
+"""Maximum number of clients that a `WindowLimit` tracks."""
 
 WINDOW_S = 60.0
 """The limits are configured per minute, so the window must be one minute."""
 
 
 class RateLimit:
-    """Allows `burst` events for each key, at least one, and `per_s` more each second. `suppressed` counts the others.
+    """Token bucket per key: allows a burst of `burst` events (at least one), and refills `per_s` tokens each second.
 
-    Beyond `MAX_KEYS` all keys are forgotten, which allows at most one more burst for each.
+    `suppressed` counts the rejected events.
+
+    When more than `MAX_KEYS` keys are tracked, all buckets are reset. Each key then gets at most one extra burst.
     """
 
     def __init__(self, *, burst: float, per_s: float) -> None:
         self._burst = max(1.0, burst)
         self._per_s = per_s
-        self._left: dict[str, tuple[float, float]] = {}
+        self._tokens_by_key: dict[str, tuple[float, float]] = {}
         self.suppressed = 0
 
-    def allows(self, key: str, now: float) -> bool:
-        """True when this event of `key` may pass."""
-        if len(self._left) >= MAX_KEYS and key not in self._left:
-            self._left.clear()
-        left, since = self._left.get(key, (self._burst, now))
+    def try_acquire(self, key: str, now: float) -> bool:
+        """Consume one token of `key` and return True, or return False if the key is over its rate limit."""
+        if len(self._tokens_by_key) >= MAX_KEYS and key not in self._tokens_by_key:
+            self._tokens_by_key.clear()
+        tokens, since = self._tokens_by_key.get(key, (self._burst, now))
         now = max(now, since)
-        left = min(self._burst, left + (now - since) * self._per_s)
-        if left < 1:
-            self._left[key] = (left, now)
+        tokens = min(self._burst, tokens + (now - since) * self._per_s)
+        if tokens < 1:
+            self._tokens_by_key[key] = (tokens, now)
             self.suppressed += 1
             return False
-        self._left[key] = (left - 1, now)
+        self._tokens_by_key[key] = (tokens - 1, now)
         return True
 
 
 class WindowLimit:
     """Allows `max_count` requests of a client in `window_s`; None means no limit.
 
-    A window begins with its first request. With `is_renewed` it lasts from the latest allowed request, which suits
-    log-ins. A full table drops the client that was seen longest ago.
+    A client's window begins with its first request. With `extends_on_request`, each allowed request restarts the
+    window's timer, which suits logins. Above MAX_CLIENTS, the least recently seen client is forgotten.
     """
 
     def __init__(
-        self, max_count: int | None, window_s: float = WINDOW_S, *, is_renewed: bool = False
+        self, max_count: int | None, window_s: float = WINDOW_S, *, extends_on_request: bool = False
     ) -> None:
         self._max_count = max_count
         self._window_s = window_s
-        self._is_renewed = is_renewed
+        self._extends_on_request = extends_on_request
         self._windows: OrderedDict[str, tuple[float, int]] = OrderedDict()
 
-    def take(self, client: str, now: float) -> float:
-        """Count one request. Return 0 when it is allowed, else the seconds until the window ends."""
+    def count_request(self, client: str, now: float) -> float:
+        """Count one request of the client. Return 0 if it is allowed, else the seconds until the window ends."""
         if self._max_count is None:
             return 0.0
         since, used = self._windows.pop(client, (now, 0))
@@ -72,11 +74,14 @@ class WindowLimit:
         if used >= self._max_count:
             self._windows[client] = (since, used)
             return max(0.001, since + self._window_s - now)
-        self._windows[client] = (now if self._is_renewed else since, used + 1)
+        self._windows[client] = (now if self._extends_on_request else since, used + 1)
         return 0.0
 
-    def give_back(self, client: str) -> None:
-        """Take back one request. A log-in counts until it succeeds, so that parallel tries cannot exceed the limit."""
+    def refund_request(self, client: str) -> None:
+        """Take one request of the client off its rate limit count.
+
+        A login attempt is counted first and refunded on success, so that parallel attempts cannot exceed the limit.
+        """
         since, used = self._windows.get(client, (0.0, 0))
         if used:
             self._windows[client] = (since, used - 1)

@@ -1,10 +1,10 @@
-"""Bounds the events that are processed in one turn of the event loop, and queues the other peers. Pure.
+"""Limits the events processed in one iteration of the event loop, and queues the peers that must wait. Pure.
 
-    spend(n) ... is_spent ──▶ new data waits      begin ──▶ next, next, ... None
+    count_events(n) ... is_budget_exhausted ──▶ new data waits      begin_iteration ──▶ pop_next_peer ... None
 
-A thousand agents that send at once are all read in one turn of the loop. Without a bound that turn would take
-seconds, in which no alert is written and no lease is renewed. Therefore a turn has a maximum of events. Later peers
-wait in order, and are not read until their turn. One read of each waits in memory, so the number of waiting peers is
+A thousand agents that send at once are all read in one iteration of the loop. Without a bound that iteration would take
+seconds, in which no alert is written and no lease is renewed. Therefore an iteration has a maximum of events. Later peers
+wait in order, and are not read until they are served. One read of each waits in memory, so the number of waiting peers is
 bounded too.
 """
 
@@ -14,7 +14,7 @@ from collections import OrderedDict
 from typing import Generic, TypeVar
 
 MAX_EVENTS = 512
-"""Some tens of milliseconds with analysis."""
+"""Events processed per iteration of the event loop. Their analysis takes some tens of milliseconds."""
 
 EVENT_BYTES = 1024
 """This much text counts as one more event, because large messages take longer."""
@@ -25,13 +25,13 @@ P = TypeVar("P")
 
 
 class FairScheduler(Generic[P]):
-    """The current turn, and the peers that wait for the next one."""
+    """Limits the events per event loop iteration, and serves the waiting peers in order in the next iterations."""
 
-    def __init__(self, maximum: int = MAX_EVENTS, max_waiting: int = MAX_WAITING) -> None:
-        self._maximum = maximum
+    def __init__(self, max_events: int = MAX_EVENTS, max_waiting: int = MAX_WAITING) -> None:
+        self._max_events = max_events
         self._max_waiting = max_waiting
         self._spent = 0
-        self._turns = 0
+        self._peers_to_serve = 0
         self._waiting: OrderedDict[P, None] = OrderedDict()
 
     def __len__(self) -> int:
@@ -42,33 +42,42 @@ class FairScheduler(Generic[P]):
         return peer in self._waiting
 
     @property
-    def is_spent(self) -> bool:
-        """True when new data has to wait."""
-        return self._spent >= self._maximum and len(self._waiting) < self._max_waiting
+    def is_budget_exhausted(self) -> bool:
+        """True if new data must wait, because the event budget of this loop iteration is used up.
 
-    def spend(self, events: int) -> None:
-        """Counts processed events."""
+        It is always False while the queue of waiting peers is full.
+        """
+        return self._spent >= self._max_events and len(self._waiting) < self._max_waiting
+
+    def count_events(self, events: int) -> None:
+        """Charge processed events to the event budget of this loop iteration."""
         self._spent += events
 
-    def spend_messages(self, messages: int, size_bytes: int) -> None:
-        """Counts the decrypted messages of a waiting peer, because they take time also if they are no events."""
+    def count_messages(self, messages: int, size_bytes: int) -> None:
+        """Charge the decrypted messages of a queued peer to the event budget of this loop iteration.
+
+        Messages cost processing time even if they are not events.
+        """
         self._spent += messages + size_bytes // EVENT_BYTES
 
-    def wait(self, peer: P) -> None:
-        """Queues a peer whose data is not yet processed."""
+    def enqueue(self, peer: P) -> None:
+        """Queue a peer whose data is not yet processed."""
         self._waiting.setdefault(peer)
 
-    def begin(self) -> None:
-        """Begins a new turn of the loop, in which each waiting peer is served at most once."""
-        self._spent, self._turns = 0, len(self._waiting)
+    def begin_iteration(self) -> None:
+        """Reset the event budget for a new loop iteration, in which each waiting peer is served at most once."""
+        self._spent, self._peers_to_serve = 0, len(self._waiting)
 
-    def next(self) -> P | None:
-        """Removes and returns the next peer; None when the turn is spent or every peer was served."""
-        if self._spent >= self._maximum or not self._turns or not self._waiting:
+    def pop_next_peer(self) -> P | None:
+        """Remove and return the next waiting peer.
+
+        Return None if this iteration's budget is used up or every peer was served.
+        """
+        if self._spent >= self._max_events or not self._peers_to_serve or not self._waiting:
             return None
-        self._turns -= 1
+        self._peers_to_serve -= 1
         return self._waiting.popitem(last=False)[0]
 
-    def leave(self, peer: P) -> None:
-        """Removes a closed peer."""
+    def remove_peer(self, peer: P) -> None:
+        """Remove a closed peer from the queue."""
         self._waiting.pop(peer, None)

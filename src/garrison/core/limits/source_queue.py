@@ -14,11 +14,11 @@ P = TypeVar("P", bound=Hashable)
 
 
 class SourceQueue(Generic[P]):
-    """Peers in the order of their arrival, and by source. The caller bounds their number."""
+    """Queue of peers in arrival order, also grouped by source address. The caller limits its length."""
 
     def __init__(self) -> None:
         self._arrivals: OrderedDict[P, tuple[str, float]] = OrderedDict()
-        self._of_source: OrderedDict[str, OrderedDict[P, None]] = OrderedDict()
+        self._peers_by_source: OrderedDict[str, OrderedDict[P, None]] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._arrivals)
@@ -27,55 +27,58 @@ class SourceQueue(Generic[P]):
         return peer in self._arrivals
 
     def remove(self, peer: P) -> None:
-        """Remove `peer`, if it waits."""
+        """Remove `peer` from the queue, if it is queued."""
         if (arrival := self._arrivals.pop(peer, None)) is not None:
-            group = self._of_source[arrival[0]]
+            group = self._peers_by_source[arrival[0]]
             del group[peer]
             if not group:
-                del self._of_source[arrival[0]]
+                del self._peers_by_source[arrival[0]]
 
-    def _append(self, peer: P, source: str, now: float = 0.0) -> OrderedDict[P, None]:
-        """Add `peer` and return all peers of its source, oldest first."""
+    def _append_and_get_source_peers(self, peer: P, source: str, now: float = 0.0) -> OrderedDict[P, None]:
+        """Append `peer` to the queue, and return all queued peers from the same source address, oldest first."""
         self._arrivals[peer] = (source, now)
-        group = self._of_source.setdefault(source, OrderedDict())
+        group = self._peers_by_source.setdefault(source, OrderedDict())
         group[peer] = None
         return group
 
-    def _largest_group(self) -> OrderedDict[P, None]:
-        return max(self._of_source.values(), key=len)
+    def _peers_of_busiest_source(self) -> OrderedDict[P, None]:
+        return max(self._peers_by_source.values(), key=len)
 
     def _pop(self, peer: P) -> P:
         self.remove(peer)
         return peer
 
-    def _pop_next(self) -> P:
-        source, group = next(iter(self._of_source.items()))
-        self._of_source.move_to_end(source)
+    def _pop_next_peer_round_robin(self) -> P:
+        source, group = next(iter(self._peers_by_source.items()))
+        self._peers_by_source.move_to_end(source)
         return self._pop(next(iter(group)))
 
-    def _pop_late(self, now: float, timeout_s: float) -> list[P]:
+    def _pop_timed_out(self, now: float, timeout_s: float) -> list[P]:
         late = list(takewhile(lambda peer: now - self._arrivals[peer][1] >= timeout_s, self._arrivals))
         return [self._pop(peer) for peer in late]
 
 
 class SlotQueue(SourceQueue[P]):
-    """Peers that wait for one of a limited number of slots."""
+    """A limited number of slots, with a queue of the peers that wait for one. Source addresses are served round-robin."""
 
     def __init__(self, slots: int) -> None:
         super().__init__()
         self._free = slots
 
-    def take(self, peer: P, source: str) -> bool:
-        """Take a slot. Without a free one the peer waits until `give_back` returns it."""
+    def acquire_or_enqueue(self, peer: P, source: str) -> bool:
+        """Give `peer` a free slot and return True.
+
+        If no slot is free, queue the peer and return False. A later `release_slot` returns the peer when its turn comes.
+        """
         if self._free:
             self._free -= 1
             return True
-        self._append(peer, source)
+        self._append_and_get_source_peers(peer, source)
         return False
 
-    def give_back(self) -> P | None:
-        """Pass the slot to the next peer and return it; None when no peer waits."""
+    def release_slot(self) -> P | None:
+        """Release a slot. Return the waiting peer that gets the slot, or None if no peer waits."""
         if len(self):
-            return self._pop_next()
+            return self._pop_next_peer_round_robin()
         self._free += 1
         return None

@@ -1,4 +1,6 @@
-"""Copies segments to an S3 compatible bucket, and back. Blocking; never in a node's process.
+"""Uploads Parquet segments to an S3-compatible bucket, and downloads them.
+
+Blocking; never runs in a node's main process.
 
     s3://BUCKET/PREFIX/NODE/KIND/DAY/NAME.parquet
 
@@ -27,22 +29,22 @@ from garrison.history.segments import (
     KINDS,
     Kind,
     Segment,
-    current_segments,
-    decode_segment,
-    find_lost_segments,
     find_replaced_segments,
+    find_segments_needing_rebuild,
+    parse_segment_name,
+    select_active_segments,
 )
 
 TIMEOUT = timedelta(minutes=2)
-"""Time for one request."""
+"""Timeout for one S3 request."""
 MAX_RETRIES = 2
 
 
 @contextmanager
-def _open_bucket_folder(
-    config: HistoryBucketConfig, node: str, kind: Kind
+def _open_s3_prefix_and_list_segments(
+    config: HistoryBucketConfig, node: str, record_kind: Kind
 ) -> Iterator[tuple[S3Store, set[Segment]]]:
-    """Return a node's folder in the bucket, and its segments. Errors become `StoreError`."""
+    """Yield the S3 store for a node's prefix in the bucket, and the segments stored there. Errors become `StoreError`."""
     named = {
         "endpoint": config.endpoint,
         "region": config.region,
@@ -54,50 +56,60 @@ def _open_bucket_folder(
     try:
         store = S3Store(
             bucket,
-            prefix=f"{prefix.strip('/')}/{node}/{kind}".lstrip("/"),
+            prefix=f"{prefix.strip('/')}/{node}/{record_kind}".lstrip("/"),
             client_options={"allow_http": config.endpoint.startswith("http:"), "timeout": TIMEOUT},
             retry_config={"max_retries": MAX_RETRIES},
             **options,
         )
         paths = {stored_object["path"] for page in store.list() for stored_object in page}
-        segments = (decode_segment(path.rpartition("/")[2]) for path in paths)
+        segments = (parse_segment_name(path.rpartition("/")[2]) for path in paths)
         yield store, {segment for segment in segments if segment is not None and segment.path in paths}
     except (BaseError, OSError, ValueError) as error:
-        # The whole answer of a server can repeat the access key.
+        # The whole response of a server can repeat the access key.
         code = str(error).partition("<Code>")[2].partition("<")[0]
         raise StoreError(config.url, code or str(error).partition("\n")[0]) from error
 
 
-def upload(logs: Path, config: HistoryBucketConfig, node: str) -> None:
-    """Copy new segments to the bucket, and replace damaged segments by their copies. Raises `StoreError`."""
+def upload_segments(logs_folder: Path, config: HistoryBucketConfig, node: str) -> None:
+    """Upload new segments to the S3 bucket, and restore damaged local segments from their copies.
+
+    Raises `StoreError` on failure.
+    """
     for kind in KINDS:
-        folder = SegmentFolder(logs, kind)
-        with _open_bucket_folder(config, node, kind) as (store, held):
-            for segment in held & {segment.sealed for segment in find_lost_segments(folder.segments())}:
-                folder.receive(segment, bytes(store.get(segment.path).bytes()))
-            wanted = set(current_segments(folder.segments()))
-            for segment in sorted(wanted - held, reverse=True):
-                if folder.verify(segment):
+        folder = SegmentFolder(logs_folder, kind)
+        with _open_s3_prefix_and_list_segments(config, node, kind) as (store, remote_segments):
+            for segment in remote_segments & {
+                segment.as_sealed for segment in find_segments_needing_rebuild(folder.list_segments())
+            }:
+                folder.store_segment_copy(segment, bytes(store.get(segment.path).bytes()))
+            local_segments = set(select_active_segments(folder.list_segments()))
+            for segment in sorted(local_segments - remote_segments, reverse=True):
+                if folder.verify_checksum(segment):
                     store.put(segment.path, folder.path / segment.path, use_multipart=False)
-                    held.add(segment)
-            for segment in find_replaced_segments(held, wanted & held):
+                    remote_segments.add(segment)
+            for segment in find_replaced_segments(remote_segments, local_segments & remote_segments):
                 store.delete(segment.path)
 
 
-def download(logs: Path, config: HistoryBucketConfig, node: str) -> Iterator[Segment]:
-    """Add the segments of `node` in the bucket to this history, and yield the new ones. Raises `StoreError`."""
+def download_segments(logs_folder: Path, config: HistoryBucketConfig, node: str) -> Iterator[Segment]:
+    """Download the segments of `node` from the S3 bucket, and yield each one.
+
+    Segments whose records are already in the local history are skipped.
+
+    Raises `StoreError` on failure.
+    """
     for kind in KINDS:
-        folder = SegmentFolder(logs, kind)
-        with _open_bucket_folder(config, node, kind) as (store, held):
-            for segment in folder.missing(current_segments(held)):
-                folder.receive(segment, bytes(store.get(segment.path).bytes()))
+        folder = SegmentFolder(logs_folder, kind)
+        with _open_s3_prefix_and_list_segments(config, node, kind) as (store, remote_segments):
+            for segment in folder.find_missing_segments(select_active_segments(remote_segments)):
+                folder.store_segment_copy(segment, bytes(store.get(segment.path).bytes()))
                 yield segment
 
 
 if __name__ == "__main__":
     parent = begin_child()
     try:
-        upload(
+        upload_segments(
             Path(sys.argv[1]), msgspec.json.decode(parent.receive(), type=HistoryBucketConfig), sys.argv[2]
         )
     except StoreError as fault:

@@ -1,4 +1,5 @@
-"""Long jobs over the history of all nodes: rehearsals of rules, hunts for indicators, and checks for silence.
+"""Long-running jobs over the history of all nodes: rehearsals (rule backtests), hunts for indicators of compromise, and
+checks for silent log sources.
 
     tool or API ─▶ cluster_serve ─▶ jobs_serve on each node ─▶ process_serve: replay, hunt or silence
                         ◀── progress and one report of each node, merged by `changes`, `hunt` or `silence`

@@ -1,4 +1,4 @@
-"""One node's activity by source, program and decoder, from counts over the columns of its history. Pure."""
+"""Summarizes one node's event activity by log source, program and decoder, from SQL counts over its history. Pure."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from typing import Any
 from garrison.analysis.event import FROM_NETWORK
 from garrison.analysis.program import Program
 from garrison.core.log import printable
-from garrison.history.rehearsal.idle_rules import rule_positions
+from garrison.history.rehearsal.idle_rules import list_rule_positions
 from garrison.history.rehearsal.period import ReplayPeriod
-from garrison.history.rehearsal.silence import SLOTS, Activity, Habit, NodeActivity
+from garrison.history.rehearsal.silence import SLOTS, Activity, ActivityPattern, NodeActivity
 
 MAX_SOURCES = 100_000
-"""Log files and senders of one node."""
+"""Maximum number of log sources (log files and syslog senders) tracked on one node."""
 MAX_AGENT_SOURCES = 1_000
-"""Locations of one agent."""
+"""Maximum number of log locations tracked for one agent."""
 MAX_PROGRAMS = 10_000
-"""Program names whose activity a job follows."""
+"""Maximum number of program names whose activity a job tracks."""
 OTHER_LOCATIONS = "(other locations)"
 
-STATEMENT = f"""
+ACTIVITY_SQL = f"""
 SELECT agent, location, program, decoder, has_fields, rule, slot, count(*), min(at_ms) / 1000, max(at_ms) / 1000
 FROM (
     SELECT CASE WHEN "event.queue" = '{FROM_NETWORK}' AND "agent.id" = '000' THEN '' ELSE "agent.id" END AS agent,
@@ -36,78 +36,93 @@ FROM (
 )
 GROUP BY GROUPING SETS ((agent, location, slot), (program, decoder, has_fields, slot), (rule))
 """
-"""Three counts in one pass. The location stands for the program in logs without a syslog header."""
+"""SQL that counts events by source, by program and decoder, and by rule in one pass.
 
-_Habits = dict[tuple[str, str], Habit]
+In logs without a syslog header, the location stands for the program.
+"""
+
+_ActivityPatterns = dict[tuple[str, str], ActivityPattern]
 
 
 class ActivityCounts:
-    """Adds up the rows of STATEMENT, whose parameters are `values`. `is_cut`: a limit left sources or programs out."""
+    """Aggregates the rows of ACTIVITY_SQL into activity by source and program.
+
+    `values` holds the statement's parameters, and `is_truncated` is True if a limit dropped sources or programs.
+    """
 
     def __init__(self, period: ReplayPeriod) -> None:
         self.values = period.since, (period.until - period.since) / SLOTS
-        self.is_cut = False
-        self._sources: _Habits = {}
-        self._programs: _Habits = {}
-        self._with_fields: _Habits = {}
+        self.is_truncated = False
+        self._sources: _ActivityPatterns = {}
+        self._programs: _ActivityPatterns = {}
+        self._with_fields: _ActivityPatterns = {}
         self._locations = Counter[str]()
         self._matched: set[int] = set()
         self._decoders: set[str] = set()
 
-    def add(self, row: Sequence[Any]) -> tuple[int, float]:
-        """Return the number of new events in the row, and the time of its oldest event."""
+    def add_row(self, row: Sequence[Any]) -> tuple[int, float]:
+        """Add one result row of the query ACTIVITY_SQL to the activity counts.
+
+        Return the number of newly counted events, and the time of the row's oldest event.
+        """
         agent, location, program, decoder, has_fields, rule, slot, events, first_at, last_at = row
         seen = 1 << (SLOTS - 1 - (slot or 0)), events, last_at
         if agent is not None:
-            self._get_or_add_habit(self._sources, self._source(agent, printable(location)), MAX_SOURCES).add(
-                *seen
-            )
+            self._get_or_add_activity_pattern(
+                self._sources, self._get_source_key(agent, printable(location)), MAX_SOURCES
+            ).add_activity(*seen)
             return events, first_at
         if program is not None:
             key = printable(program), printable(decoder)
             self._decoders.add(key[1])
-            self._get_or_add_habit(self._programs, key, MAX_PROGRAMS).add(*seen)
+            self._get_or_add_activity_pattern(self._programs, key, MAX_PROGRAMS).add_activity(*seen)
             if has_fields and decoder:
-                self._get_or_add_habit(self._with_fields, key, MAX_PROGRAMS).add(*seen)
+                self._get_or_add_activity_pattern(self._with_fields, key, MAX_PROGRAMS).add_activity(*seen)
         elif rule is not None:
             self._matched.add(rule)
         return 0, first_at
 
-    def _source(self, agent: str, location: str) -> tuple[str, str]:
-        """Return the key of a source. Locations beyond the limits still count for their agent, which is not silent."""
+    def _get_source_key(self, agent: str, location: str) -> tuple[str, str]:
+        """Return the (agent, location) key of a log source.
+
+        If too many locations are tracked, further locations of the agent share one key. Their events still count, so
+        the agent does not appear silent.
+        """
         if agent and (agent, location) not in self._sources:
             self._locations[agent] += 1
             if self._locations[agent] > MAX_AGENT_SOURCES or len(self._sources) >= MAX_SOURCES:
                 location = OTHER_LOCATIONS
-                self._sources.setdefault((agent, location), Habit())
+                self._sources.setdefault((agent, location), ActivityPattern())
         return agent, location
 
-    def _get_or_add_habit(self, habits: _Habits, key: tuple[str, str], limit: int) -> Habit:
-        if key not in habits and len(habits) >= limit:
-            self.is_cut = True
-            return Habit()
-        return habits.setdefault(key, Habit())
+    def _get_or_add_activity_pattern(
+        self, patterns: _ActivityPatterns, key: tuple[str, str], limit: int
+    ) -> ActivityPattern:
+        if key not in patterns and len(patterns) >= limit:
+            self.is_truncated = True
+            return ActivityPattern()
+        return patterns.setdefault(key, ActivityPattern())
 
-    def report(self, program: Program) -> NodeActivity:
-        """Return the counts, with the rule tree of the node's `program`."""
+    def build_report(self, program: Program) -> NodeActivity:
+        """Return the node's activity report, including the rule tree of the compiled ruleset `program`."""
         return NodeActivity(
-            sources=_to_activities(self._sources),
-            programs=_to_activities(self._programs),
-            with_fields=_to_activities(self._with_fields),
+            sources=_patterns_to_activity_rows(self._sources),
+            programs=_patterns_to_activity_rows(self._programs),
+            with_fields=_patterns_to_activity_rows(self._with_fields),
             matched=frozenset(self._matched),
             decoders=frozenset(self._decoders),
-            positions=rule_positions(program),
+            positions=list_rule_positions(program),
         )
 
 
-def _to_activities(habits: _Habits) -> tuple[Activity, ...]:
+def _patterns_to_activity_rows(patterns: _ActivityPatterns) -> tuple[Activity, ...]:
     return tuple(
         Activity(
             owner=owner,
             name=name,
-            slots=habit.slots.to_bytes(SLOTS // 8),
-            events=habit.events,
-            last_at=habit.last_at,
+            slots=pattern.slots.to_bytes(SLOTS // 8),
+            events=pattern.events,
+            last_at=pattern.last_at,
         )
-        for (owner, name), habit in habits.items()
+        for (owner, name), pattern in patterns.items()
     )

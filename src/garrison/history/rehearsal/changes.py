@@ -10,12 +10,14 @@ from typing import Literal, get_args
 from garrison.history.rehearsal.period import MAX_SAMPLES, Amount, JobValue, ReplayPeriod, SampleEvent
 
 ChangeKind = Literal["first", "more", "less", "gone", "other", "silent", "never", "same"]
-"""In the order of a report. docs/rehearsal.md has the meaning of each."""
+"""How a rule's alerts changed between two rulesets, in report order. docs/rehearsal.md explains each value."""
 SampleKind = Literal["gained", "lost", "level", "missed"]
 
 
 class ChangeSample(JobValue, frozen=True, kw_only=True):
-    """An event whose alert a rule gained, lost or raised at another level, or that an edited rule missed.
+    """A sample event that shows how a ruleset change affects one rule.
+
+    `kind` says whether the rule gained an alert, lost one, changed its level, or nearly matched the event.
 
     `before` and `after` are the ids of the matching rules. `reasons` explain the verdict of the changed ruleset.
     """
@@ -28,7 +30,11 @@ class ChangeSample(JobValue, frozen=True, kw_only=True):
 
 
 class ComparedRule(JobValue, frozen=True, kw_only=True):
-    """A rule of either ruleset. A level is None if that ruleset lacks the rule. `is_edited`: its text is new."""
+    """One rule in a comparison of the current ruleset with a changed one.
+
+    `level_before` is None for a new rule, and `level_after` is None for a removed rule. `is_edited` is True if the rule
+    is new or its text changed.
+    """
 
     id: Amount
     description: str
@@ -38,10 +44,12 @@ class ComparedRule(JobValue, frozen=True, kw_only=True):
 
 
 class NodeRuleCounts(JobValue, frozen=True, kw_only=True):
-    """One rule on one node. `before` and `after` map days since 1970 to alerts.
+    """One rule's alert counts on one node in a rule backtest.
 
-    `gained` and `lost` count single events, so that a rule with equal sums but other events is noticed. `matches`
-    counts the verdicts of the changed ruleset, with or without an alert.
+    `before` and `after` hold the alerts per day (days since 1970) under the current and the changed ruleset.
+
+    `gained` and `lost` count the events that newly alert or no longer alert, which shows a change even if the totals
+    are equal. `matches` counts the events that match the rule in the changed ruleset, with or without an alert.
     """
 
     rule: ComparedRule
@@ -54,7 +62,7 @@ class NodeRuleCounts(JobValue, frozen=True, kw_only=True):
 
 
 class NodeChanges(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
-    """The report of one node. An event that matches several Sigma rules is one alert."""
+    """One node's report of a rehearsal (rule backtest). An event that matches several Sigma rules counts as one alert."""
 
     alerts_before: Amount
     alerts_after: Amount
@@ -62,7 +70,10 @@ class NodeChanges(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
 
 
 class RuleChange(JobValue, frozen=True, kw_only=True):
-    """One rule in the whole cluster. `before` and `after` hold its alerts on each day of the period."""
+    """The change in one rule's alerts across the cluster.
+
+    `before` and `after` hold its alert count for each day of the period.
+    """
 
     rule: ComparedRule
     change: ChangeKind
@@ -75,14 +86,19 @@ class RuleChange(JobValue, frozen=True, kw_only=True):
 
 
 class RehearsalResult(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
-    """All rules that raised an alert or were edited, by the kind and the size of their change."""
+    """The result of a rehearsal (rule backtest): all rules that raised an alert or were edited, sorted by the kind and
+    size of their change.
+    """
 
     alerts_before: int
     alerts_after: int
     rules: tuple[RuleChange, ...]
 
-    def over_limit(self, max_alerts_per_day: int) -> list[RuleChange]:
-        """Return the rules that raise more alerts than before, and more than the limit, on at least one day."""
+    def find_rules_over_limit(self, max_alerts_per_day: int) -> list[RuleChange]:
+        """Return the rules that the ruleset change makes too noisy.
+
+        On at least one day, such a rule raises more alerts than before and more than `max_alerts_per_day`.
+        """
         return [
             change
             for change in self.rules
@@ -93,14 +109,23 @@ class RehearsalResult(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
         ]
 
 
-def merge_changes(reports: Sequence[NodeChanges], period: ReplayPeriod) -> RehearsalResult:
-    """Return the sum of the nodes' reports. The first report that has a rule gives its description."""
+def merge_node_backtest_reports(reports: Sequence[NodeChanges], period: ReplayPeriod) -> RehearsalResult:
+    """Merge the nodes' rehearsal reports into one result for the cluster.
+
+    A rule's description comes from the first report that has the rule.
+    """
     by_rule: dict[int, list[NodeRuleCounts]] = defaultdict(list)
     for counts in chain.from_iterable(report.rules for report in reports):
         by_rule[counts.rule.id].append(counts)
-    rules = [_merge_rule_change(parts, period.days) for parts in by_rule.values()]
+    rules = [_merge_rule_counts_of_all_nodes(parts, period.days) for parts in by_rule.values()]
     kinds = get_args(ChangeKind)
-    rules.sort(key=lambda each: (kinds.index(each.change), -each.gained - each.lost, each.rule.id))
+    rules.sort(
+        key=lambda rule_change: (
+            kinds.index(rule_change.change),
+            -rule_change.gained - rule_change.lost,
+            rule_change.rule.id,
+        )
+    )
     return RehearsalResult(
         alerts_before=sum(report.alerts_before for report in reports),
         alerts_after=sum(report.alerts_after for report in reports),
@@ -108,37 +133,48 @@ def merge_changes(reports: Sequence[NodeChanges], period: ReplayPeriod) -> Rehea
     )
 
 
-def _merge_rule_change(parts: Sequence[NodeRuleCounts], days: range) -> RuleChange:
-    before = tuple(sum(part.before.get(day, 0) for part in parts) for day in days)
-    after = tuple(sum(part.after.get(day, 0) for part in parts) for day in days)
-    gained, matches = sum(part.gained for part in parts), sum(part.matches for part in parts)
-    change = _classify_change(parts[0].rule, sum(before), sum(after), gained, matches)
+def _merge_rule_counts_of_all_nodes(counts_per_node: Sequence[NodeRuleCounts], days: range) -> RuleChange:
+    before = tuple(sum(part.before.get(day, 0) for part in counts_per_node) for day in days)
+    after = tuple(sum(part.after.get(day, 0) for part in counts_per_node) for day in days)
+    gained, matches = (
+        sum(part.gained for part in counts_per_node),
+        sum(part.matches for part in counts_per_node),
+    )
+    change = _classify_rule_alert_change(counts_per_node[0].rule, sum(before), sum(after), gained, matches)
     kinds = {"never": ["missed"], "less": ["lost", "gained", "level"]}.get(
         change, ["gained", "lost", "level"]
     )
-    groups = ([sample for sample in part.samples if sample.kind == kind] for kind in kinds for part in parts)
+    groups = (
+        [sample for sample in part.samples if sample.kind == kind]
+        for kind in kinds
+        for part in counts_per_node
+    )
     return RuleChange(
-        rule=parts[0].rule,
+        rule=counts_per_node[0].rule,
         change=change,
         before=before,
         after=after,
         gained=gained,
-        lost=sum(part.lost for part in parts),
+        lost=sum(part.lost for part in counts_per_node),
         matches=matches,
-        samples=_take_in_turn(groups),
+        samples=_pick_samples_round_robin(groups),
     )
 
 
-def _classify_change(rule: ComparedRule, before: int, after: int, gained: int, matches: int) -> ChangeKind:
-    if after > before:
-        return "more" if before else "first"
-    if after < before:
-        return "less" if after else "gone"
-    if not after:
+def _classify_rule_alert_change(
+    rule: ComparedRule, alerts_before: int, alerts_after: int, gained: int, matches: int
+) -> ChangeKind:
+    if alerts_after > alerts_before:
+        return "more" if alerts_before else "first"
+    if alerts_after < alerts_before:
+        return "less" if alerts_after else "gone"
+    if not alerts_after:
         return "silent" if matches else "never"
     return "other" if gained or rule.level_before != rule.level_after else "same"
 
 
-def _take_in_turn(groups: Iterable[list[ChangeSample]]) -> tuple[ChangeSample, ...]:
-    """Return MAX_SAMPLES, one of each group in turn, so that every node and both directions are shown."""
+def _pick_samples_round_robin(groups: Iterable[list[ChangeSample]]) -> tuple[ChangeSample, ...]:
+    """Return up to MAX_SAMPLES samples, picked round-robin from the groups, so that every node and both gained and lost
+    alerts appear.
+    """
     return tuple(islice(filter(None, chain.from_iterable(zip_longest(*groups))), MAX_SAMPLES))

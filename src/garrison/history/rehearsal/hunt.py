@@ -1,4 +1,4 @@
-"""A hunt: the past events that contain an indicator, counted by indicator, day and sender. Pure."""
+"""Searches past events for indicators of compromise, and counts the matches by indicator, day and sender. Pure."""
 
 from __future__ import annotations
 
@@ -17,16 +17,19 @@ from garrison.history.rehearsal.period import (
     JobValue,
     Moment,
     SampleEvent,
-    sample_event,
+    to_sample_event,
 )
 
 MAX_SENDERS = 100
-"""Named senders of one indicator on one node."""
+"""Maximum number of senders listed by name for one indicator on one node."""
 OTHER_SENDERS = "(others)"
 
 
 class Sighting(JobValue, frozen=True, kw_only=True):
-    """The events with one indicator. `days` counts them by days since 1970; `samples` are the oldest ones."""
+    """A summary of the events in which one indicator of compromise was found.
+
+    `days` maps each day (days since 1970) to its number of events, and `samples` holds the oldest events.
+    """
 
     indicator: str
     events: Amount
@@ -38,7 +41,7 @@ class Sighting(JobValue, frozen=True, kw_only=True):
 
 
 class HuntResult(JobValue, frozen=True, kw_only=True, tag="hunt"):
-    """The sightings of one node or of all nodes."""
+    """The indicator matches that a hunt found on one node or on all nodes."""
 
     sightings: tuple[Sighting, ...]
 
@@ -53,7 +56,7 @@ class _SightingCounts:
 
 
 class IndicatorHunt:
-    """One hunt on one node."""
+    """Searches one node's events for indicators of compromise, and counts the matches."""
 
     def __init__(self, indicators: Sequence[str]) -> None:
         self._search = IndicatorSearch(indicators)
@@ -61,12 +64,12 @@ class IndicatorHunt:
         self._sample_characters = 0
 
     def feed(self, arrivals: Sequence[Arrival]) -> None:
-        """Search the next events."""
+        """Search a batch of events for the indicators, and count the matches."""
         for arrival in arrivals:
-            for indicator in self._search.find(arrival.message):
-                self._count_sighting(self._counts[indicator], arrival)
+            for indicator in self._search.find_indicators(arrival.message):
+                self._record_indicator_match(self._counts[indicator], arrival)
 
-    def _count_sighting(self, counts: _SightingCounts, arrival: Arrival) -> None:
+    def _record_indicator_match(self, counts: _SightingCounts, arrival: Arrival) -> None:
         counts.first_at, counts.last_at = min(counts.first_at, arrival.at), max(counts.last_at, arrival.at)
         counts.days[int(arrival.at // DAY_S)] += 1
         agent, bracket, _ = arrival.location.partition(b")")
@@ -75,16 +78,16 @@ class IndicatorHunt:
             sender if sender in counts.senders or len(counts.senders) < MAX_SENDERS else OTHER_SENDERS
         ] += 1
         if len(counts.samples) < MAX_SAMPLES and self._sample_characters < MAX_SAMPLE_CHARACTERS:
-            counts.samples.append(sample_event(arrival))
+            counts.samples.append(to_sample_event(arrival))
             self._sample_characters += len(counts.samples[-1].log)
 
-    def report(self) -> HuntResult:
-        """Return the sightings so far."""
-        return _build_result(self._counts)
+    def build_report(self) -> HuntResult:
+        """Return the indicator matches found so far."""
+        return _build_hunt_result(self._counts)
 
 
-def merge_sightings(reports: Sequence[HuntResult]) -> HuntResult:
-    """Return the sum of the nodes' reports, the most frequent indicator first."""
+def merge_hunt_results(reports: Sequence[HuntResult]) -> HuntResult:
+    """Merge the nodes' results of an indicator search (hunt) into one result, with the most frequent indicator first."""
     merged: dict[str, _SightingCounts] = defaultdict(_SightingCounts)
     for node_sighting in (sighting for report in reports for sighting in report.sightings):
         counts = merged[node_sighting.indicator]
@@ -95,10 +98,10 @@ def merge_sightings(reports: Sequence[HuntResult]) -> HuntResult:
         counts.days.update(node_sighting.days)
         counts.senders.update(node_sighting.senders)
         counts.samples += node_sighting.samples
-    return _build_result(merged)
+    return _build_hunt_result(merged)
 
 
-def _build_result(found: dict[str, _SightingCounts]) -> HuntResult:
+def _build_hunt_result(counts_by_indicator: dict[str, _SightingCounts]) -> HuntResult:
     sightings = (
         Sighting(
             indicator=indicator,
@@ -109,6 +112,8 @@ def _build_result(found: dict[str, _SightingCounts]) -> HuntResult:
             senders=dict(counts.senders.most_common()),
             samples=tuple(sorted(counts.samples, key=lambda sample: sample.at)[:MAX_SAMPLES]),
         )
-        for indicator, counts in found.items()
+        for indicator, counts in counts_by_indicator.items()
     )
-    return HuntResult(sightings=tuple(sorted(sightings, key=lambda each: (-each.events, each.indicator))))
+    return HuntResult(
+        sightings=tuple(sorted(sightings, key=lambda sighting: (-sighting.events, sighting.indicator)))
+    )

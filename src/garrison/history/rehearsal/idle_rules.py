@@ -1,11 +1,11 @@
-"""Finds the rules that cannot fire here, with the reason. Pure.
+"""Finds the rules that cannot fire in this deployment, and the reason for each. Pure.
 
 A rule is reported only if every one of its positions in the rule tree is blocked:
 
-    field     a rule on the path needs a field that none of its possible decoders gives
+    field     a rule on the path needs a field that none of its possible decoders produces
     parent    a rule on the path matched no event of the period
 
-A decoder that is a program, such as the JSON decoder, may give any field. A parent with `noalert` leaves no trace when
+A plugin decoder, such as the JSON decoder, may produce any field. A parent with `noalert` leaves no trace when
 it matches, so it blocks a path only if its decoder read no event.
 """
 
@@ -29,7 +29,10 @@ _Fields = frozenset[str | bytes] | None
 
 
 class RulePosition(JobValue, frozen=True, kw_only=True):
-    """A rule at one position. `path` holds the ids from the root to the rule. Empty texts mean none."""
+    """One place at which a rule appears in the rule tree. A rule with several parents has several positions.
+
+    `path` holds the rule ids from the root to the rule. `decoder` and `missing_field` are empty if they do not apply.
+    """
 
     path: Annotated[tuple[int, ...], Meta(min_length=1, max_length=1_000)]
     description: str
@@ -40,7 +43,10 @@ class RulePosition(JobValue, frozen=True, kw_only=True):
 
 
 class IdleRules(JobValue, frozen=True, kw_only=True):
-    """The `rules` that cannot raise their alerts because of the rule `cause`, which has this `description`."""
+    """A group of `rules` that can never raise an alert, because one rule blocks them all.
+
+    `cause` is the ID of the blocking rule, and `description` is that rule's description.
+    """
 
     reason: Literal["field", "parent"]
     cause: int
@@ -49,70 +55,86 @@ class IdleRules(JobValue, frozen=True, kw_only=True):
     rules: tuple[int, ...]
 
 
-def rule_positions(program: Program) -> tuple[RulePosition, ...]:
-    """Return all positions of the rule tree, parents first."""
-    fields = _decoder_fields(program)
+def list_rule_positions(program: Program) -> tuple[RulePosition, ...]:
+    """Return a `RulePosition` for each place in the compiled ruleset's rule tree, parents first.
+
+    A rule with several parents has several positions.
+    """
+    fields = _collect_fields_by_decoder(program)
     positions = []
-    for path in rule_paths(program.all_roots()):
+    for path in rule_paths(program.list_root_rules()):
         rule = path[-1]
         decoder = next((path_rule.decoded_as for path_rule in reversed(path) if path_rule.decoded_as), None)
-        has_alias = any(path_rule.aliases for path_rule in path[:-1])  # an alias above may give any field
-        given = None if has_alias else fields.get(decoder or path[0].category, frozenset())
+        has_alias = any(path_rule.aliases for path_rule in path[:-1])  # an alias above may produce any field
+        available_fields = None if has_alias else fields.get(decoder or path[0].category, frozenset())
         position = RulePosition(
             path=tuple(path_rule.info.id for path_rule in path),
             description=printable(rule.info.description),
             can_alert=rule.info.is_logged and rule.info.level > 0 and not rule.is_silent,
             is_silent=rule.is_silent,
             decoder=printable(rule.decoded_as or b""),
-            missing_field=_find_missing_field(rule, given),
+            missing_field=_find_missing_field(rule, available_fields),
         )
         positions.append(position)
     return tuple(positions)
 
 
-def _decoder_fields(program: Program) -> dict[str | bytes, _Fields]:
-    """Return the fields that decoders can give, by the decoder's name (bytes) and by its category (text)."""
+def _collect_fields_by_decoder(program: Program) -> dict[str | bytes, _Fields]:
+    """Return the fields that decoders can produce, keyed by decoder name (bytes) and by category (str)."""
     fields_by_decoder: dict[str | bytes, _Fields] = dict.fromkeys((*INTERNAL_NAMES, "ossec"))
-    for root in program.all_decoders():
+    for root in program.list_root_decoders():
         family = (root, *root.children)
-        is_open = any(node.plugin for node in family)
-        given = {word.static or word.name.lower() for node in family for word in node.order}
+        has_plugin = any(node.plugin for node in family)
+        produced_fields = {word.static or word.name.lower() for node in family for word in node.order}
         for key in {key for node in family for key in (node.info.name, node.category)}:
-            known = fields_by_decoder.get(key, frozenset())
-            fields_by_decoder[key] = None if is_open or known is None else known | given
+            known_fields = fields_by_decoder.get(key, frozenset())
+            fields_by_decoder[key] = (
+                None if has_plugin or known_fields is None else known_fields | produced_fields
+            )
     return fields_by_decoder
 
 
-def _find_missing_field(rule: Rule, given: _Fields) -> str:
-    """Return a field that the rule needs and cannot get. A negated condition needs its field too."""
-    if given is None:
+def _find_missing_field(rule: Rule, available_fields: _Fields) -> str:
+    """Return the name of a field that the rule tests but that none of its decoders produces.
+
+    Return an empty string if all tested fields are available.
+
+    Fields in negated conditions count too.
+    """
+    if available_fields is None:
         return ""
     for subject in (condition.subject for condition in rule.conditions):
         if subject is not None and (isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user")):
             names = ("srcuser", "dstuser") if subject == "user" else (subject,)
-            if subject not in (REPLACED, DROPPED_FIELDS) and given.isdisjoint(names):
+            if subject not in (REPLACED, DROPPED_FIELDS) and available_fields.isdisjoint(names):
                 return printable(subject)
     return ""
 
 
-def find_idle_rules(
-    positions: Sequence[RulePosition], matched: Collection[int], decoders: Collection[str]
+def find_rules_that_cannot_fire(
+    positions: Sequence[RulePosition], matched_rule_ids: Collection[int], matched_decoders: Collection[str]
 ) -> tuple[IdleRules, ...]:
-    """Return the blocked rules by their cause: missing fields first, then the largest groups.
+    """Return the rules that cannot fire, grouped by the rule that blocks them.
 
-    `matched` are the rules of all verdicts in the period, and `decoders` the names of their decoders.
+    Groups that are blocked by a missing field come first. Within each reason, larger groups come first.
+
+    `matched_rule_ids` and `matched_decoders` are the rules and decoders that matched at least one event in the period.
     """
-    by_path = {each.path: each for each in positions}
-    reached = {rule for path in by_path if path[-1] in matched for rule in path}
+    by_path = {position.path: position for position in positions}
+    reached = {rule for path in by_path if path[-1] in matched_rule_ids for rule in path}
 
-    def never_matched(parent: RulePosition) -> bool:
-        leaves_trace = not parent.is_silent or (parent.decoder != "" and parent.decoder not in decoders)
+    def has_parent_rule_never_matched(parent: RulePosition) -> bool:
+        leaves_trace = not parent.is_silent or (
+            parent.decoder != "" and parent.decoder not in matched_decoders
+        )
         return leaves_trace and parent.path[-1] not in reached
 
     causes: dict[int, list[RulePosition | None]] = defaultdict(list)
-    for path in (each.path for each in positions if each.can_alert):
+    for path in (position.path for position in positions if position.can_alert):
         steps = [step for depth in range(len(path)) if (step := by_path.get(path[: depth + 1]))]
-        blocks = [each for each in steps if each.missing_field] or filter(never_matched, steps[:-1])
+        blocks = [position for position in steps if position.missing_field] or filter(
+            has_parent_rule_never_matched, steps[:-1]
+        )
         causes[path[-1]].append(next(iter(blocks), None))
     groups: dict[tuple[int, str, str], list[int]] = defaultdict(list)
     for rule, (cause, *others) in causes.items():
@@ -128,4 +150,6 @@ def find_idle_rules(
         )
         for (cause, text, field), rules in groups.items()
     )
-    return tuple(sorted(idle_groups, key=lambda each: (each.reason, -len(each.rules), each.cause)))
+    return tuple(
+        sorted(idle_groups, key=lambda position: (position.reason, -len(position.rules), position.cause))
+    )

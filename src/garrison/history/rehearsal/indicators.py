@@ -1,4 +1,4 @@
-"""Lists of indicators, and their search in logs. Pure.
+"""Parses lists of indicators of compromise, and searches logs for them. Pure.
 
     203.0.113.9          # an address; 2001:db8::1 is found in every spelling
     198.51.100.0/24      a network
@@ -21,9 +21,9 @@ from garrison.core.log import printable
 from garrison.history.rehearsal.orders import MAX_INDICATORS
 
 PREFILTER_BYTES = 8
-"""The prefilter knows this part of each indicator."""
+"""Number of bytes of each indicator that the prefilter searches for."""
 MAX_DOMAIN_BYTES = 253
-"""Fixed by RFC 1035."""
+"""Maximum length of a domain name, from RFC 1035."""
 
 _FIRST_WORD = re.compile(r"""[\s"']*([^\s,;#"']*)""")
 _DEFANGED = re.compile(r"[\[({]([.:])[\])}]")
@@ -38,10 +38,13 @@ _IPV4 = re.compile(rb"(?<![0-9])(?<![0-9]\.)(?:[0-9]{1,3}\.){3}[0-9]{1,3}(?![0-9
 _IPV6 = re.compile(rb"(?<![0-9a-z])(?:[0-9a-f]{1,4}:|::)[0-9a-f:]{1,43}")
 
 
-def read_indicators(text: str, path: str) -> tuple[str, ...]:
-    """Return the indicators of a list in their normal form, each once. Raises `RuleError` with every wrong line."""
+def parse_indicators(text: str, path: str) -> tuple[str, ...]:
+    """Parse a list of indicators, and return them normalized and without duplicates.
+
+    Raises `RuleError` that lists every invalid line.
+    """
     indicators: dict[str, None] = {}
-    faults = []
+    diagnostics = []
     for number, line in enumerate(text.split("\n"), 1):
         word = _FIRST_WORD.findall(line)[0]
         if indicator := _normalize_indicator(word):
@@ -52,7 +55,7 @@ def read_indicators(text: str, path: str) -> tuple[str, ...]:
                 if "//" in word
                 else "write an address, a network, a domain or a hash"
             )
-            faults.append(
+            diagnostics.append(
                 Diagnostic(
                     path=path,
                     line=number,
@@ -60,13 +63,13 @@ def read_indicators(text: str, path: str) -> tuple[str, ...]:
                     expected=expected,
                 )
             )
-    if not faults and not 0 < len(indicators) <= MAX_INDICATORS:
+    if not diagnostics and not 0 < len(indicators) <= MAX_INDICATORS:
         expected = f"write 1 to {MAX_INDICATORS:,}, one on each line"
-        faults.append(
+        diagnostics.append(
             Diagnostic(path=path, line=0, found=f"{len(indicators):,} indicators", expected=expected)
         )
-    if faults:
-        raise RuleError(faults)
+    if diagnostics:
+        raise RuleError(diagnostics)
     return tuple(indicators)
 
 
@@ -88,27 +91,33 @@ def _parse_network(text: str) -> IPv4Network | IPv6Network | None:
 
 
 class IndicatorSearch:
-    """Finds indicators in logs. One pass of the prefilter excludes most logs before they are split into words."""
+    """Finds indicators of compromise (addresses, networks, domains and hashes) in log lines.
+
+    A fast substring prefilter skips most lines before the exact search.
+    """
 
     def __init__(self, indicators: Iterable[str]) -> None:
         self._words: dict[bytes, str] = {}
         self._networks: dict[tuple[int, int], dict[int, str]] = defaultdict(dict)
-        """By IP version and mask, then by the first address."""
+        """Network indicators, keyed by IP version and netmask, then by network address."""
         texts = set()
         for indicator in indicators:
             if network := _parse_network(indicator):
                 self._networks[network.version, int(network.netmask)][int(network.network_address)] = (
                     indicator
                 )
-                texts.add(_required_text(network).encode()[-PREFILTER_BYTES:])
+                texts.add(_prefilter_text_for_network(network).encode()[-PREFILTER_BYTES:])
             else:
                 self._words[indicator.encode()] = indicator
         texts.update(word.removeprefix(b"www.")[:PREFILTER_BYTES] for word in self._words)
         text_sets = [frozenset([text]) for text in texts]  # findings/hyperscan-shared-id-compiles-slowly.sh
-        self._scanner = Prefilter(text_sets).scanner() if Prefilter.is_available() else None
+        self._scanner = Prefilter(text_sets).create_scanner() if Prefilter.is_available() else None
 
-    def find(self, log: bytes) -> set[str]:
-        """Return the indicators in the log, also those that follow an escape of JSON or of a URL."""
+    def find_indicators(self, log: bytes) -> set[str]:
+        """Return the indicators of compromise that occur in the log line.
+
+        An indicator is also found directly after an escape sequence, such as `%20` in a URL.
+        """
         if self._scanner is not None and self._scanner.scan(log) == set():
             return set()
         lowered = log.lower()
@@ -135,14 +144,17 @@ class IndicatorSearch:
                     address = ip_address(spelling.decode())
                 except ValueError:
                     continue
-                for (version, mask), known in self._networks.items():
-                    if version == address.version and int(address) & mask in known:
-                        yield known[int(address) & mask]
+                for (version, mask), indicators_by_network in self._networks.items():
+                    if version == address.version and int(address) & mask in indicators_by_network:
+                        yield indicators_by_network[int(address) & mask]
                 break
 
 
-def _required_text(network: IPv4Network | IPv6Network) -> str:
-    """Return a text that occurs in every spelling of every address of the network."""
+def _prefilter_text_for_network(network: IPv4Network | IPv6Network) -> str:
+    """Return a substring that every address of the network contains, however the address is written.
+
+    The prefilter searches logs for this substring.
+    """
     first = str(network.network_address)
     if network.version == 4:
         return ".".join(first.split(".")[: network.prefixlen // 8]) or "."

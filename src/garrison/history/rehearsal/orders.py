@@ -1,4 +1,4 @@
-"""The input of a job, from the request of a tool to the order for a process. Values only."""
+"""Data types for the input of a history job, from a tool's request to the order for the child process."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from msgspec import Meta
 
 from garrison.analysis.source import Source
 from garrison.core.log import printable
-from garrison.core.rpc import text_limit
+from garrison.core.rpc import max_length_constraint
 from garrison.history.rehearsal.period import JobValue, Moment, ReplayPeriod
 
 MAX_FILES = 2_000
-"""Changed files of a rehearsal."""
+"""Maximum number of changed files in one rehearsal (rule backtest)."""
 MAX_INDICATORS = 100_000
-"""Indicators of one hunt."""
+"""Maximum number of indicators in one hunt."""
 
 JobKind = Literal["rehearsal", "hunt", "quiet"]
 JobId = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
@@ -24,7 +24,12 @@ _PATH = re.compile(r"(?:etc|ruleset)/(?:rules|decoders|lists)(?:/[^/.][^/]{0,254
 
 
 class RehearsalTask(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
-    """Changed files by their path in a home folder; None removes a file. The paths are names only and never opened."""
+    """The input of a rule backtest: the new content of each changed ruleset file, by path.
+
+    A content of None means that the file is removed.
+
+    The paths are only names and are never opened.
+    """
 
     files: Annotated[dict[str, bytes | None], Meta(min_length=1, max_length=MAX_FILES)]
 
@@ -35,7 +40,7 @@ class RehearsalTask(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
 
 
 class HuntTask(JobValue, frozen=True, kw_only=True, tag="hunt"):
-    """Indicators as `read_indicators` returns them."""
+    """The indicators of compromise to search for, normalized by `parse_indicators`."""
 
     indicators: Annotated[
         tuple[Annotated[str, Meta(pattern=r"\A[a-z0-9_.:/-]{2,253}\Z")], ...],
@@ -44,23 +49,29 @@ class HuntTask(JobValue, frozen=True, kw_only=True, tag="hunt"):
 
 
 class QuietTask(JobValue, frozen=True, kw_only=True, tag="quiet"):
-    """A check for silence."""
+    """A job that checks for log sources that went silent."""
 
 
 JobTask = RehearsalTask | HuntTask | QuietTask
 
 
 class JobRequest(JobValue, frozen=True, kw_only=True):
-    """The request of a tool or of the API. Without a `group`, the job reads the events of all senders."""
+    """A request from a tool or the API to start a history job.
+
+    Without a `group`, the job reads the events of all senders.
+    """
 
     task: JobTask
     period: ReplayPeriod
-    group: Annotated[str, text_limit(255)] = ""
+    group: Annotated[str, max_length_constraint(255)] = ""
     max_alerts_per_day: Annotated[int, Meta(ge=0, le=1 << 48)] | None = None
 
 
 class JobHeader(JobValue, frozen=True, kw_only=True):
-    """The description of a job that each of its `nodes` keeps. `about` names the files, or counts the indicators."""
+    """The metadata of a job, stored on each of its `nodes`.
+
+    `about` names the changed files, or gives the number of indicators.
+    """
 
     id: JobId
     kind: JobKind
@@ -74,7 +85,10 @@ class JobHeader(JobValue, frozen=True, kw_only=True):
 
 
 class JobOrder(JobValue, frozen=True, kw_only=True):
-    """The order for one node. `agents` are the ids in the job's group; None stands for all senders."""
+    """The description of a history job that is sent to each node: its metadata, its task and the agents to include.
+
+    `agents` are the agent ids in the job's group; None stands for all senders.
+    """
 
     header: JobHeader
     task: JobTask
@@ -82,7 +96,7 @@ class JobOrder(JobValue, frozen=True, kw_only=True):
 
 
 class ProcessOrder(JobValue, frozen=True, kw_only=True):
-    """The input of a job's process: the order, and the node's own settings."""
+    """The input of a history job's child process: the job description, plus this node's ruleset and settings."""
 
     order: JobOrder
     ruleset: Source
@@ -91,8 +105,8 @@ class ProcessOrder(JobValue, frozen=True, kw_only=True):
     memory_bytes: int
 
 
-def describe_task(task: JobTask) -> tuple[JobKind, str]:
-    """Return the `kind` and `about` of a header."""
+def describe_job_task(task: JobTask) -> tuple[JobKind, str]:
+    """Return the job's kind and a short description of its input, for the job header."""
     if isinstance(task, RehearsalTask):
         return "rehearsal", printable(", ".join(task.files))
     return ("hunt", f"{len(task.indicators):,} indicators") if isinstance(task, HuntTask) else ("quiet", "")

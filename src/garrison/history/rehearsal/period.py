@@ -1,4 +1,4 @@
-"""The period of a job, and the bounded values that all reports share. Pure."""
+"""The time period of a history job, and the value types and limits that all job reports share. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from garrison.core.log import printable
 
 DAY_S = 86_400
 MAX_DAYS = 3_660
-"""Length of a period."""
+"""Maximum length of a job's period in days."""
 MAX_SAMPLES = 10
-"""Samples of one rule or indicator."""
+"""Maximum number of sample events for one rule or indicator."""
 MAX_LOG_CHARACTERS = 2_000
-"""Shown part of a log."""
+"""Maximum length of the log text shown in a sample event."""
 MAX_SAMPLE_CHARACTERS = 4 << 20
-"""All samples of one node."""
+"""Maximum total length of all sample events from one node."""
 
 Moment = Annotated[float, Meta(ge=0, le=1e11)]
 """Seconds since 1970, within the years that can be printed."""
@@ -25,11 +25,11 @@ Amount = Annotated[int, Meta(ge=0, le=1 << 48)]
 
 
 class JobValue(Struct, frozen=True, kw_only=True):
-    """A part of an order or a report."""
+    """Base class of the immutable values in job orders and job reports."""
 
 
 class ReplayPeriod(JobValue, frozen=True, kw_only=True):
-    """The time from `since` up to, but without, `until`."""
+    """The time range of a job, from `since` (inclusive) to `until` (exclusive)."""
 
     since: Moment
     until: Moment
@@ -40,7 +40,7 @@ class ReplayPeriod(JobValue, frozen=True, kw_only=True):
 
     @property
     def days(self) -> range:
-        """The days in UTC that the period touches, counted from 1970."""
+        """The UTC days that overlap the period, as a range of day numbers since 1970-01-01."""
         return range(int(self.since // DAY_S), -int(-self.until // DAY_S))
 
 
@@ -52,7 +52,7 @@ class SampleEvent(JobValue, frozen=True, kw_only=True):
     log: str
 
 
-def sample_event(arrival: Arrival) -> SampleEvent:
-    """Return the event for a report, with a log of at most MAX_LOG_CHARACTERS."""
+def to_sample_event(arrival: Arrival) -> SampleEvent:
+    """Convert an event to a printable sample for a report, with its log truncated to MAX_LOG_CHARACTERS."""
     log = printable(arrival.message, MAX_LOG_CHARACTERS)
     return SampleEvent(at=arrival.at, location=printable(arrival.location), log=log)

@@ -1,6 +1,6 @@
-"""The questions about jobs and their answers. Values only.
+"""The RPC requests and responses for history jobs. Data types only.
 
-Requests, orders and reports may be longer than one message, so they travel in pieces:
+Requests, orders and reports may be longer than one message, so they are sent in chunks:
 
     tool ─▶ its node     SendRequestChunk ..., StartJob, ShowJob ...
     node ─▶ each node    SendOrderChunk ..., RunJob, AskJobProgress ..., ReadJobReport ...
@@ -22,8 +22,8 @@ from garrison.core.rpc import (
     SignedRequest,
     Via,
     encode,
+    max_length_constraint,
     rpc,
-    text_limit,
 )
 from garrison.history.rehearsal.changes import RehearsalResult
 from garrison.history.rehearsal.hunt import HuntResult
@@ -31,16 +31,16 @@ from garrison.history.rehearsal.orders import JobHeader, JobId, JobOrder, JobReq
 from garrison.history.rehearsal.period import Amount, JobValue, Moment
 from garrison.history.rehearsal.silence import SilenceResult
 
-PIECE_BYTES = 256 << 10
-"""One chunk of a job's input or report. In Base64 it must fit through the control socket."""
+JOB_CHUNK_BYTES = 256 << 10
+"""Size of one chunk of a job's input or report. In Base64 it must fit through the control socket."""
 MAX_ORDER_BYTES = 32 << 20
-"""The input of one job, which may hold a whole ruleset with its lists."""
+"""Maximum size of a job's input, which may hold a whole ruleset with its lists."""
 MAX_REPORT_BYTES = 32 << 20
-"""One node's report."""
-MAX_NOTES = 20
-"""Notes of one node."""
-MAX_NOTE_CHARACTERS = 1_000
-"""One error or remark of a job."""
+"""Maximum size of one node's job report."""
+MAX_MESSAGES = 20
+"""Maximum number of warning or error messages in one node's job progress."""
+MAX_MESSAGE_CHARACTERS = 1_000
+"""Maximum length of one warning or error message of a job."""
 UNKNOWN_JOB = 404
 
 JobState = Literal["waiting", "running", "done", "stopped", "failed"]
@@ -48,9 +48,12 @@ JobResult = RehearsalResult | HuntResult | SilenceResult
 
 
 class JobProgress(JobValue, frozen=True, kw_only=True):
-    """A job on one node. It read `events` of about `total`, the oldest at `first_at`.
+    """The progress of a history job on one node.
 
-    `notes` are warnings, or the reasons of a failure. `has_gaps`: the history could not give all events of the period.
+    The job has read `events` of about `total` events, and `first_at` is the time of the oldest one.
+
+    `notes` holds warnings, or the error messages of a failed job. `has_gaps` is True if some events of the period could
+    not be read.
     """
 
     state: JobState
@@ -59,22 +62,25 @@ class JobProgress(JobValue, frozen=True, kw_only=True):
     first_at: Moment | None = None
     has_gaps: bool = False
     notes: Annotated[
-        tuple[Annotated[str, text_limit(MAX_NOTE_CHARACTERS)], ...], Meta(max_length=MAX_NOTES)
+        tuple[Annotated[str, max_length_constraint(MAX_MESSAGE_CHARACTERS)], ...],
+        Meta(max_length=MAX_MESSAGES),
     ] = ()
     report_bytes: Annotated[int, Meta(ge=0, le=MAX_REPORT_BYTES)] = 0
     report_sha256: Sha256 = ""
 
     @property
-    def is_over(self) -> bool:
-        """True if the state will not change any more."""
+    def is_finished(self) -> bool:
+        """True if the job is done, stopped or failed on this node."""
         return self.state not in ("waiting", "running")
 
 
 class JobStatus(JobValue, frozen=True, kw_only=True):
-    """A job in the whole cluster. A `partial` job has a result that lacks the events of some nodes or files.
+    """The status of a job across the cluster.
 
-    `result` is None while the job runs, and if no event was read. `over_limit` holds the ids of the rules that
-    pass the job's `max_alerts_per_day`.
+    A `partial` job has a result that lacks the events of some nodes or files.
+
+    `result` is None while the job runs, and if no event was read. `over_limit` holds the ids of the rules that exceed
+    the job's `max_alerts_per_day`.
     """
 
     job: JobHeader
@@ -87,16 +93,19 @@ class JobStatus(JobValue, frozen=True, kw_only=True):
 
 
 class JobChunk(JobValue, frozen=True):
-    """A piece of an encoded request or order. The node keeps it until `StartJob` or `RunJob` names the `upload`."""
+    """One chunk of the uploaded input of a history job.
+
+    The receiving node collects the chunks under the ID `upload`, which a later `StartJob` or `RunJob` request refers to.
+    """
 
     upload: JobId
     offset: Amount
-    data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+    data: Annotated[bytes, Meta(max_length=JOB_CHUNK_BYTES)]
 
 
 @rpc("job_request_piece", Via.SOCKET)
 class SendRequestChunk(Request[Acknowledged], frozen=True):
-    """Store a piece of a `JobRequest`."""
+    """Upload one chunk of a `JobRequest`."""
 
     piece: JobChunk
 
@@ -110,7 +119,10 @@ class StartJob(SignedRequest[JobHeader], frozen=True):
 
 @rpc("job_show", Via.SOCKET)
 class ShowJob(Request[JobStatus], frozen=True):
-    """Return the progress of all nodes, and at the end the result. `stop` ends the job early."""
+    """An RPC request for a history job's progress on all nodes, and for its result once it has finished.
+
+    With `stop`, the job is also stopped early.
+    """
 
     job: JobId
     stop: bool = False
@@ -118,12 +130,12 @@ class ShowJob(Request[JobStatus], frozen=True):
 
 @rpc("job_list", Via.SOCKET)
 class ListJobs(Request[list[JobHeader]], frozen=True):
-    """Return the jobs that this node keeps, the newest first."""
+    """An RPC request for the metadata of the history jobs that this node retains, newest first."""
 
 
 @rpc("job_order_piece", Via.CALL)
 class SendOrderChunk(Request[Acknowledged], frozen=True):
-    """Store a piece of a `JobOrder`."""
+    """Upload one chunk of a `JobOrder`."""
 
     piece: JobChunk
 
@@ -137,7 +149,7 @@ class RunJob(Request[Acknowledged], frozen=True):
 
 @rpc("job_progress", Via.CALL)
 class AskJobProgress(Request[JobProgress], frozen=True):
-    """Return this node's progress. `stop` ends its part early."""
+    """Return this node's progress on a job. `stop` ends the job early on this node."""
 
     job: JobId
     stop: bool = False
@@ -145,18 +157,26 @@ class AskJobProgress(Request[JobProgress], frozen=True):
 
 @rpc("job_report", Via.CALL)
 class ReadJobReport(ChunkRequest[bytes], frozen=True):
-    """Return a part of this node's encoded report; PIECE_BYTES without a length."""
+    """Return one chunk of this node's encoded job report. Without a length, the chunk has JOB_CHUNK_BYTES."""
 
     job: JobId
     offset: Amount
 
 
-def split_into_chunks(value: JobRequest | JobOrder) -> list[JobChunk]:
-    """Return the pieces of a value; its digest names the upload. `Refused` if it is too large."""
-    data = encode(value)
+def split_job_input_into_chunks(job_input: JobRequest | JobOrder) -> list[JobChunk]:
+    """Encode the input of a history job, and split it into chunks for uploading.
+
+    All chunks carry an upload ID that is derived from the input's SHA-256.
+
+    Raises `Refused` if it is too large.
+    """
+    data = encode(job_input)
     if len(data) > MAX_ORDER_BYTES:
         raise Refused(
             f"The job has {len(data):,} bytes in its encoded form; the limit is {MAX_ORDER_BYTES:,}", 1000
         )
     upload = hashlib.sha256(data).hexdigest()[:16]
-    return [JobChunk(upload, at, data[at : at + PIECE_BYTES]) for at in range(0, len(data), PIECE_BYTES)]
+    return [
+        JobChunk(upload, offset, data[offset : offset + JOB_CHUNK_BYTES])
+        for offset in range(0, len(data), JOB_CHUNK_BYTES)
+    ]

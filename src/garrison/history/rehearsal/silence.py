@@ -1,4 +1,4 @@
-"""Finds sources that went silent against their own habit, and decoders that stopped matching. Pure.
+"""Finds log sources that have been silent for unusually long, and decoders that stopped matching. Pure.
 
 The period is cut into SLOTS, and each node reports the slots in which a source sent events:
 
@@ -6,7 +6,7 @@ The period is cut into SLOTS, and each node reports the slots in which a source 
     node 2    .........##.##..........
                             └─ silence: more than twice the usual pause
 
-The usual pause is the second longest distance between two active slots. So a single outage does not become a habit,
+The usual pause is the second longest distance between two active slots. So a single outage does not count as normal,
 but nights and weekends do.
 """
 
@@ -19,25 +19,28 @@ from typing import Annotated, Literal, TypeVar
 
 from msgspec import Meta
 
-from garrison.history.rehearsal.idle_rules import IdleRules, RulePosition, find_idle_rules
+from garrison.history.rehearsal.idle_rules import IdleRules, RulePosition, find_rules_that_cannot_fire
 from garrison.history.rehearsal.period import Amount, JobValue, Moment, ReplayPeriod
 
 SLOTS = 720
-"""A slot is an hour in 30 days."""
+"""Number of time slots into which the period is divided. For 30 days, a slot is one hour."""
 MIN_ACTIVE_SLOTS = 6
-"""Active slots that make a habit."""
+"""Minimum number of time slots with events before a source has a usual pattern and can count as silent."""
 SILENCE_FACTOR = 2
-"""Usual pauses that make a silence."""
+"""A source counts as silent after this multiple of its usual pause."""
 
 Key = TypeVar("Key")
 SourceKind = Literal["agent", "file", "sender"]
 
 
 class Activity(JobValue, frozen=True, kw_only=True, array_like=True):
-    """Events on one node, of an agent (`owner`) and a location (`name`), or of a program and a decoder.
+    """The event activity of one log source or decoder on one node.
 
-    A syslog sender has no owner, and events without a decoder have no name. `slots` is a big-endian number with one
-    bit for each slot, the oldest first.
+    For a log source, `owner` is the agent and `name` is the log location. For a decoder, `owner` is the logging program
+    and `name` is the decoder.
+
+    A syslog sender has no owner, and events without a decoder have no name. `slots` is a bitmap of the time slots that
+    had events, oldest first.
     """
 
     owner: str
@@ -48,9 +51,12 @@ class Activity(JobValue, frozen=True, kw_only=True, array_like=True):
 
 
 class NodeActivity(JobValue, frozen=True, kw_only=True, tag="quiet"):
-    """The report of one node. `matched` and `decoders` are the rules and decoders of all its verdicts.
+    """One node's activity report for the silence check.
 
-    `with_fields` counts only those events of `programs` from which the decoder read a field.
+    `matched` and `decoders` are the rules and decoders that matched any event.
+
+    `programs` holds the activity by program and decoder. `with_fields` holds the same, but only for events from which
+    the decoder extracted a field.
     """
 
     sources: tuple[Activity, ...]
@@ -62,7 +68,10 @@ class NodeActivity(JobValue, frozen=True, kw_only=True, tag="quiet"):
 
 
 class SilentSource(JobValue, frozen=True, kw_only=True):
-    """A silent agent, one silent file of an agent that still sends, or a silent syslog sender."""
+    """A log source that has stopped sending events.
+
+    `kind` says whether it is a whole agent, one log file of an active agent, or a syslog sender.
+    """
 
     kind: SourceKind
     agent_id: str
@@ -74,9 +83,11 @@ class SilentSource(JobValue, frozen=True, kw_only=True):
 
 
 class StoppedDecoder(JobValue, frozen=True, kw_only=True):
-    """A decoder that matched `events` of a program until `last_at`. The program logged until `undecoded_at`.
+    """A decoder that stopped matching a program's logs.
 
-    With the loss `fields`, the decoder still recognizes the program but reads no field from its lines.
+    The decoder matched `events` events, the last one at `last_at`. The program continued to log until `undecoded_at`.
+
+    If `loss` is `fields`, the decoder still matches the lines, but no longer extracts any field.
     """
 
     loss: Literal["lines", "fields"]
@@ -88,7 +99,10 @@ class StoppedDecoder(JobValue, frozen=True, kw_only=True):
 
 
 class SilenceResult(JobValue, frozen=True, kw_only=True, tag="quiet"):
-    """All findings, the newest silence first. `watched` counts the sources that have a habit."""
+    """The result of a silence check, the most recent silence first.
+
+    `watched` counts the sources that were active often enough to be checked.
+    """
 
     watched: int
     sources: tuple[SilentSource, ...]
@@ -97,94 +111,111 @@ class SilenceResult(JobValue, frozen=True, kw_only=True, tag="quiet"):
 
 
 @dataclass(slots=True)
-class Habit:
-    """The sum of several activities, with `slots` as a number."""
+class ActivityPattern:
+    """The combined event activity of one source over time. `slots` is a bitmap of the time slots that had events."""
 
     slots: int = 0
     events: int = 0
     last_at: float = 0.0
 
-    def add(self, slots: int, events: int, last_at: float) -> None:
-        """Count further events."""
-        self.slots |= slots
-        self.events += events
+    def add_activity(self, slot_bitmap: int, event_count: int, last_at: float) -> None:
+        """Add events to this activity pattern.
+
+        `slot_bitmap` has one bit set for each time slot in which they occurred.
+        """
+        self.slots |= slot_bitmap
+        self.events += event_count
         self.last_at = max(self.last_at, last_at)
 
     def usual_pause_s(self, period: ReplayPeriod) -> float:
-        """Return the usual pause, which is infinite without a habit."""
+        """Return the log source's usual pause between events, in seconds.
+
+        This is the second longest gap between time slots with events, so that a single outage does not count as normal.
+
+        It is infinite if too few slots were active.
+        """
         if self.slots.bit_count() < MIN_ACTIVE_SLOTS:
             return float("inf")
         gaps = sorted(map(len, f"{self.slots:b}".rstrip("0").split("1")))
         return (gaps[-2] + 1) * (period.until - period.since) / SLOTS
 
-    def is_silent(self, period: ReplayPeriod, at: float) -> bool:
-        """Return True if the pause from the last event until `at` is against the habit."""
-        return at - self.last_at > SILENCE_FACTOR * self.usual_pause_s(period)
+    def is_silent(self, period: ReplayPeriod, check_time: float) -> bool:
+        """Return True if the time from the last event until `check_time` exceeds SILENCE_FACTOR times the usual pause."""
+        return check_time - self.last_at > SILENCE_FACTOR * self.usual_pause_s(period)
 
 
-def find_silence(
-    reports: Sequence[NodeActivity], period: ReplayPeriod, agents: Mapping[str, str]
+def find_silent_sources_and_decoders(
+    reports: Sequence[NodeActivity], period: ReplayPeriod, agent_names: Mapping[str, str]
 ) -> SilenceResult:
-    """Return the findings in the reports of all nodes. The first report gives the rule tree.
+    """Return the silent sources, stopped decoders and rules that cannot fire, from the activity reports of all nodes.
 
-    `agents` maps the ids of all agents to their names; the silence of a removed agent is no finding.
+    The first report provides the rule tree.
+
+    `agent_names` maps the IDs of all registered agents to their names. Agents that are not in it were removed and are
+    not reported.
     """
-    rows = [row for report in reports for row in report.sources if not row.owner or row.owner in agents]
-    habits = _merge_habits(rows, _owner_and_name)
-    habits |= _merge_habits((row for row in rows if row.owner), lambda row: (row.owner, ""))
-    silent = {key: habit for key, habit in habits.items() if habit.is_silent(period, period.until)}
+    rows = [row for report in reports for row in report.sources if not row.owner or row.owner in agent_names]
+    patterns = _merge_activity_patterns(rows, _activity_row_key)
+    patterns |= _merge_activity_patterns((row for row in rows if row.owner), lambda row: (row.owner, ""))
+    silent = {key: pattern for key, pattern in patterns.items() if pattern.is_silent(period, period.until)}
     sources = (
         SilentSource(
             kind="sender" if not agent else "file" if location else "agent",
             agent_id=agent,
-            agent_name=agents.get(agent, ""),
+            agent_name=agent_names.get(agent, ""),
             location=location,
-            events=habit.events,
-            last_at=habit.last_at,
-            usual_pause_s=habit.usual_pause_s(period),
+            events=pattern.events,
+            last_at=pattern.last_at,
+            usual_pause_s=pattern.usual_pause_s(period),
         )
-        for (agent, location), habit in silent.items()
+        for (agent, location), pattern in silent.items()
         if not location or (agent, "") not in silent
     )
     matched = {rule for report in reports for rule in report.matched}
     decoders = {name for report in reports for name in report.decoders}
     return SilenceResult(
-        watched=sum(habit.slots.bit_count() >= MIN_ACTIVE_SLOTS for habit in habits.values()),
-        sources=tuple(sorted(sources, key=lambda each: -each.last_at)),
+        watched=sum(pattern.slots.bit_count() >= MIN_ACTIVE_SLOTS for pattern in patterns.values()),
+        sources=tuple(sorted(sources, key=lambda source: -source.last_at)),
         decoders=_find_stopped_decoders(reports, period),
-        rules=find_idle_rules(reports[0].positions, matched, decoders),
+        rules=find_rules_that_cannot_fire(reports[0].positions, matched, decoders),
     )
 
 
-def _merge_habits(rows: Iterable[Activity], key: Callable[[Activity], Key]) -> dict[Key, Habit]:
-    habits: dict[Key, Habit] = defaultdict(Habit)
+def _merge_activity_patterns(
+    rows: Iterable[Activity], key: Callable[[Activity], Key]
+) -> dict[Key, ActivityPattern]:
+    patterns: dict[Key, ActivityPattern] = defaultdict(ActivityPattern)
     for row in rows:
-        habits[key(row)].add(int.from_bytes(row.slots), row.events, row.last_at)
-    return dict(habits)
+        patterns[key(row)].add_activity(int.from_bytes(row.slots), row.events, row.last_at)
+    return dict(patterns)
 
 
 def _find_stopped_decoders(
     reports: Sequence[NodeActivity], period: ReplayPeriod
 ) -> tuple[StoppedDecoder, ...]:
-    """Return the decoders that were already silent when their program last logged a line that they did not read."""
-    lines = _merge_habits((row for report in reports for row in report.programs), _owner_and_name)
-    fields = _merge_habits((row for report in reports for row in report.with_fields), _owner_and_name)
+    """Return the decoders that stopped matching, or stopped extracting fields, while their program kept logging."""
+    lines = _merge_activity_patterns(
+        (row for report in reports for row in report.programs), _activity_row_key
+    )
+    fields = _merge_activity_patterns(
+        (row for report in reports for row in report.with_fields), _activity_row_key
+    )
     stopped_decoders = (
         StoppedDecoder(
-            loss="lines" if habits is lines else "fields",
+            loss="lines" if patterns is lines else "fields",
             decoder=decoder,
             program=program,
-            events=habit.events,
-            last_at=habit.last_at,
-            undecoded_at=rest.last_at,
+            events=pattern.events,
+            last_at=pattern.last_at,
+            undecoded_at=undecoded.last_at,
         )
-        for habits in (lines, fields)
-        for (program, decoder), habit in habits.items()
-        if (rest := lines.get((program, "" if habits is lines else decoder)))
-        and habit.is_silent(period, rest.last_at)
+        for patterns in (lines, fields)
+        for (program, decoder), pattern in patterns.items()
+        if (undecoded := lines.get((program, "" if patterns is lines else decoder)))
+        and pattern.is_silent(period, undecoded.last_at)
     )
-    return tuple(sorted(stopped_decoders, key=lambda each: -each.last_at))
+    return tuple(sorted(stopped_decoders, key=lambda stopped_decoder: -stopped_decoder.last_at))
 
 
-def _owner_and_name(row: Activity) -> tuple[str, str]:
+def _activity_row_key(row: Activity) -> tuple[str, str]:
     return row.owner, row.name

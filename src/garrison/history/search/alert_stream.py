@@ -13,32 +13,32 @@ import logging
 from collections.abc import Callable
 
 from garrison.coordination.escape import escape, unescape
-from garrison.coordination.gateway.rights import ALERTS
+from garrison.coordination.gateway.rights import LIVE_ALERTS_SUBJECT
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.limits.rate import RateLimit
-from garrison.core.tasks import Stop, TaskSet, keep_running, pause
+from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error, sleep_or_stop
 from garrison.history.search.live import (
-    INTEREST_EVERY_S,
+    INTEREST_INTERVAL_S,
     INTEREST_TTL_S,
     AlertBatch,
     ListenerBuffer,
     ListenRequest,
-    alerts_of,
-    decode_batch,
-    decode_interest,
-    encode_live,
+    decode_alert_batch,
+    decode_listen_request,
+    encode_live_message,
+    unpack_alert_batch,
 )
-from garrison.history.search.match import level_of
+from garrison.history.search.match import get_alert_level
 
-WANTED = "alerts.wanted"
+INTEREST_SUBJECT = "alerts.wanted"
 MAX_LISTENERS = 50
-"""Clients that watch alerts live at one node. A further one is refused."""
-TOO_MANY = 6001
+"""Maximum number of clients that watch live alerts at one node. Further clients are refused."""
+TOO_MANY_LISTENERS = 6001
 POLL_INTERVAL_S = 1.0
-SILENCE_LIMIT_S = 90.0
-"""A listener without a call for this time is removed."""
+LISTENER_IDLE_TIMEOUT_S = 90.0
+"""A listener that has not polled for this long is removed."""
 
 log = logging.getLogger(__name__)
 
@@ -48,46 +48,49 @@ SetTap = Callable[[int | None], None]
 
 
 class StreamListener:
-    """One listener. See `garrison.api.ports.AlertListener`."""
+    """One client's subscription to live alerts. Implements `garrison.api.ports.AlertListener`."""
 
-    def __init__(self, min_level: int, clock: Clock, leave: Callable[[StreamListener], None]) -> None:
+    def __init__(self, min_level: int, clock: Clock, on_leave: Callable[[StreamListener], None]) -> None:
         self.min_level = min_level
         self.buffer = ListenerBuffer()
         self.is_over = False
         self._clock = clock
-        self._leave = leave
+        self._on_leave = on_leave
         self._arrived = Stop()
-        self.asked_at = clock.monotonic()
+        self.polled_at = clock.monotonic()
 
-    async def wait(self, within_s: float) -> None:
-        """Wait until alerts arrive or the stream ends, at most `within_s` seconds."""
-        self.asked_at = self._clock.monotonic()
+    async def wait_for_alerts(self, timeout_s: float) -> None:
+        """Wait until alerts arrive or the stream ends, for at most `timeout_s` seconds."""
+        self.polled_at = self._clock.monotonic()
         if len(self.buffer):
             await asyncio.sleep(0)
             return
-        if await pause(self._clock, within_s, self._arrived):
+        if await sleep_or_stop(self._clock, timeout_s, self._arrived):
             return
         self._arrived = Stop()
 
     def notify(self) -> None:
-        """Wake up `wait`."""
+        """Wake the task that waits for this listener's alerts."""
         self._arrived.set()
 
-    def leave(self) -> None:
-        """End the stream for this listener."""
-        self._leave(self)
+    def unsubscribe(self) -> None:
+        """Unsubscribe this listener from the live alert stream."""
+        self._on_leave(self)
 
 
 class AlertStream:
-    """Implements `garrison.api.ports.AlertStreamPort` while `run` runs."""
+    """Delivers the live alerts of all nodes to this node's listeners while `run` is active.
+
+    Implements `garrison.api.ports.AlertStreamPort`.
+    """
 
     def __init__(self, link: ClusterLink, clock: Clock, set_tap: SetTap) -> None:
         self._link = link
         self._clock = clock
         self._set_tap = set_tap
         self._listeners: set[StreamListener] = set()
-        self._wanted: dict[str, tuple[int, float]] = {}
-        """Node -> the lowest level requested there, and the time at which the request expires."""
+        self._remote_interest: dict[str, tuple[int, float]] = {}
+        """Maps each other node to the lowest alert level that it requested, and the time when that request expires."""
         self._tap_level: int | None = None
         self._is_over = False
         self._interest_changed = Stop()
@@ -98,159 +101,179 @@ class AlertStream:
 
     # -- listeners
 
-    def listen(self, min_level: int) -> StreamListener:
+    def add_listener(self, min_level: int) -> StreamListener:
         """Add a listener for alerts of at least `min_level`. Raises `Refused` when there are too many.
 
-        The listener is removed by `leave`, or after some time without a call of `wait`.
+        The listener is removed by `unsubscribe`, or if it does not call `wait_for_alerts` for LISTENER_IDLE_TIMEOUT_S.
         """
         if len(self._listeners) >= MAX_LISTENERS:
-            raise Refused("too many live views of alerts at this node: use another node", TOO_MANY)
+            raise Refused("too many live views of alerts at this node: use another node", TOO_MANY_LISTENERS)
         listener = StreamListener(min_level, self._clock, self._remove_listener)
         listener.is_over = self._is_over
         self._listeners.add(listener)
-        self._on_listeners_changed()
+        self._propagate_listener_change()
         return listener
 
     @property
-    def listeners(self) -> int:
-        """Return the number of listeners at this node."""
+    def listener_count(self) -> int:
+        """The number of live alert listeners at this node."""
         return len(self._listeners)
 
     def _remove_listener(self, listener: StreamListener) -> None:
         if listener in self._listeners:
             self._listeners.remove(listener)
-            self._on_listeners_changed()
+            self._propagate_listener_change()
 
-    def _lowest_local_level(self) -> int | None:
+    def _lowest_alert_level_of_local_listeners(self) -> int | None:
         return min((listener.min_level for listener in self._listeners), default=None)
 
-    def _on_listeners_changed(self) -> None:
-        news, self._interest_changed = self._interest_changed, Stop()
-        news.set()
-        self._update_tap()
+    def _propagate_listener_change(self) -> None:
+        changed, self._interest_changed = self._interest_changed, Stop()
+        changed.set()
+        self._update_min_streamed_alert_level()
 
     # -- life
 
     async def run(self, stop: Stop) -> None:
-        """Run until `stop`, then end the stream for all listeners."""
+        """Exchange live alerts with the other nodes until `stop` is set, then end the stream for all listeners."""
         duties = {
-            "wanted": self._receive_requests,
-            "tell": self._announce_interest,
-            "live": self._follow_alerts,
+            "wanted": self._follow_remote_alert_subscriptions,
+            "tell": self._broadcast_live_alert_subscription,
+            "live": self._follow_alerts_of_other_nodes,
         }
         for name, duty in duties.items():
             self._task_set.start(
-                keep_running(self._clock, duty, stop, name=f"alert stream: {name}"), name=name
+                run_with_restart_on_error(self._clock, duty, stop, name=f"alert stream: {name}"), name=name
             )
-        while await pause(self._clock, POLL_INTERVAL_S, stop):
-            self._remove_silent_listeners()
-            self._update_tap()
+        while await sleep_or_stop(self._clock, POLL_INTERVAL_S, stop):
+            self._remove_idle_listeners()
+            self._update_min_streamed_alert_level()
         self._is_over = True
         for listener in self._listeners:
             listener.is_over = True
             listener.notify()
         self._set_tap(None)
-        await self._task_set.end()
+        await self._task_set.cancel_all()
 
-    def _remove_silent_listeners(self) -> None:
+    def _remove_idle_listeners(self) -> None:
         """Remove listeners whose connection was lost without notice."""
         now = self._clock.monotonic()
         for listener in [
-            candidate for candidate in self._listeners if now - candidate.asked_at > SILENCE_LIMIT_S
+            candidate for candidate in self._listeners if now - candidate.polled_at > LISTENER_IDLE_TIMEOUT_S
         ]:
             self._remove_listener(listener)
 
-    def _update_tap(self) -> None:
-        """Set the alert tap to the lowest level that any listener requests."""
+    def _update_min_streamed_alert_level(self) -> None:
+        """Set the minimum level of the alerts that this node streams to the lowest level requested by any local or
+        remote listener.
+
+        Without listeners, turn streaming off.
+        """
         now = self._clock.monotonic()
-        self._wanted = {node: request for node, request in self._wanted.items() if request[1] > now}
-        levels = [level for level, _ in self._wanted.values()]
-        if (own := self._lowest_local_level()) is not None:
-            levels.append(own)
-        wanted = min(levels, default=None)
-        if wanted != self._tap_level and not self._is_over:
-            self._tap_level = wanted
-            self._set_tap(wanted)
+        self._remote_interest = {
+            node: request for node, request in self._remote_interest.items() if request[1] > now
+        }
+        levels = [level for level, _ in self._remote_interest.values()]
+        if (local_level := self._lowest_alert_level_of_local_listeners()) is not None:
+            levels.append(local_level)
+        min_level = min(levels, default=None)
+        if min_level != self._tap_level and not self._is_over:
+            self._tap_level = min_level
+            self._set_tap(min_level)
 
     # -- interest
 
-    async def _announce_interest(self, stop: Stop) -> None:
-        """Publish the local listeners' level to all nodes: after each change, and repeatedly while there are
-        listeners."""
-        was_wanted = False
+    async def _broadcast_live_alert_subscription(self, stop: Stop) -> None:
+        """Ask all nodes for their live alerts, at the lowest level that a local listener needs.
+
+        Repeat the request whenever the listeners change, and periodically while there are any.
+        """
+        was_announced = False
         while not stop.is_set():
-            news, level = self._interest_changed, self._lowest_local_level()
-            if level is not None or was_wanted:
+            changed, level = self._interest_changed, self._lowest_alert_level_of_local_listeners()
+            if level is not None or was_announced:
                 try:
-                    await self._link.publish(WANTED, encode_live(ListenRequest(self._link.node_name, level)))
-                    was_wanted = level is not None
+                    await self._link.publish(
+                        INTEREST_SUBJECT, encode_live_message(ListenRequest(self._link.node_name, level))
+                    )
+                    was_announced = level is not None
                 except CoordinationError as error:
                     log.debug("The request for live alerts was not published: %s", error)
-            await pause(self._clock, INTEREST_EVERY_S, news)
+            await sleep_or_stop(self._clock, INTEREST_INTERVAL_S, changed)
 
-    async def _receive_requests(self, stop: Stop) -> None:
-        await self._follow_subject(WANTED, stop, self._receive_interest)
+    async def _follow_remote_alert_subscriptions(self, stop: Stop) -> None:
+        await self._follow_subject(INTEREST_SUBJECT, stop, self._record_remote_alert_subscription)
 
-    def _receive_interest(self, subject: str, data: bytes) -> None:
-        interest = decode_interest(data)
+    def _record_remote_alert_subscription(self, subject: str, data: bytes) -> None:
+        interest = decode_listen_request(data)
         if interest.node == self._link.node_name:
             return
         if interest.min_level is None:
-            self._wanted.pop(interest.node, None)
+            self._remote_interest.pop(interest.node, None)
         else:
-            until = self._clock.monotonic() + INTEREST_TTL_S
-            self._wanted[interest.node] = (interest.min_level, until)
-        self._update_tap()
+            expires_at = self._clock.monotonic() + INTEREST_TTL_S
+            self._remote_interest[interest.node] = (interest.min_level, expires_at)
+        self._update_min_streamed_alert_level()
 
     # -- alerts
 
     def publish(self, batch: AlertBatch) -> None:
-        """Deliver a batch of this node's alerts. Other nodes miss it if the previous one is still being sent."""
+        """Deliver a batch of this node's alerts to local listeners and interested nodes.
+
+        Other nodes miss the batch if the previous batch is still being sent.
+        """
         self._deliver_to_listeners(self._link.node_name, batch)
-        if self._wanted and (self._publishing is None or self._publishing.done()):
+        if self._remote_interest and (self._publishing is None or self._publishing.done()):
             self._publishing = self._task_set.start(self._publish_to_cluster(batch), name="publish")
 
     async def _publish_to_cluster(self, batch: AlertBatch) -> None:
         try:
-            await self._link.publish(f"{ALERTS}.{escape(self._link.node_name)}", encode_live(batch))
+            await self._link.publish(
+                f"{LIVE_ALERTS_SUBJECT}.{escape(self._link.node_name)}", encode_live_message(batch)
+            )
         except CoordinationError as error:
             log.debug("Alerts were not published: %s", error)
 
     def _deliver_to_listeners(self, node: str, batch: AlertBatch) -> None:
-        alerts = alerts_of(node, batch)
+        alerts = unpack_alert_batch(node, batch)
         for listener in self._listeners:
-            wanted = [live_alert for live_alert in alerts if level_of(live_alert.alert) >= listener.min_level]
-            listener.buffer.take(node, batch, wanted)
+            matching = [
+                live_alert for live_alert in alerts if get_alert_level(live_alert.alert) >= listener.min_level
+            ]
+            listener.buffer.add_alerts(node, batch, matching)
             listener.notify()
 
-    def _receive_alerts(self, subject: str, data: bytes) -> None:
+    def _deliver_remote_alert_batch(self, subject: str, data: bytes) -> None:
         node = unescape(subject.rpartition(".")[2])
         if node != self._link.node_name:
-            self._deliver_to_listeners(node, decode_batch(data))
+            self._deliver_to_listeners(node, decode_alert_batch(data))
 
-    async def _follow_alerts(self, stop: Stop) -> None:
+    async def _follow_alerts_of_other_nodes(self, stop: Stop) -> None:
         """Receive the alerts of other nodes while there are local listeners."""
         while not stop.is_set():
             if not self._listeners:
-                await pause(self._clock, INTEREST_EVERY_S, self._interest_changed)
+                await sleep_or_stop(self._clock, INTEREST_INTERVAL_S, self._interest_changed)
                 continue
             until = Stop()
             following = self._task_set.start(
-                self._follow_subject(f"{ALERTS}.*", until, self._receive_alerts), name="follow"
+                self._follow_subject(f"{LIVE_ALERTS_SUBJECT}.*", until, self._deliver_remote_alert_batch),
+                name="follow",
             )
             while self._listeners and not stop.is_set():
-                await pause(self._clock, POLL_INTERVAL_S, stop)
+                await sleep_or_stop(self._clock, POLL_INTERVAL_S, stop)
             until.set()
             await asyncio.wait({following})
 
-    async def _follow_subject(self, subject: str, stop: Stop, take: Callable[[str, bytes], None]) -> None:
+    async def _follow_subject(
+        self, subject: str, stop: Stop, on_message: Callable[[str, bytes], None]
+    ) -> None:
         while not stop.is_set():
             try:
                 async for source, data in self._link.subscribe(subject, stop):
                     try:
-                        take(source, data)
+                        on_message(source, data)
                     except PeerError as error:
-                        if self._log_limit.allows(subject, self._clock.monotonic()):
+                        if self._log_limit.try_acquire(subject, self._clock.monotonic()):
                             log.warning("A message about alerts was ignored: %s", error.reason)
             except CoordinationError:
-                await pause(self._clock, 1.0, stop)
+                await sleep_or_stop(self._clock, 1.0, stop)

@@ -1,6 +1,6 @@
-"""Exports the matches of all nodes as one file, node after node, without holding it in memory.
+"""Streams the search matches of all nodes into one export file, node by node, without holding the file in memory.
 
-    each node ──pieces of JSON lines──▶ blocks ──▶ `export_process`, for CSV and Parquet ──▶ the caller
+    each node ──chunks of JSON lines──▶ blocks ──▶ `export_process`, for CSV and Parquet ──▶ the caller
 
 Each step waits for the next one, so a slow caller slows the search down.
 """
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.process import BACKGROUND_NICENESS, spawn
-from garrison.history.folder_store import EXPORT_PREFIX, make_root
+from garrison.history.folder_store import EXPORT_PREFIX, ensure_history_root
 from garrison.history.search.cluster_client import ClusterSearch, NodeOutcome
 from garrison.history.search.messages import (
     AlertFilter,
@@ -31,31 +31,36 @@ FORMATS = {
     "jsonl": "application/x-ndjson",
     "parquet": "application/vnd.apache.parquet",
 }
-INCOMPLETE = 1307
+INCOMPLETE_EXPORT_CODE = 1307
 
 Blocks = AsyncIterator[tuple[str, bytes]]
-"""Complete lines, with the name of their node."""
+"""A stream of blocks of complete JSON lines, each with the name of its node."""
 
 
 async def export_matches(
-    search: ClusterSearch, wanted: AlertFilter, form: str, *, is_partial: bool
+    search: ClusterSearch, alert_filter: AlertFilter, file_format: str, *, allow_partial: bool
 ) -> AsyncGenerator[bytes, None]:
-    """Yield the file; the first value comes after the first block was read, and may be empty.
+    """Yield the matching records of all nodes as chunks of a CSV, JSON lines or Parquet file.
 
-    A file cannot say that it lacks records. So a missing node or file raises `Refused`, unless `is_partial` allows it.
+    The first chunk is yielded after the first block of records has been read, and may be empty.
+
+    Raises `Refused` if a node is unreachable or a history file is unreadable, unless `allow_partial` is True. The
+    export formats have no way to mark a result as incomplete.
     """
-    probe = FindAlerts(filter=replace(wanted, since=0.0, until=0.0), want=1)
-    nodes = list(await search.gather(probe, FoundAlerts))
-    blocks = _fetch_blocks(search, nodes, wanted, is_partial)
-    if form == "jsonl":
+    probe = FindAlerts(filter=replace(alert_filter, since=0.0, until=0.0), want=1)
+    nodes = list(await search.search_all_nodes(probe, FoundAlerts))
+    blocks = _fetch_json_line_blocks(search, nodes, alert_filter, allow_partial)
+    if file_format == "jsonl":
         async for node, lines in blocks:
             yield lines.replace(b"}\n", b',"node":%b}\n' % orjson.dumps(node))
         return
     try:
-        with tempfile.TemporaryDirectory(prefix=EXPORT_PREFIX, dir=make_root(search.port.logs)) as folder:
+        with tempfile.TemporaryDirectory(
+            prefix=EXPORT_PREFIX, dir=ensure_history_root(search.port.logs)
+        ) as folder:
             child = await spawn(
                 "garrison.history.search.export_process",
-                form,
+                file_format,
                 search.port.logs,
                 folder,
                 max_reply_bytes=16 * BLOCK_BYTES,
@@ -70,35 +75,38 @@ async def export_matches(
                 while chunk := await child.receive():
                     yield chunk
             finally:
-                await child.end()
+                await child.shut_down()
     except ChildProcessError as error:
         raise CoordinationError(f"the process of the export failed: {error}") from error
     except OSError as error:
         raise StoreError("the export", error.strerror or str(error)) from error
 
 
-async def _fetch_blocks(
-    search: ClusterSearch, nodes: list[str], wanted: AlertFilter, is_partial: bool
+async def _fetch_json_line_blocks(
+    search: ClusterSearch, nodes: list[str], alert_filter: AlertFilter, allow_partial: bool
 ) -> Blocks:
-    def check() -> None:
-        if search.faults() and not is_partial:
+    def raise_if_incomplete() -> None:
+        if search.list_errors() and not allow_partial:
             raise Refused(
-                f"the export would lack records; 'partial' allows that: {search.faults()[0]}", INCOMPLETE
+                f"the export would lack records; 'partial' allows that: {search.list_errors()[0]}",
+                INCOMPLETE_EXPORT_CODE,
             )
 
-    check()
+    raise_if_incomplete()
     for node in nodes:
-        piece, waiting = ExportChunk(), b""
-        while not piece.is_last:
+        chunk, buffered = ExportChunk(), b""
+        while not chunk.is_last:
             # Later requests only name the export, so they need no long list of agents.
-            asked = replace(wanted, readable=()) if piece.token else wanted
-            piece = await search.ask(node, ExportRecords(filter=asked, token=piece.token), ExportChunk)
-            waiting += piece.data
-            if piece.faults:
-                search.outcomes[node] = NodeOutcome(fault=f"a file cannot be read: {piece.faults[0]}")
-                check()
-            if len(waiting) >= BLOCK_BYTES or piece.is_last or not piece.data:
-                lines, end, waiting = waiting.rpartition(b"\n")
-                if len(waiting) > 2 * MAX_LINE_BYTES:
+            request_filter = replace(alert_filter, readable=()) if chunk.token else alert_filter
+            chunk = await search.search_node(
+                node, ExportRecords(filter=request_filter, token=chunk.token), ExportChunk
+            )
+            buffered += chunk.data
+            if chunk.faults:
+                search.outcomes[node] = NodeOutcome(fault=f"a file cannot be read: {chunk.faults[0]}")
+                raise_if_incomplete()
+            if len(buffered) >= BLOCK_BYTES or chunk.is_last or not chunk.data:
+                lines, end, buffered = buffered.rpartition(b"\n")
+                if len(buffered) > 2 * MAX_LINE_BYTES:
                     raise CoordinationError("a node sent a line without an end")
                 yield node, lines + end

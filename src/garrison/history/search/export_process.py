@@ -1,9 +1,9 @@
 """The process that turns JSON lines into CSV or Parquet: `python -m garrison.history.search.export_process FORMAT LOGS
 FOLDER`.
 
-It reads two frames, the name of a node and its lines, and answers with one frame of the file. After an empty
-name it sends the rest of the file and an empty frame. Parquet has its index at the end, so its parts wait in FOLDER
-until then.
+For each block, the parent sends two frames: a node name and that node's JSON lines. The process responds with one chunk
+of the file. An empty node name ends the input; the process then sends the remaining chunks and an empty frame. Parquet
+data is buffered in FOLDER until the input ends, because a Parquet file has its index at the end.
 """
 
 from __future__ import annotations
@@ -17,80 +17,94 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from garrison.core.process import ParentChannel, begin_child
-from garrison.core.spreadsheet import guard_cell
-from garrison.history.columns import CHOSEN, COPIED, build_parse_sql
+from garrison.core.spreadsheet import escape_csv_formula
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, build_json_lines_select_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
-from garrison.history.search.messages import MAX_ANSWER_BYTES
-from garrison.history.text import from_engine_text
+from garrison.history.search.messages import MAX_REPLY_LINES_BYTES
+from garrison.history.text import from_duckdb_text
 
 MAX_FREE_SHARE = 0.25
-"""The share of the free disk space for the parts; the whole file needs as much again."""
-_CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
+"""Fraction of the free disk space that the temporary Parquet parts may use. The final file needs as much again."""
+_CSV_COLUMNS = ("node", *COPIED_COLUMNS, *COALESCED_COLUMNS, "related.hash", "event.original")
 
 
-def _load_blocks(engine: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
-    """Give each block of the input to the engine, and yield the name of its node."""
+def _load_json_line_blocks(database: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
+    """Load each block of JSON lines from the parent process into the database, and yield the name of the block's node."""
     while node := parent.receive():
-        engine.clear()
-        engine.add(parent.receive())
+        database.clear_scratch_file()
+        database.append_lines_to_scratch_file(parent.receive())
         yield node.decode()
 
 
-def _format_cell(value: object) -> object:
-    """Return a value for CSV. A spreadsheet must not run the text of a log as a formula."""
+def _format_csv_cell(value: object) -> object:
+    """Format a value as a CSV cell: join lists with commas, and escape text that a spreadsheet would run as a formula."""
     text = ",".join(map(str, value)) if isinstance(value, list) else value
-    return guard_cell(text) if isinstance(text, str) else text
+    return escape_csv_formula(text) if isinstance(text, str) else text
 
 
-def _as_csv(engine: HistoryDatabase, select: str, nodes: Iterator[str]) -> Iterator[bytes]:
-    """Yield the rows of each block. The byte order mark tells spreadsheets that the file is UTF-8."""
+def _generate_csv(database: HistoryDatabase, select_sql: str, nodes: Iterator[str]) -> Iterator[bytes]:
+    """Run `select_sql` on each block of records that is loaded into the database, and yield the rows as CSV bytes.
+
+    The output starts with a UTF-8 byte order mark, for spreadsheets, and a header row.
+    """
     head = codecs.BOM_UTF8 + ",".join(("timestamp", *_CSV_COLUMNS)).encode() + b"\r\n"
     columns = ", ".join(f'"{name}"' for name in _CSV_COLUMNS)
     time = """strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%gZ')"""
-    sql = f"SELECT {time}, {columns} FROM ({select})"
+    sql = f"SELECT {time}, {columns} FROM ({select_sql})"
     for node in nodes:
         text = io.StringIO()
         csv.writer(text).writerows(
-            map(_format_cell, row) for row in engine.duck.execute(sql, [node]).fetchall()
+            map(_format_csv_cell, row) for row in database.duck.execute(sql, [node]).fetchall()
         )
-        yield head + from_engine_text(text.getvalue()).decode("utf-8", "replace").encode()
+        yield head + from_duckdb_text(text.getvalue()).decode("utf-8", "replace").encode()
         head = b""
     if head:
         yield head
 
 
-def _as_parquet(engine: HistoryDatabase, select: str, nodes: Iterator[str], folder: Path) -> Iterator[bytes]:
+def _generate_parquet(
+    database: HistoryDatabase, select_sql: str, nodes: Iterator[str], temp_folder: Path
+) -> Iterator[bytes]:
     files: list[Path] = []
-    room = shutil.disk_usage(folder).free * MAX_FREE_SHARE
+    remaining_bytes = shutil.disk_usage(temp_folder).free * MAX_FREE_SHARE
 
-    def write(sql: str, value: object) -> Path:
-        files.append(folder.resolve() / f"{len(files)}.part")
+    def write_parquet_file(sql: str, sql_parameter: object) -> Path:
+        files.append(temp_folder.resolve() / f"{len(files)}.part")
         target = str(files[-1]).replace("'", "''")
-        engine.duck.execute(
-            f"COPY ({sql}) TO '{target}' (FORMAT parquet, COMPRESSION zstd, ROW_GROUP_SIZE 16384)", [value]
+        database.duck.execute(
+            f"COPY ({sql}) TO '{target}' (FORMAT parquet, COMPRESSION zstd, ROW_GROUP_SIZE 16384)",
+            [sql_parameter],
         )
         return files[-1]
 
     for node in nodes:
-        room -= write(select, node).stat().st_size
-        if room < 0:
+        remaining_bytes -= write_parquet_file(select_sql, node).stat().st_size
+        if remaining_bytes < 0:
             sys.exit("An export as Parquet is too large for the free disk space: choose CSV or JSON lines.")
         yield b""
-    whole = write(f"FROM {PARQUET}", escape_glob_paths(files)) if files else write(select, "")
+    whole = (
+        write_parquet_file(f"FROM {PARQUET}", escape_glob_paths(files))
+        if files
+        else write_parquet_file(select_sql, "")
+    )
     with whole.open("rb") as file:
-        while piece := file.read(MAX_ANSWER_BYTES):
-            yield piece
+        while chunk := file.read(MAX_REPLY_LINES_BYTES):
+            yield chunk
 
 
-def main(form: str, logs: str, folder: str) -> None:
-    """Convert the parent's blocks."""
+def main(file_format: str, logs: str, folder: str) -> None:
+    """Convert the JSON lines from the parent process to CSV or Parquet, and send the file back in chunks."""
     parent = begin_child()
     engine = HistoryDatabase(Path(logs))
-    lines = build_parse_sql("alerts", engine.lines_path)  # exported events have the form of alerts
+    lines = build_json_lines_select_sql(
+        "alerts", engine.lines_path
+    )  # exported events have the form of alerts
     select = f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM ({lines})"""
-    nodes = _load_blocks(engine, parent)
+    nodes = _load_json_line_blocks(engine, parent)
     chunks = (
-        _as_csv(engine, select, nodes) if form == "csv" else _as_parquet(engine, select, nodes, Path(folder))
+        _generate_csv(engine, select, nodes)
+        if file_format == "csv"
+        else _generate_parquet(engine, select, nodes, Path(folder))
     )
     for chunk in chunks:
         parent.send(chunk)

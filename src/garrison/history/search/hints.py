@@ -1,4 +1,7 @@
-"""Hints about fields of a query that no record has, because a misspelled field silently matches nothing. Pure."""
+"""Builds hints that warn about query fields which occur in no record.
+
+A misspelled field name would otherwise match nothing, without any error. Pure.
+"""
 
 from __future__ import annotations
 
@@ -7,61 +10,80 @@ from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from typing import Any
 
-from garrison.history.columns import CHOSEN, COPIED, HASHES, RELATED
+from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, HASHES, RELATED
 from garrison.history.search.messages import AlertFilter, FindAlerts
-from garrison.history.search.statement import is_column
-from garrison.history.search.values import texts_of
+from garrison.history.search.statement import has_parquet_column
+from garrison.history.search.values import get_field_texts
 from garrison.query.syntax import Clause, iter_clauses
 
 MAX_PROBED_FIELDS = 8
-"""Fields of one search that get a further search for their existence. Later ones get no hint."""
-PROBE_S = 2.0
-"""Time of that search. A hint says how far back it came."""
+"""Maximum number of fields in one search whose existence is checked with an extra search. Further fields get no hint."""
+PROBE_TIMEOUT_S = 2.0
+"""Time limit of the extra search that checks whether a field exists. The hint says how far back that search reached."""
 
-_KNOWN = sorted(
-    {*COPIED, *CHOSEN, *RELATED, *HASHES, "related.hash", "full_log", "timestamp", "agent.ip"}
-    | {column.member for column in COPIED.values()}
-    | {member for members in CHOSEN.values() for member in members}
+_KNOWN_FIELDS = sorted(
+    {
+        *COPIED_COLUMNS,
+        *COALESCED_COLUMNS,
+        *RELATED,
+        *HASHES,
+        "related.hash",
+        "full_log",
+        "timestamp",
+        "agent.ip",
+    }
+    | {column.member for column in COPIED_COLUMNS.values()}
+    | {member for members in COALESCED_COLUMNS.values() for member in members}
 )
 _CONDITION = re.compile(r"\(*[A-Za-z_][\w.]* ?(?:[=<>~]|!=)")
-_CERTAIN = ("timestamp", "rule.id", "rule.level", "agent.id")
+_ALWAYS_PRESENT_FIELDS = ("timestamp", "rule.id", "rule.level", "agent.id")
 _SHORT_NAMES = {"user": "related.user", "ip": "related.ip", "address": "related.ip", "level": "rule.level"}
 
 
 def find_absent_fields(
-    wanted: AlertFilter, by: Iterable[str], records: Sequence[Any], matched: int
+    alert_filter: AlertFilter, group_by: Iterable[str], records: Sequence[Any], match_count: int
 ) -> list[str]:
-    """Return the fields of a query and of a count that none of the shown `records` has.
+    """Return the fields that the query or `group_by` names but that occur in none of the `records`.
 
-    The names of columns are not misspelled, so they count only when nothing matched.
+    A field with its own history column cannot be a typo, so it is returned only if `match_count` is 0.
     """
-    named = [clause.field for clause in iter_clauses(wanted.where)] if wanted.where else []
+    named = [clause.field for clause in iter_clauses(alert_filter.where)] if alert_filter.where else []
     return [
         field
-        for field in dict.fromkeys((*named, *by))
-        if field not in _CERTAIN
-        and not (matched and is_column(field, wanted.kind))
-        and not any(texts_of(record, field) for record in records)
+        for field in dict.fromkeys((*named, *group_by))
+        if field not in _ALWAYS_PRESENT_FIELDS
+        and not (match_count and has_parquet_column(field, alert_filter.kind))
+        and not any(get_field_texts(record, field) for record in records)
     ][:MAX_PROBED_FIELDS]
 
 
-def build_field_probe(wanted: AlertFilter, field: str) -> FindAlerts:
-    """Return the request for any readable record of the period with this field."""
-    # The name as a text lets the lists of words exclude whole files.
-    text = field.rpartition(".")[2] if wanted.kind == "alerts" and not is_column(field, wanted.kind) else ""
-    having = AlertFilter(
-        since=wanted.since,
-        until=wanted.until,
-        kind=wanted.kind,
-        readable=wanted.readable,
+def build_field_existence_search(alert_filter: AlertFilter, field: str) -> FindAlerts:
+    """Return a search request that tests whether any record has `field`.
+
+    The search covers the filter's time range and the agents that the user may read.
+    """
+    # Searching for the field name as free text lets the word indexes exclude whole files.
+    text = (
+        field.rpartition(".")[2]
+        if alert_filter.kind == "alerts" and not has_parquet_column(field, alert_filter.kind)
+        else ""
+    )
+    probe_filter = AlertFilter(
+        since=alert_filter.since,
+        until=alert_filter.until,
+        kind=alert_filter.kind,
+        readable=alert_filter.readable,
         text=text,
         where=Clause(field=field, op="!=", value="null"),
     )
-    return FindAlerts(filter=having, want=1, has_lines=False, within_s=PROBE_S)
+    return FindAlerts(filter=probe_filter, want=1, has_lines=False, within_s=PROBE_TIMEOUT_S)
 
 
-def text_hints(text: str) -> list[str]:
-    """Return the hint for a free text that found nothing, if it looks like a condition on a field."""
+def build_free_text_hints(text: str) -> list[str]:
+    """Return a usage hint if the free-text search term looks like a field condition, such as `rule.id=5`.
+
+    Otherwise return an empty list.
+    """
     if not _CONDITION.match(text):
         return []
     return [
@@ -69,14 +91,16 @@ def text_hints(text: str) -> list[str]:
     ]
 
 
-def field_hint(field: str, records: str) -> str:
-    """Return the sentence that none of `records` has the field, with a similar known field if there is one."""
-    if field in _KNOWN:
+def format_missing_field_hint(field: str, records_description: str) -> str:
+    """Return a hint that none of the searched records has the field, and suggest a similar known field if there is
+    one.
+    """
+    if field in _KNOWN_FIELDS:
         similar = []
     elif field in _SHORT_NAMES:
         similar = [_SHORT_NAMES[field]]
     else:
-        similar = [name for name in _KNOWN if name.lower().endswith(f".{field.lower()}")]
-        similar += get_close_matches(field, _KNOWN, cutoff=0.85)
+        similar = [name for name in _KNOWN_FIELDS if name.lower().endswith(f".{field.lower()}")]
+        similar += get_close_matches(field, _KNOWN_FIELDS, cutoff=0.85)
     advice = f"; did you mean '{similar[0]}'?" if similar else ""
-    return f"none of {records} has a value in the field '{field}'{advice}"
+    return f"none of {records_description} has a value in the field '{field}'{advice}"

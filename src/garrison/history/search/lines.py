@@ -11,22 +11,22 @@ import orjson
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import NestedFields
 from garrison.history.segments import Kind
-from garrison.history.text import from_engine_text
+from garrison.history.text import from_duckdb_text
 
 _TOKENS = re.compile(rb'"(?:[^"\\]|\\.)*"|[\[\]{}]', re.DOTALL)
 MAX_DEPTH = 100
-"""Levels of nesting."""
+"""Maximum JSON nesting depth in a returned alert."""
 MAX_SHOWN_BYTES = 200_000
-"""Longer lines are shortened."""
+"""Maximum size of an alert's JSON line in a result. Longer lines are shortened."""
 _MAX_SHOWN_TEXT = 2_000
-"""Characters that a result shows of the log of an oversized alert."""
+"""Number of characters of `full_log` that remain when an oversized alert is shortened."""
 _ALWAYS_SHOWN = ("timestamp", "rule", "agent", "manager", "id", "cluster", "location")
 
 
-def record_line(record: str, kind: Kind) -> bytes:
-    """Return the line of a stored record. The dotted fields of an event are nested as those of an alert."""
-    line = from_engine_text(record)
-    event = parse_alert_line(line) if kind == "events" and '"data":{' in record else None
+def record_to_json_line(record: str, record_kind: Kind) -> bytes:
+    """Convert a stored record to its JSON line. An event's dotted field names become nested objects, as in an alert."""
+    line = from_duckdb_text(record)
+    event = parse_alert_line(line) if record_kind == "events" and '"data":{' in record else None
     if event is None or not isinstance(event.get("data"), dict):
         return line
     nested = NestedFields()
@@ -37,11 +37,13 @@ def record_line(record: str, kind: Kind) -> bytes:
 
 
 def parse_alert_line(line: bytes) -> dict[str, Any] | None:
-    """Return the object of a line, with invalid bytes as `surrogateescape`; None if it is not an object.
+    """Parse an alert's JSON line into a dict, or return None if it is not a JSON object.
 
-    A member that nests deeper than MAX_DEPTH is returned as text, so that a hostile log cannot break the client's parser.
+    Invalid bytes are decoded with `surrogateescape`.
+
+    A field that nests deeper than MAX_DEPTH is returned as text, so that a hostile log cannot break the client's parser.
     """
-    text = flatten_deep_members(line)
+    text = stringify_deep_fields(line)
     try:
         alert = orjson.loads(text)
     except ValueError:
@@ -52,11 +54,14 @@ def parse_alert_line(line: bytes) -> dict[str, Any] | None:
     return alert if isinstance(alert, dict) else None
 
 
-def flatten_deep_members(line: bytes) -> bytes:
-    """Return the line with all members that nest too deep as texts. Works without recursion."""
+def stringify_deep_fields(line: bytes) -> bytes:
+    """Return the JSON line with each top-level field that nests deeper than MAX_DEPTH converted to a string.
+
+    Uses no recursion.
+    """
     if line.count(b"{") + line.count(b"[") <= MAX_DEPTH:
         return line
-    pieces, done, depth, deepest, begin = [], 0, 0, 0, 0
+    chunks, done, depth, deepest, begin = [], 0, 0, 0, 0
     for token in _TOKENS.finditer(line):
         if token[0] in b"{[":
             depth += 1
@@ -66,13 +71,16 @@ def flatten_deep_members(line: bytes) -> bytes:
         elif token[0] in b"}]":
             depth -= 1
             if depth == 1 and deepest > MAX_DEPTH:
-                pieces += [line[done:begin], encode_json(line[begin : token.end()])]
+                chunks += [line[done:begin], encode_json(line[begin : token.end()])]
                 done = token.end()
-    return b"".join([*pieces, line[done:]])
+    return b"".join([*chunks, line[done:]])
 
 
-def truncate_line(line: bytes) -> bytes:
-    """Return the line; if it is too long, return the alert with `is_cut` and the beginning of its log."""
+def shorten_oversized_alert(line: bytes) -> bytes:
+    """Return the alert's JSON line, shortened if it is longer than `MAX_SHOWN_BYTES`.
+
+    A shortened alert has only the main fields, the start of `full_log`, and the flag `is_cut`.
+    """
     if len(line) <= MAX_SHOWN_BYTES:
         return line
     alert = parse_alert_line(line) or {}

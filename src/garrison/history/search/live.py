@@ -1,9 +1,10 @@
-"""Live alerts on the way to listeners at any node: messages and bounded buffers. Pure.
+"""Messages and bounded buffers that carry live alerts to listeners at any node. Pure.
 
     analyzer ──▶ BatchCollector ──AlertBatch──▶ other nodes ──▶ ListenerBuffer (one for each listener)
 
-Each process numbers its alerts. A batch has room for a limited number; the others are omitted, severe ones last. The
-numbers show each listener how many alerts it missed, also after a lost batch.
+Each process gives its alerts sequence numbers. A batch holds a limited number of alerts, with extra room for severe
+alerts; further alerts are dropped. Gaps in the sequence numbers show a listener how many alerts it missed, even after a
+lost batch.
 """
 
 from __future__ import annotations
@@ -17,40 +18,46 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.core.errors import PeerError
-from garrison.history.search.lines import parse_alert_line, truncate_line
+from garrison.history.search.lines import parse_alert_line, shorten_oversized_alert
 
-BATCH_EVERY_S = 0.25
-MAX_IN_BATCH = 250
-"""Alerts of one batch. A live view omits the others."""
-MAX_SEVERE = 100
-"""Extra places for alerts of SEVERE_LEVEL and above."""
+BATCH_INTERVAL_S = 0.25
+MAX_BATCH_ALERTS = 250
+"""Maximum number of alerts in one batch. The live stream omits further alerts."""
+MAX_EXTRA_SEVERE_ALERTS = 100
+"""Additional room in a batch for alerts of SEVERE_LEVEL and above."""
 SEVERE_LEVEL = 12
 MAX_BATCH_BYTES = 256 << 10
-"""Bytes of one batch, so that a node sends at most a megabyte per second."""
-MAX_WAITING = 2_000
-"""Alerts that wait for one listener."""
-MAX_WAITING_BYTES = 4 << 20
-"""Size of the alerts that wait for one listener."""
+"""Size limit of one batch of live alerts. It limits a node's live stream to about one megabyte per second."""
+MAX_BUFFERED_ALERTS = 2_000
+"""Maximum number of alerts buffered for one listener."""
+MAX_BUFFERED_BYTES = 4 << 20
+"""Maximum total size of the alerts buffered for one listener."""
 
-INTEREST_EVERY_S = 5.0
-"""Nodes with listeners repeat their request this often."""
+INTEREST_INTERVAL_S = 5.0
+"""Interval at which a node with listeners repeats its request for live alerts."""
 INTEREST_TTL_S = 15.0
-"""A request expires after this time."""
+"""A node's request for live alerts expires after this time."""
 
 
 class ListenRequest(Struct, frozen=True, forbid_unknown_fields=True):
-    """Requests alerts of at least `min_level` for the listeners at `node`; None ends the request."""
+    """A node's subscription to live alerts with a rule level of at least `min_level`.
+
+    A `min_level` of None cancels the subscription.
+    """
 
     node: Annotated[str, Meta(min_length=1, max_length=128)]
     min_level: Annotated[int, Meta(ge=0, le=99)] | None = msgspec.field(name="least_level")
 
 
 class AlertBatch(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """`count` alerts, numbered from `first` by their process. `lines` holds those that had room."""
+    """A batch of `count` live alerts with sequence numbers starting at `first`.
+
+    `lines` holds the alerts that fit into the batch.
+    """
 
     first: Annotated[int, Meta(ge=0)]
     count: Annotated[int, Meta(ge=0)]
-    lines: Annotated[tuple[bytes, ...], Meta(max_length=MAX_IN_BATCH + MAX_SEVERE)]
+    lines: Annotated[tuple[bytes, ...], Meta(max_length=MAX_BATCH_ALERTS + MAX_EXTRA_SEVERE_ALERTS)]
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -58,21 +65,21 @@ _decode_interest = msgspec.msgpack.Decoder(ListenRequest).decode
 _decode_batch = msgspec.msgpack.Decoder(AlertBatch).decode
 
 
-def encode_live(message: ListenRequest | AlertBatch) -> bytes:
-    """Return the encoded message."""
+def encode_live_message(message: ListenRequest | AlertBatch) -> bytes:
+    """Encode a request for live alerts, or a batch of alerts, as MessagePack."""
     return _encode(message)
 
 
-def decode_interest(data: bytes) -> ListenRequest:
-    """Return the decoded request; raises `PeerError` for anything else."""
+def decode_listen_request(data: bytes) -> ListenRequest:
+    """Decode a node's request for live alerts. Raises `PeerError` if it is invalid."""
     try:
         return _decode_interest(data)
     except (msgspec.MsgspecError, ValueError) as error:
         raise PeerError("not a request for live alerts") from error
 
 
-def decode_batch(data: bytes) -> AlertBatch:
-    """Return the decoded batch; raises `PeerError` for anything else."""
+def decode_alert_batch(data: bytes) -> AlertBatch:
+    """Decode a batch of live alerts. Raises `PeerError` if it is invalid."""
     try:
         return _decode_batch(data)
     except (msgspec.MsgspecError, ValueError) as error:
@@ -80,7 +87,7 @@ def decode_batch(data: bytes) -> AlertBatch:
 
 
 class BatchCollector:
-    """Collects the alerts of the next batch."""
+    """Collects new alerts into the next batch for the live alert stream."""
 
     def __init__(self) -> None:
         self._first = 0
@@ -88,19 +95,19 @@ class BatchCollector:
         self._lines: list[bytes] = []
         self._bytes = 0
 
-    def add(self, level: int, line: bytes) -> None:
-        """Add an alert; when the batch is full, only count it."""
+    def add(self, rule_level: int, alert_line: bytes) -> None:
+        """Add an alert's JSON line to the current batch. If the batch is full, count the alert but drop its line."""
         self._count += 1
-        limit = MAX_IN_BATCH + (MAX_SEVERE if level >= SEVERE_LEVEL else 0)
+        limit = MAX_BATCH_ALERTS + (MAX_EXTRA_SEVERE_ALERTS if rule_level >= SEVERE_LEVEL else 0)
         if len(self._lines) < limit and self._bytes < MAX_BATCH_BYTES:
-            self._lines.append(line)
-            self._bytes += len(line)
+            self._lines.append(alert_line)
+            self._bytes += len(alert_line)
 
-    def take(self) -> AlertBatch | None:
-        """Return the batch and start a new one; None without alerts."""
+    def pop_batch(self) -> AlertBatch | None:
+        """Return the collected alerts as a batch and start a new batch. Return None if there are no alerts."""
         if not self._count:
             return None
-        lines = tuple(truncate_line(line.rstrip()) for line in self._lines)
+        lines = tuple(shorten_oversized_alert(line.rstrip()) for line in self._lines)
         batch = AlertBatch(self._first, self._count, lines)
         self._first += self._count
         self._count, self._lines, self._bytes = 0, [], 0
@@ -108,7 +115,7 @@ class BatchCollector:
 
 
 class LiveAlert:
-    """One alert for all listeners of a node; they share the decoded object."""
+    """A live alert whose parsed JSON is shared by all listeners of a node."""
 
     def __init__(self, node: str, number: int, line: bytes) -> None:
         self.node = node
@@ -117,22 +124,22 @@ class LiveAlert:
 
     @cached_property
     def alert(self) -> dict[str, Any]:
-        """Return the alert's object; empty if the line has none."""
+        """The alert as a dict, parsed on first use; empty if the line is not a JSON object."""
         return parse_alert_line(self.line) or {}
 
     @cached_property
-    def lowered(self) -> str:
-        """Return the line in lower case, as `match` needs it."""
+    def lowercase_line(self) -> str:
+        """The alert's JSON line in lower case, for case-insensitive text filters."""
         return self.line.decode("utf-8", "surrogateescape").lower()
 
 
-def alerts_of(node: str, batch: AlertBatch) -> list[LiveAlert]:
-    """Return the alerts of a batch that contain their lines."""
+def unpack_alert_batch(node: str, batch: AlertBatch) -> list[LiveAlert]:
+    """Return a numbered `LiveAlert` for each line in the batch."""
     return [LiveAlert(node, number, line) for number, line in enumerate(batch.lines, batch.first)]
 
 
 class ListenerBuffer:
-    """The alerts that wait for one listener."""
+    """A bounded queue of the live alerts that one listener has not read yet."""
 
     def __init__(self) -> None:
         self._waiting: deque[LiveAlert] = deque()
@@ -140,21 +147,24 @@ class ListenerBuffer:
         self._next: dict[str, int] = {}
         self._missed = 0
 
-    def take(self, node: str, batch: AlertBatch, alerts: Sequence[LiveAlert]) -> None:
-        """Add the `alerts` of a batch that this listener may want. Alerts without room count as missed."""
+    def add_alerts(self, node: str, batch: AlertBatch, alerts: Sequence[LiveAlert]) -> None:
+        """Buffer the `alerts` selected from a batch for this listener.
+
+        Alerts that were lost or do not fit count as missed.
+        """
         lost = max(0, batch.first - self._next.get(node, batch.first))
         lost += max(0, batch.count - len(batch.lines))
         self._next[node] = batch.first + batch.count
         self._missed += lost
         for alert in alerts:
-            if len(self._waiting) >= MAX_WAITING or self._bytes >= MAX_WAITING_BYTES:
+            if len(self._waiting) >= MAX_BUFFERED_ALERTS or self._bytes >= MAX_BUFFERED_BYTES:
                 self._missed += 1
             else:
                 self._waiting.append(alert)
                 self._bytes += len(alert.line)
 
-    def next(self) -> LiveAlert | None:
-        """Remove and return the oldest alert; None without one."""
+    def pop_alert(self) -> LiveAlert | None:
+        """Remove and return the oldest buffered alert, or None if the buffer is empty."""
         if not self._waiting:
             return None
         alert = self._waiting.popleft()
@@ -164,7 +174,7 @@ class ListenerBuffer:
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def missed(self) -> int:
-        """Return the number of missed alerts since the last call."""
+    def pop_missed_count(self) -> int:
+        """Return how many live alerts this listener has missed since the last call, and reset that count."""
         missed, self._missed = self._missed, 0
         return missed

@@ -1,4 +1,9 @@
-"""Applies the filter of `statement` to single alerts of the live stream. Time ranges are ignored. Pure."""
+"""Tests single alerts of the live stream against a search filter.
+
+The `statement` module applies the same filter in SQL.
+
+Time ranges are ignored. Pure.
+"""
 
 from __future__ import annotations
 
@@ -9,69 +14,77 @@ from typing import Any
 
 from garrison.history.search.messages import AlertFilter
 from garrison.history.search.statement import (
-    address_pattern,
+    build_ip_address_regex,
+    build_ipv6_search_regex,
+    build_user_name_regex,
     escape_json_text,
-    ipv6_in_text,
     is_ipv6,
-    user_pattern,
 )
-from garrison.history.search.values import texts_of
-from garrison.query.checks import compile_record_clause, value_spellings
+from garrison.history.search.values import get_field_texts
+from garrison.query.checks import compile_alert_query_clause, list_alternative_spellings
 from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import Condition
 
-Test = Callable[[dict[str, Any], str], bool]
-"""Takes the alert and its line in lower case."""
+AlertPredicate = Callable[[dict[str, Any], str], bool]
+"""A predicate that takes the parsed alert and its JSON line in lower case."""
 
 
-def build_alert_matcher(wanted: AlertFilter) -> Test:
-    """Return a test that accepts the same alerts as a search with this filter, at any time."""
-    tests: list[Test] = []
-    if wanted.min_level:
-        tests.append(lambda alert, line: level_of(alert) >= wanted.min_level)
-    if wanted.rule:
-        tests.append(lambda alert, line: texts_of(alert, "rule.id") == [wanted.rule])
-    if wanted.agent:
-        name, identity = wanted.agent.lower(), wanted.agent.zfill(3) if wanted.agent.isdigit() else ""
+def build_alert_matcher(alert_filter: AlertFilter) -> AlertPredicate:
+    """Return a predicate that accepts the same alerts as a search with this filter, ignoring its time range."""
+    tests: list[AlertPredicate] = []
+    if alert_filter.min_level:
+        tests.append(lambda alert, line: get_alert_level(alert) >= alert_filter.min_level)
+    if alert_filter.rule:
+        tests.append(lambda alert, line: get_field_texts(alert, "rule.id") == [alert_filter.rule])
+    if alert_filter.agent:
+        name, identity = (
+            alert_filter.agent.lower(),
+            alert_filter.agent.zfill(3) if alert_filter.agent.isdigit() else "",
+        )
         tests.append(
             lambda alert, line: (
-                agent_of(alert) == identity
-                or [agent_name.lower() for agent_name in texts_of(alert, "agent.name")] == [name]
+                get_alert_agent_id(alert) == identity
+                or [agent_name.lower() for agent_name in get_field_texts(alert, "agent.name")] == [name]
             )
         )
-    if wanted.readable is not None:
-        ids = frozenset(wanted.readable)
-        tests.append(lambda alert, line: agent_of(alert) in ids)
-    if wanted.address:
-        tests.append(_build_text_matcher("related.ip", address_pattern(wanted.address)))
-    if wanted.user:
-        tests.append(_build_text_matcher("related.user", user_pattern(wanted.user)))
-    if wanted.text:
-        texts = [escape_json_text(text).lower() for text in value_spellings(wanted.text, "~")]
-        patterns = [*map(re.escape, texts), *([ipv6_in_text(wanted.text)] if is_ipv6(wanted.text) else [])]
+    if alert_filter.readable is not None:
+        ids = frozenset(alert_filter.readable)
+        tests.append(lambda alert, line: get_alert_agent_id(alert) in ids)
+    if alert_filter.address:
+        tests.append(_build_field_regex_predicate("related.ip", build_ip_address_regex(alert_filter.address)))
+    if alert_filter.user:
+        tests.append(_build_field_regex_predicate("related.user", build_user_name_regex(alert_filter.user)))
+    if alert_filter.text:
+        texts = [
+            escape_json_text(text).lower() for text in list_alternative_spellings(alert_filter.text, "~")
+        ]
+        patterns = [
+            *map(re.escape, texts),
+            *([build_ipv6_search_regex(alert_filter.text)] if is_ipv6(alert_filter.text) else []),
+        ]
         finds = re.compile("|".join(patterns)).search
         tests.append(lambda alert, line: finds(line) is not None)
-    if wanted.rule_group:
-        tests.append(lambda alert, line: wanted.rule_group in texts_of(alert, "rule.groups"))
-    if wanted.where is not None:
-        matches = build_record_predicate(wanted.where)
+    if alert_filter.rule_group:
+        tests.append(lambda alert, line: alert_filter.rule_group in get_field_texts(alert, "rule.groups"))
+    if alert_filter.where is not None:
+        matches = build_record_predicate(alert_filter.where)
         tests.append(lambda alert, line: matches(alert))
     return lambda alert, line: all(test(alert, line) for test in tests)
 
 
-def _build_text_matcher(field: str, pattern: str) -> Test:
+def _build_field_regex_predicate(field: str, pattern: str) -> AlertPredicate:
     matches = re.compile(pattern).fullmatch
-    return lambda alert, line: any(matches(text.lower()) for text in texts_of(alert, field))
+    return lambda alert, line: any(matches(text.lower()) for text in get_field_texts(alert, field))
 
 
-def level_of(alert: dict[str, Any]) -> int:
+def get_alert_level(alert: dict[str, Any]) -> int:
     """Return the level of the alert's rule."""
     rule = alert.get("rule")
     level = rule.get("level") if isinstance(rule, dict) else None
     return level if isinstance(level, int) else 0
 
 
-def agent_of(alert: dict[str, Any]) -> str:
+def get_alert_agent_id(alert: dict[str, Any]) -> str:
     """Return the agent's id; `000` for an alert of the node itself."""
     agent = alert.get("agent")
     identity = agent.get("id") if isinstance(agent, dict) else None
@@ -79,5 +92,10 @@ def agent_of(alert: dict[str, Any]) -> str:
 
 
 def build_record_predicate(condition: Condition) -> Callable[[dict[str, Any]], bool]:
-    """Return the test of a query for an alert or event. Raises `QueryError`."""
-    return make_item_predicate(condition, compile_record_clause, lambda field: partial(texts_of, field=field))
+    """Compile a query condition into a predicate for an alert or event.
+
+    Raises `QueryError` if the condition is invalid.
+    """
+    return make_item_predicate(
+        condition, compile_alert_query_clause, lambda field: partial(get_field_texts, field=field)
+    )

@@ -1,6 +1,6 @@
 """The requests and replies of a search, and their encoding. Pure.
 
-Decoding is strict. Unknown members are refused, because one could be a filter that hides alerts from this user.
+Decoding is strict. Unknown fields are refused, because one could be a filter that hides alerts from this user.
 """
 
 from __future__ import annotations
@@ -13,27 +13,27 @@ from msgspec import Meta, Struct
 
 from garrison.core.errors import PeerError
 from garrison.history.segments import Kind
-from garrison.query.checks import compile_record_clause
+from garrison.query.checks import compile_alert_query_clause
 from garrison.query.syntax import FIELD, Clause, Condition, QueryError, iter_clauses
 
 MAX_HITS = 10_000
-"""Alerts that a list can show by pages."""
+"""Maximum number of alerts that can be reached by paging through a search result."""
 MAX_LINES = 500
-"""Alerts with their lines in one reply."""
+"""Maximum number of alerts with their full JSON lines in one reply."""
 MAX_BUCKETS = 200
-"""Time spans of a count."""
+"""Maximum number of time buckets in an alert histogram."""
 MAX_ROWS = 1_000
-"""Rules, and agents, in one reply with counts."""
-MAX_ANSWER_BYTES = 600_000
-"""Size of the lines in one reply, which is a single message."""
+"""Maximum number of rules, agents or value groups in one reply with counts."""
+MAX_REPLY_LINES_BYTES = 600_000
+"""Maximum total size of the JSON lines in one reply, which is a single message."""
 MAX_DEPTH = 20
-"""Levels of nested conditions."""
+"""Maximum nesting depth of a query's conditions."""
 MAX_REQUEST_BYTES = 16 << 20
-"""One search request, which lists the agents that its user may read."""
-SEARCH_S = 20.0
-"""Time of a node for one search."""
+"""Maximum decompressed size of a search request, which lists the agents that its user may read."""
+SEARCH_TIMEOUT_S = 20.0
+"""Default time limit for one search on one node."""
 MAX_FIELDS = 4
-"""Fields of one count."""
+"""Maximum number of fields that one count can group by."""
 
 FieldName = Annotated[str, Meta(pattern=rf"^{FIELD}\Z", max_length=256)]
 Seconds = Annotated[float, Meta(gt=0, le=120)]
@@ -44,58 +44,73 @@ Count = Annotated[int, Meta(ge=0)]
 
 
 class SearchMessage(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Base of all messages here: frozen, without unknown fields."""
+    """Base class of all search requests and replies. Messages are immutable, and decoding rejects unknown fields."""
 
 
 class AlertFilter(SearchMessage, frozen=True, kw_only=True):
-    """Selects alerts or events. Times are seconds since 1970; an empty text accepts all."""
+    """The criteria that select alerts or events in a search.
+
+    Times are Unix seconds. A text field that is empty does not filter.
+    """
 
     since: Moment
     until: Moment
     kind: Kind = "alerts"
     owner: Annotated[str, Meta(max_length=128)] = ""
-    """The node whose copy is searched; empty for the asked node's own history."""
+    """The name of another node whose replicated history is searched.
+
+    If empty, the node that receives the request searches its own history.
+    """
     address: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f:.]{0,45}\Z")] = ""
     user: Text = ""
     min_level: Annotated[int, Meta(ge=0, le=99)] = msgspec.field(default=0, name="least_level")
     rule: Id = ""
     rule_group: Text = ""
     agent: Text = ""
-    """An agent's id or name."""
+    """The id or name of the agent whose records are selected."""
     text: Text = ""
-    """Text anywhere in the line, in any letter case."""
+    """Free text that must occur somewhere in the record. Letter case is ignored."""
     where: Condition | None = None
     readable: tuple[Id, ...] | None = None
     """Ids of the agents whose alerts the user may see; None for all."""
     ids: Annotated[tuple[Id, ...], Meta(max_length=MAX_HITS)] = ()
-    """Ids of single alerts; empty for all."""
+    """The ids of the alerts to select. An empty tuple does not filter by id."""
 
 
 class FindAlerts(SearchMessage, frozen=True, kw_only=True, tag="find"):
-    """Requests the newest `want` alerts. The reply is `FoundAlerts`."""
+    """A request for the newest alerts that match a filter.
+
+    `want` is the maximum number of alerts. The reply is `FoundAlerts`.
+    """
 
     filter: AlertFilter
     want: Annotated[int, Meta(ge=1, le=MAX_HITS)]
     has_lines: bool = True
-    """False to get only ids and times."""
-    within_s: Seconds = SEARCH_S
+    """Whether the reply includes each alert's JSON line. If False, the reply has only alert ids and times."""
+    within_s: Seconds = SEARCH_TIMEOUT_S
 
 
 class CountAlerts(SearchMessage, frozen=True, kw_only=True, tag="tally"):
-    """Requests counts for `buckets` spans of `step_s` seconds from `since` on. The reply is `CountedAlerts`."""
+    """Requests alert counts for `buckets` time buckets of `step_s` seconds, starting at the filter's `since`.
+
+    The reply is `CountedAlerts`.
+    """
 
     filter: AlertFilter
     step_s: Annotated[float, Meta(gt=0)]
     buckets: Annotated[int, Meta(ge=1, le=MAX_BUCKETS)]
-    within_s: Seconds = SEARCH_S
+    within_s: Seconds = SEARCH_TIMEOUT_S
 
 
 class CountValues(SearchMessage, frozen=True, kw_only=True, tag="count"):
-    """Requests the most frequent values of the fields `by`. The reply is `CountedValues`."""
+    """A request that groups the matching records by the fields in `by` and counts each group.
+
+    The reply is `CountedValues`.
+    """
 
     filter: AlertFilter
     by: Annotated[tuple[FieldName, ...], Meta(min_length=1, max_length=MAX_FIELDS)]
-    within_s: Seconds = SEARCH_S
+    within_s: Seconds = SEARCH_TIMEOUT_S
 
 
 class ExportRecords(SearchMessage, frozen=True, kw_only=True, tag="export"):
@@ -103,14 +118,14 @@ class ExportRecords(SearchMessage, frozen=True, kw_only=True, tag="export"):
 
     filter: AlertFilter
     token: Id = ""
-    within_s: Seconds = SEARCH_S
+    within_s: Seconds = SEARCH_TIMEOUT_S
 
 
 SearchRequest = FindAlerts | CountAlerts | CountValues | ExportRecords
 
 
 class Hit(SearchMessage, frozen=True, array_like=True):
-    """One alert. `line` is its line in the file; None if the reply had no room for it."""
+    """One matching alert or event. `line` is its JSON line, or None if the reply had no room for it."""
 
     at_ms: int
     place: Count
@@ -118,29 +133,30 @@ class Hit(SearchMessage, frozen=True, array_like=True):
     line: bytes | None
 
     @property
-    def order(self) -> tuple[int, int]:
-        """Return the sort key; later alerts have a larger one."""
+    def sort_key(self) -> tuple[int, int]:
+        """The key for sorting hits by time and sequence; later hits have a larger key."""
         return self.at_ms, self.place
 
 
 class SearchResult(SearchMessage, frozen=True, kw_only=True):
-    """Common fields of all results.
+    """Base class with the fields that all search results share.
 
-    `reached`: the search covered all alerts since this time; later than `since` at a limit of time or memory.
+    The search covered all alerts since the time `reached`. That is later than the filter's `since` if a time or memory
+    limit was hit.
     """
 
     reached: Moment = 0.0
     lacks_memory: bool = False
     copied_until_ms: Count = 0
-    """The time of the newest record in a searched copy."""
+    """The time of the newest replicated record, if the search ran on a replica of another node's history."""
     damaged: Count = 0
-    """Number of lines that are not alerts."""
+    """Number of lines in the searched history that could not be parsed as alerts."""
     faults: tuple[Text, ...] = ()
     """Files that could not be read completely, with the reason."""
 
 
 class FoundAlerts(SearchResult, frozen=True, kw_only=True, tag="found"):
-    """The found alerts, the newest first, and the number of all matches."""
+    """The reply to `FindAlerts`: the matching alerts, newest first, and the total number of matches."""
 
     matched: Count
     hits: Annotated[tuple[Hit, ...], Meta(max_length=MAX_HITS)]
@@ -164,7 +180,10 @@ class AgentCount(SearchMessage, frozen=True, array_like=True):
 
 
 class CountedAlerts(SearchResult, frozen=True, kw_only=True, tag="tallied"):
-    """Counts by time span for levels 0 to 6, 7 to 11, and 12 and above; then the most frequent rules and agents."""
+    """The reply to `CountAlerts`: alert counts per time bucket, and the most frequent rules and agents.
+
+    The counts are split into rule levels 0 to 6, 7 to 11, and 12 and above.
+    """
 
     low: tuple[Count, ...]
     medium: tuple[Count, ...]
@@ -174,12 +193,15 @@ class CountedAlerts(SearchResult, frozen=True, kw_only=True, tag="tallied"):
 
     @property
     def matched(self) -> int:
-        """The number of all matches."""
+        """The total number of matching alerts, over all time buckets and severities."""
         return sum(self.low) + sum(self.medium) + sum(self.high)
 
 
 class ValueCount(SearchMessage, frozen=True, array_like=True):
-    """The records with these values; a missing value is an empty text."""
+    """The number of records with one combination of field values, and their time range.
+
+    A missing value is an empty string.
+    """
 
     values: Annotated[tuple[Text, ...], Meta(max_length=MAX_FIELDS)]
     count: Count
@@ -188,7 +210,10 @@ class ValueCount(SearchMessage, frozen=True, array_like=True):
 
 
 class CountedValues(SearchResult, frozen=True, kw_only=True, tag="counted"):
-    """The most frequent groups. Without `is_exact` there were too many groups, and counts may be too low."""
+    """The most frequent combinations of field values.
+
+    If `is_exact` is False, there were too many combinations and counts may be too low.
+    """
 
     matched: Count = 0
     groups: Annotated[tuple[ValueCount, ...], Meta(max_length=MAX_ROWS)] = ()
@@ -197,7 +222,7 @@ class CountedValues(SearchResult, frozen=True, kw_only=True, tag="counted"):
 
 
 class ExportChunk(SearchResult, frozen=True, kw_only=True, tag="piece"):
-    """The next bytes of JSON lines; a line may continue in the next piece."""
+    """The next chunk of an export's JSON lines. A line may continue in the next chunk."""
 
     data: bytes = b""
     token: Id = ""
@@ -219,12 +244,15 @@ _decode_reply = msgspec.msgpack.Decoder(SearchReply).decode
 
 
 def encode_request(request: SearchRequest) -> bytes:
-    """Return the encoded request, compressed because `readable` can contain a hundred thousand ids."""
+    """Encode a search request as compressed MessagePack.
+
+    Compression matters because a request can list a hundred thousand agent ids that the user may read.
+    """
     return zlib.compress(_encode(request), 1)
 
 
 def decode_request(data: bytes) -> SearchRequest:
-    """Return the decoded request; raises `PeerError` for anything else."""
+    """Decompress, decode and validate a search request. Raises `PeerError` if it is invalid."""
     try:
         unpacking = zlib.decompressobj()
         plain = unpacking.decompress(data, MAX_REQUEST_BYTES)
@@ -235,39 +263,41 @@ def decode_request(data: bytes) -> SearchRequest:
         raise PeerError("not a search request") from error
     if isinstance(request, FindAlerts) and request.has_lines and request.want > MAX_LINES:
         raise PeerError(f"a search request for more than {MAX_LINES} alerts with their lines")
-    if exceeds_depth(request.filter.where, MAX_DEPTH):
+    if is_condition_nested_too_deep(request.filter.where, MAX_DEPTH):
         raise PeerError("a search request with too many levels of conditions")
     try:
         for clause in iter_clauses(request.filter.where) if request.filter.where else ():
-            compile_record_clause(clause)
+            compile_alert_query_clause(clause)
     except QueryError as error:
         raise PeerError(str(error)) from error
     return request
 
 
-def exceeds_depth(condition: Condition | None, limit: int) -> bool:
-    """Return True when conditions nest in more than `limit` levels."""
-    if condition is None or not limit:
+def is_condition_nested_too_deep(condition: Condition | None, max_depth: int) -> bool:
+    """Return True if the query condition has more than `max_depth` levels of nesting."""
+    if condition is None or not max_depth:
         return condition is not None
     return not isinstance(condition, Clause) and any(
-        exceeds_depth(part, limit - 1) for part in condition.parts
+        is_condition_nested_too_deep(part, max_depth - 1) for part in condition.parts
     )
 
 
 def encode_reply(reply: SearchReply) -> bytes:
-    """Return the encoded reply."""
+    """Encode a search reply as MessagePack."""
     return _encode(reply)
 
 
-def decode_reply(data: bytes, wanted: type[T]) -> T:
-    """Return the decoded reply of type `wanted`; raises `PeerError` for anything else, with the other side's reason if
-    any."""
+def decode_reply(data: bytes, reply_type: type[T]) -> T:
+    """Decode a search reply of type `reply_type`.
+
+    Raises `PeerError` for invalid data, another reply type, or a failed search.
+    """
     try:
         reply: Any = _decode_reply(data)
     except (msgspec.MsgspecError, RecursionError, ValueError) as error:
         raise PeerError("not a search reply") from error
     if isinstance(reply, SearchFailure):
         raise PeerError(reply.reason)
-    if not isinstance(reply, wanted):
+    if not isinstance(reply, reply_type):
         raise PeerError("a reply to another search request")
     return reply

@@ -1,9 +1,9 @@
 """Carries search requests between tools and nodes.
 
-The questions hold the encoded messages of `messages`, because those are compressed and refuse unknown members.
+The RPC requests wrap the encoded messages of `messages`, because those are compressed and refuse unknown fields.
 
-A chunk of an export that exceeds the link's window stays on its node, and the asking node reads it as a transfer. So an
-export does not delay leases and calls on a slow link.
+An export chunk that is larger than the link's transfer window is stored on the searched node, and the requesting node
+downloads it in small parts. So an export does not delay lease renewals and RPC calls on a slow link.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import Chunk, Transfer, TransferStore
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, Refused
-from garrison.core.rpc import ChunkRequest, Count, Request, Sha256, Via, rpc, text_limit
-from garrison.core.tasks import Stop, run_all
+from garrison.core.rpc import ChunkRequest, Count, Request, Sha256, Via, max_length_constraint, rpc
+from garrison.core.tasks import Stop, run_concurrently
 from garrison.history.search.cluster_client import Deletion
 from garrison.history.search.messages import (
-    SEARCH_S,
+    SEARCH_TIMEOUT_S,
     ExportRecords,
     SearchRequest,
     SearchResult,
@@ -40,11 +40,11 @@ from garrison.history.search.service import (
     SearchService,
 )
 
-REPLY_WITHIN_S = SEARCH_S + QUEUE_TIMEOUT_S + START_TIMEOUT_S
+REPLY_TIMEOUT_S = SEARCH_TIMEOUT_S + QUEUE_TIMEOUT_S + START_TIMEOUT_S
 
 
 class EncodedReply(Struct, frozen=True):
-    """The bytes of a `SearchReply`; or the name and size of a reply that waits for `ReadSearchReply`."""
+    """An encoded `SearchReply`, or the SHA-256 and size of a large reply that must be fetched with `ReadSearchReply`."""
 
     reply: bytes
     sha256: Sha256 = ""
@@ -52,18 +52,20 @@ class EncodedReply(Struct, frozen=True):
 
 
 class SearchedNodes(Struct, frozen=True):
-    """The nodes that run, and a sentence about each node that is down."""
+    """The nodes that a search covers: the live nodes, and a message about each node that is down."""
 
     live: list[str]
     missing: Mapping[str, str]
     deletions: Sequence[Deletion] = ()
 
 
-@rpc("search", Via.CALL, REPLY_WITHIN_S)
+@rpc("search", Via.CALL, REPLY_TIMEOUT_S)
 class SearchHistory(Request[EncodedReply], frozen=True):
-    """Runs an encoded `SearchRequest` on the asked node, which keeps a reply above `inline_bytes` for a transfer.
+    """Runs an encoded `SearchRequest` on the receiving node.
 
-    A node of 0.3.0 sends no such limit and ignores one.
+    A reply larger than `inline_bytes` is stored there for a chunked download.
+
+    Nodes of version 0.3.0 neither send nor honor `inline_bytes`.
     """
 
     request: bytes
@@ -72,7 +74,7 @@ class SearchHistory(Request[EncodedReply], frozen=True):
 
 @rpc("search_reply", Via.CALL)
 class ReadSearchReply(ChunkRequest[bytes], frozen=True):
-    """Reads a chunk of a reply that the asked node has kept."""
+    """Reads one chunk of a large search reply that the receiving node has stored."""
 
     sha256: Sha256
     offset: Count
@@ -82,89 +84,103 @@ class ReadSearchReply(ChunkRequest[bytes], frozen=True):
 class SearchNode(Request[EncodedReply], frozen=True):
     """Runs an encoded `SearchRequest` on `node`."""
 
-    node: Annotated[str, text_limit(128)]
+    node: Annotated[str, max_length_constraint(128)]
     request: bytes
     is_export: bool = False
 
 
 @rpc("searched_nodes", Via.SOCKET)
 class ListSearchedNodes(Request[SearchedNodes], frozen=True):
-    """Lists the nodes of a search."""
+    """Lists the live and the missing nodes that a search covers."""
 
 
-def search_on(node: str, request: SearchRequest) -> SearchNode:
-    """Return the question that carries a request to a node."""
+def build_search_node_request(node: str, request: SearchRequest) -> SearchNode:
+    """Wrap a search request in the RPC request that runs it on `node`."""
     return SearchNode(node, encode_request(request), isinstance(request, ExportRecords))
 
 
-def decode_search_result(answer: EncodedReply) -> SearchResult:
-    """Return the decoded reply; `Refused` has the reason of a search that failed."""
+def decode_search_result(response: EncodedReply) -> SearchResult:
+    """Decode the search result in an RPC response. Raises `Refused` with the reason if the search failed."""
     try:
-        return decode_reply(answer.reply, SearchResult)
+        return decode_reply(response.reply, SearchResult)
     except PeerError as error:
         raise Refused(error.reason) from error
 
 
 class AlertSearch:
-    """See `cluster_client.SearchPort`. Every node replies, also one without an API."""
+    """Serves searches of this node's history, and sends searches to other nodes.
+
+    Implements `cluster_client.SearchPort`. Runs on every node, even without an API.
+    """
 
     def __init__(
-        self, link: ClusterLink, logs: Path, clock: Clock, nodes: Callable[[], SearchedNodes]
+        self, link: ClusterLink, logs: Path, clock: Clock, list_nodes: Callable[[], SearchedNodes]
     ) -> None:
         self.logs = logs
         self._link = link
-        self._nodes = nodes
+        self._nodes = list_nodes
         self._searches = SearchService(logs)
         self._replies = TransferStore(
             "The export", clock, max_items=2 * MAX_EXPORTS, max_bytes=MAX_REPLY_BYTES, idle_s=EXPORT_IDLE_S
         )
 
     async def run(self, stop: Stop) -> None:
-        """Serve searches until `stop`."""
-        await run_all(self._searches.run(stop), self._replies.run(stop), name="search")
+        """Serve search requests until `stop` is set."""
+        await run_concurrently(self._searches.run(stop), self._replies.run(stop), name="search")
 
-    async def ask(self, node: str, request: SearchRequest) -> SearchResult:
-        """Return the reply of a node."""
+    async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
+        """Run the search request on `node` and return its result."""
         return decode_search_result(
-            await self._forward_search(await asyncio.to_thread(search_on, node, request))
+            await self._route_search_to_node(
+                await asyncio.to_thread(build_search_node_request, node, request)
+            )
         )
 
     @handler
-    async def _handle_search(self, request: SearchHistory) -> EncodedReply:
-        reply = await self._searches.answer(request.request)
+    async def _search_local_history(self, request: SearchHistory) -> EncodedReply:
+        reply = await self._searches.run_encoded_request(request.request)
         if len(reply) <= request.inline_bytes:
             return EncodedReply(reply)
-        return EncodedReply(b"", self._replies.offer(reply), len(reply))
+        return EncodedReply(b"", self._replies.add_download(reply), len(reply))
 
     @handler
-    async def _read_reply(self, request: ReadSearchReply) -> bytes:
+    async def _read_reply_chunk(self, request: ReadSearchReply) -> bytes:
         return self._replies.read(request.sha256, request.offset, request.length)
 
     @handler
-    async def _forward_search(self, request: SearchNode) -> EncodedReply:
+    async def _route_search_to_node(self, request: SearchNode) -> EncodedReply:
         link, node = self._link, request.node
         if node == link.node_name:
-            return await self._handle_search(SearchHistory(request.request))
+            return await self._search_local_history(SearchHistory(request.request))
         inline_bytes = link.transfers.window_bytes(node) if request.is_export else MAX_REPLY_BYTES
-        answer = await call_node(link, node, SearchHistory(request.request, inline_bytes))
-        return EncodedReply(await self._fetch(node, answer)) if answer.sha256 else answer
+        response = await call_node(link, node, SearchHistory(request.request, inline_bytes))
+        return (
+            EncodedReply(await self._download_stored_reply(node, response)) if response.sha256 else response
+        )
 
-    async def _fetch(self, node: str, kept: EncodedReply) -> bytes:
-        """Return a reply that `node` has kept. A slower transfer is useless, because the export ends meanwhile."""
+    async def _download_stored_reply(self, node: str, stored_reply: EncodedReply) -> bytes:
+        """Download a large search reply that `node` has stored.
 
-        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
-            request = ReadSearchReply(kept.sha256, offset, length=length)
-            return Chunk(await call_node(self._link, node, request, timeout_s), kept.size_bytes)
+        Fail if this takes longer than the export's idle timeout.
+        """
+
+        async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
+            request = ReadSearchReply(stored_reply.sha256, offset, length=length)
+            return Chunk(await call_node(self._link, node, request, timeout_s), stored_reply.size_bytes)
 
         transfer = Transfer(
-            name=f"an export of {node}", peer=node, move=move, max_bytes=MAX_REPLY_BYTES, sha256=kept.sha256
+            name=f"an export of {node}",
+            peer=node,
+            move=fetch_chunk,
+            max_bytes=MAX_REPLY_BYTES,
+            sha256=stored_reply.sha256,
         )
         try:
             async with asyncio.timeout(EXPORT_IDLE_S):
-                return await self._link.transfers.read(transfer)
+                return await self._link.transfers.download(transfer)
         except TimeoutError as error:
             raise CoordinationError(f"the link to {node} is too slow for an export") from error
 
     @handler
-    async def _list_nodes(self, request: ListSearchedNodes) -> SearchedNodes:
+    async def _list_searched_nodes(self, request: ListSearchedNodes) -> SearchedNodes:
         return self._nodes()

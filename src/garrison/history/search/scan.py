@@ -1,7 +1,7 @@
-"""Answers one request from this node's history. Blocking; runs in a child of `search_process`.
+"""Runs one search request on this node's history. Blocking; runs in a child of `search_process`.
 
-Parts come newest first. A search that runs out of time or memory has therefore covered the newest records, and
-reports how far it came.
+The parts of the history are read newest first. A search that runs out of time or memory has therefore covered the
+newest records, and reports how far back it reached.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from msgspec.structs import replace
 
 from garrison.history.parts import HistoryPart, join_adjacent_parts
 from garrison.history.reader import HistoryReader
-from garrison.history.search.gather import CountResult, FindResult, ValuesResult
-from garrison.history.search.lines import record_line
+from garrison.history.search.gather import AlertCountsCollector, HitsCollector, ValueCountsCollector
+from garrison.history.search.lines import record_to_json_line
 from garrison.history.search.messages import (
-    MAX_ANSWER_BYTES,
+    MAX_REPLY_LINES_BYTES,
     AlertFilter,
     CountAlerts,
     CountValues,
@@ -31,111 +31,134 @@ from garrison.history.search.messages import (
     FindAlerts,
     SearchReply,
 )
-from garrison.history.search.statement import export_statement, required_substrings
-from garrison.history.segments import current_segments
-from garrison.history.text import extract_address_words, extract_words
+from garrison.history.search.statement import build_export_statement, list_required_substrings
+from garrison.history.segments import select_active_segments
+from garrison.history.text import extract_index_words, extract_ipv4_index_words
 
-MAX_FAULTS = 10
-"""Unreadable files that a reply names."""
+MAX_REPORTED_ERRORS = 10
+"""Maximum number of unreadable files that a reply lists."""
 
 
 @contextmanager
-def _open_reader(logs: Path, wanted: AlertFilter) -> Iterator[HistoryReader]:
-    """Return the reader of a filter's period, which includes `until`."""
-    with HistoryReader(logs, wanted.kind, wanted.since, wanted.until + 0.001, wanted.owner) as reader:
-        reader.narrow = partial(_filter_lines, required_substrings(wanted))
+def _open_history_reader(logs: Path, alert_filter: AlertFilter) -> Iterator[HistoryReader]:
+    """Yield a history reader for the filter's time range, including its end time `until`."""
+    with HistoryReader(
+        logs, alert_filter.kind, alert_filter.since, alert_filter.until + 0.001, alert_filter.owner
+    ) as reader:
+        reader.prefilter = partial(_keep_lines_containing_all, list_required_substrings(alert_filter))
         yield reader
 
 
-def _filter_lines(texts: list[bytes], block: bytes) -> bytes:
-    for text in texts:
+def _keep_lines_containing_all(required_texts: list[bytes], block: bytes) -> bytes:
+    for text in required_texts:
         if text not in block.lower():
             return b""
         block = b"".join([line for line in BytesIO(block) if text in line.lower()])
     return block
 
 
-def _select_candidate_parts(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]:
-    """Return the parts without the segments that lack a word of the filter."""
-    words = extract_words(b"\n".join(required_substrings(wanted)))
-    if wanted.kind == "events" and ":" not in wanted.address:
-        words |= extract_address_words(wanted.address.encode())
+def _select_candidate_parts(reader: HistoryReader, alert_filter: AlertFilter) -> list[HistoryPart]:
+    """Return the parts of the history that may contain matches.
+
+    A Parquet segment is skipped if its word index lacks a word that the filter requires.
+    """
+    words = extract_index_words(b"\n".join(list_required_substrings(alert_filter)))
+    if alert_filter.kind == "events" and ":" not in alert_filter.address:
+        words |= extract_ipv4_index_words(alert_filter.address.encode())
 
     def may_match(part: HistoryPart) -> bool:
-        known = reader.folder.words(part.segments[0]) if words and part.segments else None
-        return known is None or all(word in known for word in words)
+        indexed_words = reader.folder.read_word_index(part.segments[0]) if words and part.segments else None
+        return indexed_words is None or all(word in indexed_words for word in words)
 
     return list(filter(may_match, reader.parts))
 
 
-def search(logs: Path, request: FindAlerts | CountAlerts | CountValues) -> SearchReply:
-    """Return the reply for as many records as the limits allow. The newest block or segment is always read."""
-    wanted, deadline = request.filter, time.monotonic() + request.within_s
-    result = _make_result(request)
-    with _open_reader(logs, wanted) as reader:
+def search_history(logs: Path, request: FindAlerts | CountAlerts | CountValues) -> SearchReply:
+    """Search this node's history, newest first, until done or until a time or memory limit is hit.
+
+    The newest block of log lines or the newest Parquet segment is searched even if the time limit has passed.
+    """
+    alert_filter, deadline = request.filter, time.monotonic() + request.within_s
+    result = _make_result_collector(request)
+    with _open_history_reader(logs, alert_filter) as reader:
         parts = sorted(
-            _select_candidate_parts(reader, wanted), key=lambda part: (part.last_ms, part.begin), reverse=True
+            _select_candidate_parts(reader, alert_filter),
+            key=lambda part: (part.last_ms, part.begin),
+            reverse=True,
         )
-        waiting, lacks_memory = [*parts[:1], *join_adjacent_parts(parts[1:])], False
+        pending_parts, lacks_memory = [*parts[:1], *join_adjacent_parts(parts[1:])], False
         try:
-            _read_parts(reader, waiting, result, deadline)
+            _search_parts_until_deadline(reader, pending_parts, result, deadline)
         except duckdb.InterruptException:
-            pass  # `waiting` shows the rest
+            pass  # `pending_parts` holds the unread parts
         except (duckdb.OutOfMemoryException, MemoryError):
             lacks_memory = True
-        copied = current_segments(reader.folder.segments()) if wanted.owner else []
+        copied = select_active_segments(reader.folder.list_segments()) if alert_filter.owner else []
         return replace(
-            result.answer(),
-            reached=max(wanted.since + 0.001, min(wanted.until, waiting[0].last_ms / 1000))
-            if waiting
-            else wanted.since,
+            result.build_reply(),
+            reached=max(alert_filter.since + 0.001, min(alert_filter.until, pending_parts[0].last_ms / 1000))
+            if pending_parts
+            else alert_filter.since,
             lacks_memory=lacks_memory,
-            damaged=reader.damaged
+            damaged=reader.damaged_lines
             + sum(segment.damaged for part in reader.parts for segment in part.segments),
-            faults=tuple(reader.faults[:MAX_FAULTS]),
+            faults=tuple(reader.read_errors[:MAX_REPORTED_ERRORS]),
             copied_until_ms=max((segment.last_ms for segment in copied), default=0),
         )
 
 
-def _make_result(request: FindAlerts | CountAlerts | CountValues) -> FindResult | CountResult | ValuesResult:
+def _make_result_collector(
+    request: FindAlerts | CountAlerts | CountValues,
+) -> HitsCollector | AlertCountsCollector | ValueCountsCollector:
     if isinstance(request, FindAlerts):
-        return FindResult(request)
-    return CountResult(request) if isinstance(request, CountAlerts) else ValuesResult(request)
+        return HitsCollector(request)
+    return (
+        AlertCountsCollector(request) if isinstance(request, CountAlerts) else ValueCountsCollector(request)
+    )
 
 
-def _read_parts(
+def _search_parts_until_deadline(
     reader: HistoryReader,
-    waiting: list[HistoryPart],
-    result: FindResult | CountResult | ValuesResult,
+    pending_parts: list[HistoryPart],
+    collector: HitsCollector | AlertCountsCollector | ValueCountsCollector,
     deadline: float,
 ) -> None:
-    """Move parts from `waiting` into the result until the deadline."""
-    alarm = None
+    """Search the pending history parts in order until the deadline, and remove each finished part from the list."""
+    interrupt_timer = None
     try:
-        while waiting:
-            for part in reader.loaded(waiting[0]):
-                if alarm is not None and time.monotonic() > deadline:
+        while pending_parts:
+            for part in reader.load_part_for_querying(pending_parts[0]):
+                if interrupt_timer is not None and time.monotonic() > deadline:
                     return
-                result.take(part, reader.rows)
-                if alarm is None:
-                    alarm = threading.Timer(deadline - time.monotonic(), reader.engine.duck.interrupt)
-                    alarm.start()
-            del waiting[0]
+                collector.search_history_part(part, reader.query_part)
+                if interrupt_timer is None:
+                    interrupt_timer = threading.Timer(
+                        deadline - time.monotonic(), reader.engine.duck.interrupt
+                    )
+                    interrupt_timer.start()
+            del pending_parts[0]
     finally:
-        if alarm is not None:
-            alarm.cancel()
-            alarm.join()
+        if interrupt_timer is not None:
+            interrupt_timer.cancel()
+            interrupt_timer.join()
 
 
-def export(logs: Path, request: ExportRecords) -> Iterator[ExportChunk]:
-    """Yield the JSON lines of all matches in pieces, the oldest first. Empty pieces show that the search goes on."""
-    wanted, statement = request.filter, export_statement(request.filter)
-    waiting, sent_at = bytearray(), time.monotonic()
-    with _open_reader(logs, wanted) as reader:
-        for rows in reader.stream(_select_candidate_parts(reader, wanted), *statement):
-            waiting += b"".join([record_line(text, wanted.kind).strip() + b"\n" for (text,) in rows])
-            while len(waiting) >= MAX_ANSWER_BYTES or time.monotonic() - sent_at > request.within_s / 2:
-                yield ExportChunk(data=bytes(waiting[:MAX_ANSWER_BYTES]))
-                del waiting[:MAX_ANSWER_BYTES]
+def export_records(logs: Path, request: ExportRecords) -> Iterator[ExportChunk]:
+    """Yield the JSON lines of all matching records in chunks, oldest first.
+
+    An empty chunk is a keepalive while the search continues.
+    """
+    alert_filter, statement = request.filter, build_export_statement(request.filter)
+    buffered, sent_at = bytearray(), time.monotonic()
+    with _open_history_reader(logs, alert_filter) as reader:
+        for rows in reader.stream_rows(_select_candidate_parts(reader, alert_filter), *statement):
+            buffered += b"".join(
+                [record_to_json_line(text, alert_filter.kind).strip() + b"\n" for (text,) in rows]
+            )
+            while len(buffered) >= MAX_REPLY_LINES_BYTES or time.monotonic() - sent_at > request.within_s / 2:
+                yield ExportChunk(data=bytes(buffered[:MAX_REPLY_LINES_BYTES]))
+                del buffered[:MAX_REPLY_LINES_BYTES]
                 sent_at = time.monotonic()
-        yield ExportChunk(data=bytes(waiting), is_last=True, faults=tuple(reader.faults[:MAX_FAULTS]))
+        yield ExportChunk(
+            data=bytes(buffered), is_last=True, faults=tuple(reader.read_errors[:MAX_REPORTED_ERRORS])
+        )

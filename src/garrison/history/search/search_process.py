@@ -24,7 +24,7 @@ from typing import NoReturn
 import duckdb
 
 from garrison.core.errors import PeerError
-from garrison.core.process import ParentChannel, begin_child, die_with_parent, lower_priority_after
+from garrison.core.process import ParentChannel, begin_child, die_with_parent, lower_priority_after_cpu_time
 from garrison.history.search.messages import (
     ExportRecords,
     SearchFailure,
@@ -32,24 +32,26 @@ from garrison.history.search.messages import (
     decode_request,
     encode_reply,
 )
-from garrison.history.search.scan import export, search
+from garrison.history.search.scan import export_records, search_history
 
 PRIORITY_CPU_S = 1.0
-"""Each search runs at normal priority for its first second of CPU time, because a user waits for the page. Then it
-gives way to the node's own work."""
-MAX_SPACE_BYTES = 3 << 30
-"""Address space of the process. `memory_limit` bounds its real use, which is far less."""
+"""CPU time for which a search runs at normal priority, because a user is waiting for the result.
+
+After that, the search process lowers its priority.
+"""
+MAX_ADDRESS_SPACE_BYTES = 3 << 30
+"""Limit on the virtual address space of a search process. DuckDB's `memory_limit` keeps the real memory use far lower."""
 IDLE_TIMEOUT_S = 300.0
 """The process exits after this time without a request."""
 
 
-def _generate_replies(data: bytes, logs: Path) -> Iterator[SearchReply]:
+def _run_search_and_yield_replies(encoded_request: bytes, logs: Path) -> Iterator[SearchReply]:
     try:
-        request = decode_request(data)
+        request = decode_request(encoded_request)
         if isinstance(request, ExportRecords):
-            yield from export(logs, request)
+            yield from export_records(logs, request)
         else:
-            yield search(logs, request)
+            yield search_history(logs, request)
     except PeerError as error:
         yield SearchFailure(reason=error.reason)
     except (duckdb.OutOfMemoryException, MemoryError):
@@ -58,28 +60,30 @@ def _generate_replies(data: bytes, logs: Path) -> Iterator[SearchReply]:
         yield SearchFailure(reason=f"the history cannot be read: {error.strerror}")
 
 
-def serve(node: ParentChannel, logs: Path) -> None:
-    """Read one request, send the process id, then send the replies."""
-    request = node.receive()
-    node.send(b"%d" % os.getpid())
-    lower_priority_after(PRIORITY_CPU_S)
-    for reply in _generate_replies(request, logs):
-        node.send(encode_reply(reply))
+def serve_search_request(parent: ParentChannel, logs: Path) -> None:
+    """Read one search request from the node, send back this process's id, then send the replies."""
+    request = parent.receive()
+    parent.send(b"%d" % os.getpid())
+    lower_priority_after_cpu_time(PRIORITY_CPU_S)
+    for reply in _run_search_and_yield_replies(request, logs):
+        parent.send(encode_reply(reply))
 
 
 def _reap_children(*_: object) -> None:
-    """Collect ended children, so that their CPU time counts for this process."""
+    """Reap all child processes that have exited, so that their CPU time is accounted to this process."""
     with suppress(ChildProcessError):
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
 
 
-def _run_child(die_with_node: Callable[[], None] | None, link: socket.socket, logs: Path) -> NoReturn:
+def _serve_request_in_child_and_exit(
+    bind_to_parent: Callable[[], None] | None, connection: socket.socket, logs: Path
+) -> NoReturn:
     """Reply to one request in a forked child, and exit."""
     try:
-        if die_with_node is not None:
-            die_with_node()
-        serve(ParentChannel(link), logs)
+        if bind_to_parent is not None:
+            bind_to_parent()
+        serve_search_request(ParentChannel(connection), logs)
     except EOFError:
         pass  # the client no longer waits
     except Exception:  # noqa: BLE001  the root of a process
@@ -89,9 +93,12 @@ def _run_child(die_with_node: Callable[[], None] | None, link: socket.socket, lo
 
 
 def main() -> None:
-    """Fork a child for each request, until the node ends or no request comes for `IDLE_TIMEOUT_S`."""
+    """Run the fork server, which forks one child process for each search request.
+
+    Exit when the node's process ends or no request arrives for `IDLE_TIMEOUT_S`.
+    """
     begin_child()
-    resource.setrlimit(resource.RLIMIT_AS, (MAX_SPACE_BYTES, MAX_SPACE_BYTES))
+    resource.setrlimit(resource.RLIMIT_AS, (MAX_ADDRESS_SPACE_BYTES, MAX_ADDRESS_SPACE_BYTES))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     signal.signal(signal.SIGCHLD, _reap_children)
     node, logs, die_with_node = (
@@ -106,7 +113,7 @@ def main() -> None:
             break
         link = socket.socket(fileno=descriptors[0])
         if os.fork() == 0:
-            _run_child(die_with_node, link, logs)
+            _serve_request_in_child_and_exit(die_with_node, link, logs)
         link.close()
     node.close()
 

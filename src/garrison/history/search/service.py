@@ -1,7 +1,7 @@
 """Runs searches on this node: one child process for each request, a few at a time, with limits on time and reply size.
 
-The first request starts a process with all imports, which forks the children (see `search_process`). It exits after some
-time without requests.
+The first request starts a fork server (see `search_process`), which imports all modules once and forks the children.
+The fork server exits when it has been idle for some time.
 """
 
 from __future__ import annotations
@@ -31,21 +31,21 @@ from garrison.history.search.messages import (
 )
 
 MODULE = "garrison.history.search.search_process"
-MAX_AT_ONCE = 2
+MAX_CONCURRENT_SEARCHES = 2
 """Searches that run on one node at the same time."""
-MAX_WAITING = 16
-"""Requests in the queue."""
+MAX_QUEUED_SEARCHES = 16
+"""Maximum number of search requests that wait for a free slot."""
 QUEUE_TIMEOUT_S = 5.0
-"""Time for which a search waits for its turn before it is refused."""
+"""How long a search waits for a free slot before it is refused."""
 START_TIMEOUT_S = 15.0
-"""Extra time for the start of the process and for its last block."""
+"""Extra time beyond a search's own limit, for starting its process and reading its last block."""
 MAX_REPLY_BYTES = 2 << 20
-"""One reply of a search process."""
+"""Maximum size of one reply from a search process."""
 MAX_EXPORTS = 3
-"""Exports at once."""
+"""Maximum number of concurrent exports on one node."""
 EXPORT_IDLE_S = 60.0
 """An export ends after this time without a request."""
-BUSY = 6001
+BUSY_ERROR_CODE = 6001
 """The error code that asks callers to repeat the request later."""
 
 log = logging.getLogger(__name__)
@@ -61,13 +61,13 @@ class _ForkServer:
 
 @dataclass(frozen=True, slots=True)
 class _SearchChild:
-    """The process of one request."""
+    """The child process that handles one search request."""
 
     pid: int
     channel: Channel
 
-    async def reply(self) -> bytes:
-        """Return the next reply; kill the child when the request is canceled or the reply is too long.
+    async def receive_reply(self) -> bytes:
+        """Return the search process's next reply. Kill the process if the request is canceled or the reply is too long.
 
         Raises `CoordinationError`.
         """
@@ -85,11 +85,11 @@ class _SearchChild:
 
 
 class SearchService:
-    """Searches the history below `logs`."""
+    """Runs searches of the history below `logs` in child processes."""
 
     def __init__(self, logs: Path) -> None:
         self._logs = logs
-        self._slots = asyncio.Semaphore(MAX_AT_ONCE)
+        self._slots = asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
         self._waiting = 0
         self._exports: dict[str, tuple[_SearchChild, asyncio.TimerHandle]] = {}
         self._exporting = 0
@@ -97,128 +97,145 @@ class SearchService:
         self._fork_server: _ForkServer | None = None
 
     async def run(self, stop: Stop) -> None:
-        """Wait for `stop`, then end the processes."""
+        """Wait until `stop` is set, then shut down the search processes."""
         try:
             await stop.wait()
         finally:
-            await self.end()
+            await self.shut_down()
 
-    async def end(self) -> None:
-        """End the exports and the fork server."""
+    async def shut_down(self) -> None:
+        """Close all running exports and stop the fork server."""
         for token in list(self._exports):
-            self._resume_export(token).channel.close()
+            self._pop_export_process(token).channel.close()
         fork_server, self._fork_server = self._fork_server, None
         if fork_server is not None:
             fork_server.link.close()
-            await fork_server.process.end()
+            await fork_server.process.shut_down()
 
-    async def answer(self, data: bytes) -> bytes:
-        """Return the child's reply to an encoded request.
+    async def run_encoded_request(self, encoded_request: bytes) -> bytes:
+        """Run an encoded search or export request in a child process, and return the encoded reply.
 
         Raises `Refused` when the node is busy or the request is invalid.
         """
         try:
-            request = decode_request(data)
+            request = decode_request(encoded_request)
         except PeerError as error:
             raise Refused(error.reason) from error
-        wanted = request.filter
-        if wanted.owner and not os.path.isdir(SegmentFolder(self._logs, wanted.kind, wanted.owner).path):  # noqa: PTH112
+        alert_filter = request.filter
+        copy = (
+            SegmentFolder(self._logs, alert_filter.kind, alert_filter.owner) if alert_filter.owner else None
+        )
+        if copy is not None and not os.path.isdir(copy.path):  # noqa: PTH112
             raise Refused("this node has no such copy")
         try:
             if isinstance(request, ExportRecords):
                 async with asyncio.timeout(request.within_s + START_TIMEOUT_S):
-                    return await self._read_export_chunk(request.token, data)
-            return await self._search(data, request.within_s)
+                    return await self._read_export_chunk(request.token, encoded_request)
+            return await self._run_search(encoded_request, request.within_s)
         except TimeoutError as error:
             raise CoordinationError("the search took too long and was stopped") from error
 
-    async def _search(self, data: bytes, within_s: float) -> bytes:
-        await self._wait_for_slot()
+    async def _run_search(self, encoded_request: bytes, timeout_s: float) -> bytes:
+        await self._acquire_search_slot()
         try:
-            async with asyncio.timeout(within_s + START_TIMEOUT_S):
-                child = await self._send_to_new_child(data)
+            async with asyncio.timeout(timeout_s + START_TIMEOUT_S):
+                child = await self._start_search_process(encoded_request)
                 try:
-                    return await child.reply()
+                    return await child.receive_reply()
                 finally:
                     child.channel.close()
         finally:
             self._slots.release()
 
-    async def _read_export_chunk(self, token: str, data: bytes) -> bytes:
-        """Return the next piece. Each token works once, so that a repeated request cannot skip a piece unnoticed."""
+    async def _read_export_chunk(self, token: str, encoded_request: bytes) -> bytes:
+        """Return the next chunk of an export, with a new continuation token. An empty `token` starts a new export.
+
+        Each token works once, so that a repeated request cannot silently skip a chunk.
+        """
         if token and token not in self._exports:
             raise Refused("the export has ended, because it was not read in time")
         if not token and len(self._exports) + self._exporting >= MAX_EXPORTS:
-            raise Refused("too many exports run on this node: try again in a minute", BUSY)
+            raise Refused("too many exports run on this node: try again in a minute", BUSY_ERROR_CODE)
         self._exporting += 1
-        child, following = None, secrets.token_hex(16)
+        child, next_token = None, secrets.token_hex(16)
         try:
-            child = self._resume_export(token) if token else await self._send_to_new_child(data)
-            piece = decode_reply(await child.reply(), ExportChunk)
-            if not piece.is_last:
+            child = (
+                self._pop_export_process(token)
+                if token
+                else await self._start_search_process(encoded_request)
+            )
+            chunk = decode_reply(await child.receive_reply(), ExportChunk)
+            if not chunk.is_last:
                 loop = asyncio.get_running_loop()
-                self._exports[following] = (
+                self._exports[next_token] = (
                     child,
-                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume_export(following).channel.close()),
+                    loop.call_later(
+                        EXPORT_IDLE_S, lambda: self._pop_export_process(next_token).channel.close()
+                    ),
                 )
-            return encode_reply(replace(piece, token=following))
+            return encode_reply(replace(chunk, token=next_token))
         except PeerError as error:
             raise Refused(error.reason) from error
         finally:
             self._exporting -= 1
-            if child is not None and following not in self._exports:
+            if child is not None and next_token not in self._exports:
                 child.channel.close()
 
-    def _resume_export(self, token: str) -> _SearchChild:
+    def _pop_export_process(self, token: str) -> _SearchChild:
         child, timer = self._exports.pop(token)
         timer.cancel()
         return child
 
-    async def _wait_for_slot(self) -> None:
-        if self._waiting >= MAX_WAITING:
-            raise Refused("too many searches wait on this node: try again in a few seconds", BUSY)
+    async def _acquire_search_slot(self) -> None:
+        if self._waiting >= MAX_QUEUED_SEARCHES:
+            raise Refused("too many searches wait on this node: try again in a few seconds", BUSY_ERROR_CODE)
         self._waiting += 1
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
                 await self._slots.acquire()
         except TimeoutError as error:
-            raise Refused("other searches keep this node busy: try again in a few seconds", BUSY) from error
+            raise Refused(
+                "other searches keep this node busy: try again in a few seconds", BUSY_ERROR_CODE
+            ) from error
         finally:
             self._waiting -= 1
 
-    async def _send_to_new_child(self, data: bytes) -> _SearchChild:
-        """Return a child that has the request. Tries twice, because an idle fork server may exit at this moment."""
+    async def _start_search_process(self, encoded_request: bytes) -> _SearchChild:
+        """Fork a search process, send the request to it, and return a handle to that process.
+
+        Try twice, because an idle fork server may be exiting at this moment.
+        """
         for _ in range(2):
-            channel = await self._connect_to_child()
+            channel = await self._fork_and_connect_search_process()
             pid = b""
             try:
-                channel.send(data)
+                channel.send(encoded_request)
                 with suppress(EOFError):
                     pid = await channel.receive()
                     return _SearchChild(int(pid), channel)
             finally:
                 if not pid:
                     channel.close()
-            await self.end()
+            await self.shut_down()
         log.error("The process that searches alerts exits immediately.")
         raise CoordinationError("the process that searches alerts exits immediately")
 
-    async def _connect_to_child(self) -> Channel:
-        """Return a connection to a new child."""
+    async def _fork_and_connect_search_process(self) -> Channel:
+        """Have the fork server start a new search process, and return the channel to that process."""
         async with self._starting:
             if self._fork_server is None or self._fork_server.process.has_exited:
-                await self.end()
+                await self.shut_down()
                 self._fork_server = await self._start_fork_server()
-            mine, theirs = socket.socketpair()
-            with theirs:
+            parent_end, child_end = socket.socketpair()
+            with child_end:
                 try:
-                    socket.send_fds(self._fork_server.link, [b"?"], [theirs.fileno()])
+                    socket.send_fds(self._fork_server.link, [b"?"], [child_end.fileno()])
                 except OSError:
                     log.debug("the process that searches alerts has just exited")
-        return await Channel.open(mine, MAX_REPLY_BYTES)
+        return await Channel.open(parent_end, MAX_REPLY_BYTES)
 
     async def _start_fork_server(self) -> _ForkServer:
-        mine, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-        mine.setblocking(False)
-        with theirs:
-            return _ForkServer(await spawn(MODULE, self._logs, sockets=[theirs]), mine)
+        parent_end, child_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        parent_end.setblocking(False)
+        with child_end:
+            return _ForkServer(await spawn(MODULE, self._logs, sockets=[child_end]), parent_end)

@@ -1,1 +1,1 @@
-"""Selections of host states as SQL on the store: kinds of rows, conditions, and changes."""
+"""Queries the store of host states with SQL: kinds of rows, filter conditions, and changes over time."""

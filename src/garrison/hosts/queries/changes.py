@@ -1,7 +1,7 @@
-"""Turns rows that ended and rows that began into changes as an operator sees them. Pure.
+"""Turns removed and added host state rows into the changes that an operator sees: added, removed or changed. Pure.
 
-An agent reports an upgrade as a new row and a deleted one, because the version is a part of the key. Here the two
-are one change. A server that listens again after its restart is no change.
+An agent reports a package upgrade as a deleted row and a new row, because the version is part of the key. This module
+combines the two rows into one change. A server that reopens its port after a restart does not count as a change.
 """
 
 from __future__ import annotations
@@ -12,15 +12,18 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from garrison.core.rpc import Document
-from garrison.hosts.queries.kinds import HostKind, is_shared
+from garrison.hosts.queries.kinds import HostKind, sql_uses_only_shared_columns
 from garrison.hosts.schema import SECOND
 
 MAX_REPLACEMENT_S = 900
-"""Time between the two messages of one change; a scan sends ten messages a second."""
+"""Maximum time between a row's removal and another row's addition for them to count as one change.
+
+The two reports can be minutes apart, because a scan sends only ten messages per second.
+"""
 
 
 class RowVersion(NamedTuple):
-    """An item with the store's key, and the moments at which it began and ended."""
+    """One version of a host state item, with its key in the store and the times between which it was valid."""
 
     key: int
     since: int
@@ -28,65 +31,76 @@ class RowVersion(NamedTuple):
     item: Document
 
 
-def compared_fields(kind: HostKind, *, is_one_host: bool) -> list[str]:
-    """Return the fields whose difference is a change. Inodes, process ids and times always differ between hosts."""
+def list_compared_fields(state_kind: HostKind, *, is_same_host: bool) -> list[str]:
+    """Return the fields that are compared to detect a change.
+
+    Between different hosts, inodes, process ids and times are ignored because they always differ.
+    """
     return [
         name
-        for name, host_field in kind.fields.items()
-        if not host_field.is_gauge and (is_one_host or is_shared(host_field.sql) or name in kind.identity)
+        for name, host_field in state_kind.fields.items()
+        if not host_field.is_gauge
+        and (is_same_host or sql_uses_only_shared_columns(host_field.sql) or name in state_kind.identity)
     ]
 
 
-def _get_field_values(item: Document, names: Sequence[str]) -> tuple[object, ...]:
-    return tuple(map(item.get, names))
+def _get_field_values(host_item: Document, field_names: Sequence[str]) -> tuple[object, ...]:
+    return tuple(map(host_item.get, field_names))
 
 
-def _format_label(kind: HostKind, item: Document) -> str:
-    if kind.name == "ports":
-        address = item.get("local.ip", "")
-        return f"{item.get('protocol', '')} {f'[{address}]' if ':' in address else address}:{item.get('local.port', '')}"
-    return "\\".join(item[name] for name in (kind.identity[0], "value.name") if name in item)
+def _format_host_item_name(state_kind: HostKind, host_item: Document) -> str:
+    if state_kind.name == "ports":
+        address = host_item.get("local.ip", "")
+        return (
+            f"{host_item.get('protocol', '')} "
+            f"{f'[{address}]' if ':' in address else address}:{host_item.get('local.port', '')}"
+        )
+    return "\\".join(host_item[name] for name in (state_kind.identity[0], "value.name") if name in host_item)
 
 
-def _describe_change(
-    kind: HostKind, compared: Sequence[str], before: Document | None, after: Document | None
+def _build_change_document(
+    state_kind: HostKind, compared_names: Sequence[str], before: Document | None, after: Document | None
 ) -> Document:
-    fields = [name for name in compared if before.get(name) != after.get(name)] if before and after else []
+    fields = (
+        [name for name in compared_names if before.get(name) != after.get(name)] if before and after else []
+    )
     return {
-        "kind": kind.name,
+        "kind": state_kind.name,
         "change": "added" if before is None else "removed" if after is None else "changed",
-        "name": _format_label(kind, after or before or {}),
+        "name": _format_host_item_name(state_kind, after or before or {}),
         "fields": fields,
         "before": before,
         "after": after,
     }
 
 
-def diff_rows(
-    kind: HostKind, before: Iterable[RowVersion], after: Iterable[RowVersion], *, is_one_host: bool
+def diff_host_state_rows(
+    state_kind: HostKind, before: Iterable[RowVersion], after: Iterable[RowVersion], *, is_same_host: bool
 ) -> list[Document]:
-    """Return the changes from one set of rows to another, by name."""
-    compared = compared_fields(kind, is_one_host=is_one_host)
+    """Return the added, removed and changed items between two sets of host state rows, sorted by name."""
+    compared = list_compared_fields(state_kind, is_same_host=is_same_host)
     sides = [{_get_field_values(row.item, compared): row.item for row in rows} for rows in (before, after)]
-    things: dict[object, tuple[list[Document], list[Document]]] = defaultdict(lambda: ([], []))
-    for place, side in enumerate(sides):
+    items_by_identity: dict[object, tuple[list[Document], list[Document]]] = defaultdict(lambda: ([], []))
+    for side_index, side in enumerate(sides):
         for values, item in side.items():
-            if values not in sides[1 - place]:
-                things[_get_field_values(item, kind.identity)][place].append(item)
+            if values not in sides[1 - side_index]:
+                items_by_identity[_get_field_values(item, state_kind.identity)][side_index].append(item)
     changes = (
-        _describe_change(kind, compared, *pair) for both in things.values() for pair in zip_longest(*both)
+        _build_change_document(state_kind, compared, *pair)
+        for both in items_by_identity.values()
+        for pair in zip_longest(*both)
     )
     return sorted(changes, key=lambda change: change["name"])
 
 
-def build_timeline(
-    kind: HostKind, ended: Iterable[RowVersion], began: Iterable[RowVersion]
+def iter_host_state_changes(
+    state_kind: HostKind, ended_rows: Iterable[RowVersion], started_rows: Iterable[RowVersion]
 ) -> Iterator[tuple[int, Document]]:
-    """Yield the changes of one host with their moments, in no order."""
-    compared = compared_fields(kind, is_one_host=True)
-    for moment, before, after in _find_replacements(kind, ended, began):
-        change = _describe_change(
-            kind, compared, before.item if before else None, after.item if after else None
+    """Yield each change of one host with its timestamp, in no particular order."""
+    compared = list_compared_fields(state_kind, is_same_host=True)
+    for moment, before, after in _pair_removed_and_added_rows(state_kind, ended_rows, started_rows):
+        change = _build_change_document(
+            state_kind, compared, before.item if before else None, after.item if after else None
         )
         if change["fields"] or change["change"] != "changed":
             yield moment, change
@@ -95,26 +109,29 @@ def build_timeline(
 _Replacement = tuple[int, RowVersion | None, RowVersion | None]
 
 
-def _find_replacements(
-    kind: HostKind, ended: Iterable[RowVersion], began: Iterable[RowVersion]
+def _pair_removed_and_added_rows(
+    state_kind: HostKind, ended_rows: Iterable[RowVersion], started_rows: Iterable[RowVersion]
 ) -> Iterator[_Replacement]:
-    old, new = {(row.until, row.key): row for row in ended}, {(row.since, row.key): row for row in began}
-    waiting: dict[object, list[_Replacement]] = defaultdict(list)
-    for place in sorted({*old, *new}):
-        moment, before, after = place[0], old.get(place), new.get(place)
+    old, new = (
+        {(row.until, row.key): row for row in ended_rows},
+        {(row.since, row.key): row for row in started_rows},
+    )
+    unpaired: dict[object, list[_Replacement]] = defaultdict(list)
+    for time_and_key in sorted({*old, *new}):
+        moment, before, after = time_and_key[0], old.get(time_and_key), new.get(time_and_key)
         if before and after:
             yield moment, before, after
             continue
-        halves = waiting[_get_field_values((before or new[place]).item, kind.identity)]
+        halves = unpaired[_get_field_values((before or new[time_and_key]).item, state_kind.identity)]
         first, second = (before or halves[-1][1], after or halves[-1][2]) if halves else (None, None)
-        if first and second and _is_replaced(first, second):
+        if first and second and _does_new_row_replace_old_row(first, second):
             yield halves.pop()[0], first, second
         else:
             halves.append((moment, before, after))
-    for halves in waiting.values():
+    for halves in unpaired.values():
         yield from halves
 
 
-def _is_replaced(before: RowVersion, after: RowVersion) -> bool:
+def _does_new_row_replace_old_row(before: RowVersion, after: RowVersion) -> bool:
     is_near = abs(before.until - after.since) <= MAX_REPLACEMENT_S * SECOND
     return is_near and before.key != after.key and before.since < after.since and before.until < after.until

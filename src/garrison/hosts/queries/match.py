@@ -1,4 +1,6 @@
-"""An operator's words for a thing on a host: `openssl < 3.0.15`, `4444`, `/etc/cron.d/*`, a hash. Pure."""
+"""Turns an operator's search term for host items into SQL conditions: `openssl < 3.0.15`, `4444`, `/etc/cron.d/*` or a
+hash. Pure.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,12 @@ from typing import NamedTuple
 from garrison.core.errors import Refused
 from garrison.hosts.queries.selection import RowSelection
 from garrison.query.networks import is_network
-from garrison.wire.package_versions import MAX_VERSION_CHARACTERS, UnorderedVersion, rpm_key, version_key
+from garrison.wire.package_versions import (
+    MAX_VERSION_CHARACTERS,
+    UnorderedVersion,
+    rpm_sort_key,
+    version_sort_key,
+)
 
 _COMPARISONS = {
     "=": operator.eq,
@@ -32,52 +39,63 @@ class VersionBound(NamedTuple):
     op: str
     version: str
 
-    def holds(self, package_format: str, installed: str) -> bool:
-        """True when the installed version passes, in the order of its package manager.
+    def is_satisfied_by(self, package_format: str, installed_version: str) -> bool:
+        """Return True if the installed version satisfies this comparison, under the version ordering of its package
+        manager.
 
-        An epoch or a revision counts only when the bound has one, so `= 5.6.1` finds `1:5.6.1-2`.
+        The installed epoch and revision are compared only if this comparison specifies them, so `= 5.6.1` finds
+        `1:5.6.1-2`.
         """
         if ":" not in self.version:
-            installed = re.sub("^[0-9]+:", "", installed)
+            installed_version = re.sub("^[0-9]+:", "", installed_version)
         if "-" not in self.version:
-            installed = installed.rsplit("-", 1)[0]
+            installed_version = installed_version.rsplit("-", 1)[0]
         try:
-            keys = [version_key(package_format, version) for version in (installed, self.version)]
+            keys = [
+                version_sort_key(package_format, version) for version in (installed_version, self.version)
+            ]
         except UnorderedVersion:  # an odd version must not hide a host from both `<` and `>=`
-            keys = [_loose_version_key(version) for version in (installed, self.version)]
+            keys = [_fallback_version_sort_key(version) for version in (installed_version, self.version)]
         return bool(_COMPARISONS[self.op](*keys))
 
 
-def _loose_version_key(version: str) -> bytes:
-    return rpm_key(re.sub("[^A-Za-z0-9~]", ".", version[:MAX_VERSION_CHARACTERS]) or ".")
+def _fallback_version_sort_key(version: str) -> bytes:
+    return rpm_sort_key(re.sub("[^A-Za-z0-9~]", ".", version[:MAX_VERSION_CHARACTERS]) or ".")
 
 
-def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
-    """Keep the rows of the named thing, and return the bounds that its version must pass. Error 1407."""
+def add_search_term_filter(selection: RowSelection, search_term: str) -> list[VersionBound]:
+    """Add the SQL conditions for a search term to the row selection.
+
+    Return the term's package version comparisons, such as `< 3.0.15`, which the caller must apply.
+
+    Raises `Refused` (code 1407) for an invalid term.
+    """
     kind, bounds = selection.kind, list[VersionBound]()
-    named = kind.fields[kind.identity[0]].sql
+    name_sql = kind.fields[kind.identity[0]].sql
     if kind.name == "packages":
-        text, bounds = _parse_package_query(text)
+        search_term, bounds = _parse_package_query(search_term)
     if kind.name == "ports":
-        selection.require_listening()
-        if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()) or (text.isdigit() and int(text) > 0xFFFF):
-            raise Refused(f"'{text[:60]}' is not a port; write a number such as 4444", 1407)
-    if kind.name == "files" and _HASH.fullmatch(digest := text.strip().lower()):
+        selection.filter_listening_ports()
+        if not re.fullmatch(r"[0-9*]{1,7}", search_term := search_term.strip()) or (
+            search_term.isdecimal() and int(search_term) > 0xFFFF
+        ):
+            raise Refused(f"'{search_term[:60]}' is not a port; write a number such as 4444", 1407)
+    if kind.name == "files" and _HASH.fullmatch(digest := search_term.strip().lower()):
         if len(digest) not in _HASH_FIELDS:
             raise Refused(
                 f"{len(digest)} hexadecimal digits are no MD5, SHA-1 or SHA-256, and agents send no other hash",
                 1407,
             )
         selection.conditions.append(
-            f"{kind.fields[_HASH_FIELDS[len(digest)]].sql} = {selection.bind(digest)} COLLATE NOCASE"
+            f"{kind.fields[_HASH_FIELDS[len(digest)]].sql} = {selection.bind_sql_parameter(digest)} COLLATE NOCASE"
         )
     elif kind.name == "files":  # letter case counts, so that the index of paths serves the search
-        pattern = re.sub(r"[\[?]", r"[\g<0>]", text)
-        selection.conditions.append(f"{named} GLOB {selection.bind(pattern)}")
-    elif kind.name == "netaddr" and is_network(text):
-        selection.conditions.append(f"in_network({named}, {selection.bind(text)})")
+        pattern = re.sub(r"[\[?]", r"[\g<0>]", search_term)
+        selection.conditions.append(f"{name_sql} GLOB {selection.bind_sql_parameter(pattern)}")
+    elif kind.name == "netaddr" and is_network(search_term):
+        selection.conditions.append(f"in_network({name_sql}, {selection.bind_sql_parameter(search_term)})")
     else:
-        selection.conditions.append(f"{named} {selection.like(text.split('*'))}")
+        selection.conditions.append(f"{name_sql} {selection.build_like_clause(search_term.split('*'))}")
     return bounds
 
 

@@ -1,4 +1,6 @@
-"""The conditions of a call as SQL. Pure. A caller's values are always bound.
+"""Translates the filters of an API request into SQL conditions on host states.
+
+Pure. User values are always bound as parameters.
 
 Source: docs/protocol/http-api.md 1.6, 1.7.
 """
@@ -14,13 +16,16 @@ from garrison.hosts.queries.kinds import HostField, HostKind
 from garrison.hosts.tables import Cell
 from garrison.query.checks import FieldKind
 from garrison.query.list_filter import make_clause_compiler
-from garrison.query.sql import SQLITE, SqlField, Statement, sql_condition
+from garrison.query.sql import SQLITE, SqlField, Statement, build_sql_condition
 from garrison.query.syntax import DATABASE_LIST, AndCondition, Condition, Dialect
 
 
 @dataclass(slots=True)
 class RowSelection:
-    """Some rows of one list: all `conditions` are true. `agents=None` means all agents, and `as_of=None` means now."""
+    """Selects the rows of one kind of host state that meet all `conditions`.
+
+    `agents=None` means all agents, and `as_of=None` means now.
+    """
 
     kind: HostKind
     agents: Sequence[int] | None
@@ -28,53 +33,76 @@ class RowSelection:
     conditions: list[str] = field(default_factory=list)
     values: dict[str, Cell] = field(default_factory=dict)
 
-    def bind(self, value: Cell) -> str:
-        """Return the placeholder of a value."""
+    def bind_sql_parameter(self, value: Cell) -> str:
+        """Register a value as an SQL parameter, and return its placeholder."""
         name = f"v{len(self.values)}"
         self.values[name] = value
         return f":{name}"
 
-    def require(self, condition: Condition, at: datetime, dialect: Dialect = DATABASE_LIST) -> None:
-        """Keep the rows that match a query; `at` is the present time. Errors 1407, 1408, 1412."""
-        check_of = make_clause_compiler(self.kind.types, dialect, at)
+    def filter_by_query(
+        self, condition: Condition, current_time: datetime, dialect: Dialect = DATABASE_LIST
+    ) -> None:
+        """Restrict the selection to the rows that match a query condition.
+
+        An invalid query raises API error 1407, 1408 or 1412.
+        """
+        compile_clause = make_clause_compiler(self.kind.field_types, dialect, current_time)
         for part in condition.parts if isinstance(condition, AndCondition) else (condition,):
-            text, values = sql_condition(
-                part, check_of, lambda name: _sql_field(self.kind.fields[name], dialect), SQLITE
+            text, values = build_sql_condition(
+                part, compile_clause, lambda name: _to_sql_field(self.kind.fields[name], dialect), SQLITE
             )
             first, *rest = text.split("?")
             self.conditions.append(
-                first + "".join(self.bind(value) + piece for value, piece in zip(values, rest, strict=True))
+                first
+                + "".join(
+                    self.bind_sql_parameter(value) + fragment
+                    for value, fragment in zip(values, rest, strict=True)
+                )
             )
 
-    def require_text(self, search: str, fields: Iterable[HostField]) -> None:
-        """Keep the rows with the text in one of the fields; with a leading `-` the other rows."""
-        like = self.like(["", search.removeprefix("-"), ""])
-        holds = " OR ".join(
-            _of_any_element(host_field, f"{host_field.shown} {like}") for host_field in fields
-        )
-        self.conditions.append(f"({holds}) IS {'NOT ' * search.startswith('-')}TRUE")
+    def filter_by_text(self, search: str, fields: Iterable[HostField]) -> None:
+        """Restrict the selection to the rows that contain the search text in one of the fields.
 
-    def require_listening(self) -> None:
-        """Keep the ports that wait for peers. Agents report no state for UDP."""
+        A leading `-` negates the search.
+        """
+        like = self.build_like_clause(["", search.removeprefix("-"), ""])
+        any_field_matches = " OR ".join(
+            _build_any_element_matches_sql(host_field, f"{host_field.output_sql} {like}")
+            for host_field in fields
+        )
+        self.conditions.append(f"({any_field_matches}) IS {'NOT ' * search.startswith('-')}TRUE")
+
+    def filter_listening_ports(self) -> None:
+        """Restrict the selection to listening ports.
+
+        Agents report no state for UDP, so a UDP socket counts if it has no remote port.
+        """
         self.conditions += [
             "(c.state = 'listening' OR c.protocol LIKE 'udp%')",
             "(c.state = 'listening' OR coalesce(r.remote_port, 0) = 0)",
         ]
 
-    def like(self, parts: Iterable[str]) -> str:
-        """Return a comparison that allows any text between the parts, and any case of ASCII letters."""
-        pattern = "%".join(re.sub("[%_!]", r"!\g<0>", part) for part in parts)
-        return f"LIKE {self.bind(pattern)} ESCAPE '!'"
+    def build_like_clause(self, literal_parts: Iterable[str]) -> str:
+        """Return an SQL LIKE clause that joins `literal_parts` with `%` wildcards.
+
+        The match ignores ASCII letter case.
+        """
+        pattern = "%".join(re.sub("[%_!]", r"!\g<0>", part) for part in literal_parts)
+        return f"LIKE {self.bind_sql_parameter(pattern)} ESCAPE '!'"
 
 
-def _sql_field(compared: HostField, dialect: Dialect) -> SqlField:
+def _to_sql_field(host_field: HostField, dialect: Dialect) -> SqlField:
     return SqlField(
-        text=compared.shown,
-        number=compared.sql if compared.kind in (FieldKind.NUMBER, FieldKind.DATE) else "",
-        elements=Statement(compared.within) if compared.within else None,
+        text=host_field.output_sql,
+        number=host_field.sql if host_field.kind in (FieldKind.NUMBER, FieldKind.DATE) else "",
+        elements=Statement(host_field.within) if host_field.within else None,
         is_joined=not dialect.is_extended,
     )
 
 
-def _of_any_element(compared: HostField, test: str) -> str:
-    return f"EXISTS (SELECT 1 FROM json_each({compared.within}) e WHERE {test})" if compared.within else test
+def _build_any_element_matches_sql(host_field: HostField, condition_sql: str) -> str:
+    return (
+        f"EXISTS (SELECT 1 FROM json_each({host_field.within}) e WHERE {condition_sql})"
+        if host_field.within
+        else condition_sql
+    )

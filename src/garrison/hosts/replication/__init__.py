@@ -1,1 +1,3 @@
-"""The way of host states through the cluster: into the log, and from the log into the file of every trusted node."""
+"""Replicates host states: nodes append them to the cluster's log, and every trusted node applies that log to its SQLite
+file.
+"""

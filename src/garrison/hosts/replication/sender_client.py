@@ -1,4 +1,7 @@
-"""Appends this node's batches to the cluster's log, in order. A restricted node sends them to a gateway instead."""
+"""Appends batches of the agents' host state messages to the cluster's log, in order.
+
+A restricted node sends its batches to a gateway node instead.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, Wakeup, pause
+from garrison.core.tasks import Stop, Wakeup, sleep_or_stop
 from garrison.hosts.schema import SECOND, to_timestamp_us
 from garrison.hosts.store.batch import (
     MAX_BATCH_BYTES,
@@ -31,7 +34,7 @@ GATHER_S = 0.25
 """Time for which changes are collected into one entry of the log."""
 RETRY_S = 1.0
 MAX_QUIET_FAILURES = 15
-"""Failures in a row before the status shows them."""
+"""Number of consecutive append failures after which the node's status reports a problem."""
 
 
 # The messages of this node's agents that wait for the cluster's log. Pure; `now` is monotonic seconds.
@@ -40,17 +43,20 @@ MAX_QUIET_FAILURES = 15
 # messages beyond an agent's share. When it fills up, it drops rows before checks. The next check repairs the loss.
 
 MAX_WAITING_BYTES = 64 << 20
-"""Changes that wait for the engine during an outage."""
+"""Maximum total size of the agent messages that are queued while the cluster engine is unavailable."""
 MAX_SHARE_BYTES = 6 << 20
-"""An agent's part of the queue."""
+"""Maximum size of one agent's messages in the queue."""
 MAX_HOURLY_BYTES = 192 << 20
-"""Messages of one agent."""
+"""Maximum size of the host state messages that one agent may send in an hour."""
 _OVERHEAD_BYTES = 200
 _HOUR = 3600
 
 
 class HostIntake:
-    """The queue. `dropped` counts the messages that found it full."""
+    """Bounded queue of the agent messages that wait for the cluster's log.
+
+    `dropped` counts the messages that were dropped because the queue was full.
+    """
 
     def __init__(self) -> None:
         self._waiting: deque[tuple[float, AgentMessage]] = deque()
@@ -63,8 +69,11 @@ class HostIntake:
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def add(self, message: AgentMessage, at: float, now: float) -> None:
-        """Queue a message that arrived at `at`, in Unix seconds. `PeerError` beyond the limits of its agent."""
+    def add(self, message: AgentMessage, received_at: float, now: float) -> None:
+        """Queue an agent's message that arrived at `received_at` (Unix seconds).
+
+        Raises `PeerError` if the agent exceeds its limits.
+        """
         agent, _, text = message
         if len(text) > MAX_MESSAGE_BYTES:
             raise PeerError(f"it has more than {MAX_MESSAGE_BYTES} bytes")
@@ -81,15 +90,18 @@ class HostIntake:
             return
         self._shares[agent] = share
         self.size_bytes += size
-        self._waiting.append((at, message))
+        self._waiting.append((received_at, message))
 
-    def take(self) -> tuple[float, list[AgentMessage]]:
-        """Return the oldest messages, and the arrival of the last one. They span one second at most."""
+    def pop_batch(self) -> tuple[float, list[AgentMessage]]:
+        """Remove the oldest queued messages as one batch. The arrival times within a batch span at most one second.
+
+        Return the arrival time of the newest removed message, and the list of messages.
+        """
         waiting, messages, last = self._waiting, list[AgentMessage](), 0.0
         until, rest = waiting[0][0] + 1 if waiting else 0, self.size_bytes - MAX_BATCH_BYTES
         while waiting and waiting[0][0] <= until and self.size_bytes > rest:
-            at, message = waiting.popleft()
-            size, last = len(message[2]) + _OVERHEAD_BYTES, max(last, at)
+            received_at, message = waiting.popleft()
+            size, last = len(message[2]) + _OVERHEAD_BYTES, max(last, received_at)
             self.size_bytes -= size
             self._shares[message[0]] -= size
             messages.append(message)
@@ -99,7 +111,11 @@ class HostIntake:
 
 
 class BatchSender:
-    """The batches of the node `name`. `append` returns the sequence of an entry. Set `wakeup` after filling `intake`."""
+    """Appends the queued agent messages of the node `name` to the cluster's log, in batches.
+
+    The callback `append` writes one log entry and returns its sequence number. Callers add messages to `intake` and
+    then set `wakeup`.
+    """
 
     def __init__(
         self, name: str, append: Callable[[bytes], Awaitable[int]], clock: Clock, entropy: Entropy
@@ -109,15 +125,15 @@ class BatchSender:
         self._clock = clock
         self._number = int.from_bytes(entropy.bytes(7))
         self._unconfirmed = b""
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self.intake = HostIntake()
         self.wakeup = Wakeup()
         self.problem = ""
 
     async def run(self, stop: Stop) -> None:
-        """Send the waiting messages until `stop`."""
+        """Append the queued agent messages to the cluster's log until `stop` is set. Failed appends are retried."""
         failures = 0
-        while await self.wakeup.wait(stop) and await pause(
+        while await self.wakeup.wait(stop) and await sleep_or_stop(
             self._clock, RETRY_S if failures else GATHER_S, stop
         ):
             try:
@@ -130,27 +146,33 @@ class BatchSender:
                     self.problem = f"host states wait in this node's memory: {printable(str(error), 200)}"
                     log.warning("%s", self.problem)
 
-    async def finish(self, within_s: float) -> None:
-        """Try to send the rest at the node's end. Integrity checks repair a failure."""
+    async def flush_on_shutdown(self, timeout_s: float) -> None:
+        """Try to send the remaining messages when the node stops.
+
+        If sending fails, the agents' later integrity checks restore the lost data.
+        """
         with suppress(CoordinationError, Refused, TimeoutError):
-            await asyncio.wait_for(self.flush(), within_s)
+            await asyncio.wait_for(self.flush(), timeout_s)
 
     async def flush(self) -> None:
-        """Return when all messages so far are in the log. After `CoordinationError` or `Refused`, they still wait."""
-        async with self._turn:
-            await self._flush()
+        """Append all queued messages to the log.
 
-    async def order(self, changes: HostBatch) -> int:
-        """Return the sequence of a batch with these changes, which follows all messages so far."""
-        async with self._turn:
-            await self._flush()
+        After `CoordinationError` or `Refused`, the unsent messages stay queued.
+        """
+        async with self._lock:
+            await self._append_queued_batches()
+
+    async def append_changes(self, changes: HostBatch) -> int:
+        """Flush the queued messages, append `changes` to the log as one batch, and return its sequence number."""
+        async with self._lock:
+            await self._append_queued_batches()
             return await self._append(self._encode_next_entry(changes, to_timestamp_us(self._clock.now())))
 
-    async def _flush(self) -> None:
+    async def _append_queued_batches(self) -> None:
         left = len(self.intake)
         while self._unconfirmed or left > 0:
             if not self._unconfirmed:
-                at, messages = self.intake.take()
+                at, messages = self.intake.pop_batch()
                 left -= len(messages)
                 self._unconfirmed = self._encode_next_entry(
                     HostBatch(messages=messages), int(at * SECOND) + 1
@@ -158,6 +180,6 @@ class BatchSender:
             await self._append(self._unconfirmed)
             self._unconfirmed = b""
 
-    def _encode_next_entry(self, batch: HostBatch, moment: int) -> bytes:
+    def _encode_next_entry(self, batch: HostBatch, timestamp_us: int) -> bytes:
         self._number += 1
-        return encode_host_batch(replace(batch, sender=self._name, number=self._number, moment=moment))
+        return encode_host_batch(replace(batch, sender=self._name, number=self._number, moment=timestamp_us))

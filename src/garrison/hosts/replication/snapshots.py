@@ -1,4 +1,4 @@
-"""Copies the whole store from one trusted node to another, in pieces."""
+"""Copies the whole host state store from one trusted node to another, in chunks."""
 
 from __future__ import annotations
 
@@ -15,39 +15,45 @@ from msgspec import Meta, Struct
 
 from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
-from garrison.coordination.transfer import MAX_ENGINE_AWAY_S, Chunk, Transfer
+from garrison.coordination.transfer import MAX_ENGINE_OUTAGE_S, Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.rpc import ChunkRequest, Count, Name, Sha256, Via, rpc
-from garrison.core.tasks import start
-from garrison.hosts.reader import report_damage
+from garrison.core.tasks import start_task
+from garrison.hosts.reader import flag_store_as_possibly_corrupt
 from garrison.hosts.store.upkeep_store import copy_store
 
-PIECE_BYTES = 512 << 10
-"""The longest piece, and each piece for a node of 0.3.0."""
-HELD_S = 2.0
-"""A request waits this long for the snapshot."""
+MAX_CHUNK_BYTES = 512 << 10
+"""Maximum size of a snapshot chunk. A node of version 0.3.0 always gets chunks of this size."""
+SNAPSHOT_WAIT_S = 2.0
+"""A chunk request waits this long for the snapshot to be created."""
 IDLE_S = 30.0
 """A snapshot that was read to its end is deleted after this time without a request. An unfinished one stays for
-MAX_ENGINE_AWAY_S, so that its reader can resume."""
-MAX_MAKING_S = 3600.0
-"""Time for the other node to make its snapshot. After it, the status names the failed copy."""
-MAX_OFFERED = 4
-"""Nodes that copy this node's store at the same time, each from a snapshot of its own. A further one tries again."""
+MAX_ENGINE_OUTAGE_S, so that its reader can resume."""
+CREATE_TIMEOUT_S = 3600.0
+"""Time for the other node to create its snapshot. After this time, the status reports the copy as failed."""
+MAX_SERVED_SNAPSHOTS = 4
+"""Maximum number of nodes that copy this node's store at the same time, each from a separate snapshot.
+
+Further nodes retry.
+"""
 MAX_SNAPSHOT_BYTES = 1 << 50
 
 
 class SnapshotChunk(Struct, frozen=True):
-    """Bytes of a snapshot, and the size and checksum of the whole; all are empty while it is being made."""
+    """One chunk of a snapshot, with the size and checksum of the whole snapshot.
+
+    All fields are empty while the snapshot is being created.
+    """
 
     size: Count = 0
-    data: Annotated[bytes, Meta(max_length=PIECE_BYTES)] = b""
+    data: Annotated[bytes, Meta(max_length=MAX_CHUNK_BYTES)] = b""
     sha256: Sha256 = ""
 
 
 @rpc("hosts_snapshot", Via.CALL, 20.0)
 class ReadHostSnapshot(ChunkRequest[SnapshotChunk], frozen=True):
-    """Read a piece of the snapshot for `node`. The first request makes it."""
+    """Request for one chunk of the store snapshot for `node`. The first request creates the snapshot."""
 
     node: Name
     offset: Annotated[int, Meta(ge=0, le=MAX_SNAPSHOT_BYTES)]
@@ -61,7 +67,7 @@ class _OfferedSnapshot:
 
 
 class HostSnapshots:
-    """Both sides of a copy."""
+    """Serves snapshots of the host state store to other nodes, and downloads theirs."""
 
     def __init__(self, link: ClusterLink, path: Path, clock: Clock) -> None:
         self._link = link
@@ -70,8 +76,11 @@ class HostSnapshots:
         self._offered: dict[str, _OfferedSnapshot] = {}
         self._making = threading.Lock()
 
-    async def fetch(self, node: str) -> Path:
-        """Return a file with the store of `node`. Raises `CoordinationError`, `Refused` or `OSError`."""
+    async def download_snapshot(self, node: str) -> Path:
+        """Download a snapshot of the store of `node`, and return the file's path.
+
+        Raises `CoordinationError`, `Refused` or `OSError`.
+        """
         path = self._path.with_name("incoming.db")
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         try:
@@ -83,23 +92,23 @@ class HostSnapshots:
         return path
 
     async def _receive_snapshot(self, node: str, file: BinaryIO) -> None:
-        size, until = 0, self._clock.monotonic() + MAX_MAKING_S
+        size, until = 0, self._clock.monotonic() + CREATE_TIMEOUT_S
 
-        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+        async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
             nonlocal size
-            question = ReadHostSnapshot(self._link.node_name, offset, length=length)
-            piece = await call_node(self._link, node, question, timeout_s + HELD_S)
-            while not (size or piece.size) and self._clock.monotonic() < until:
-                piece = await call_node(self._link, node, question, timeout_s + HELD_S)
+            request = ReadHostSnapshot(self._link.node_name, offset, length=length)
+            chunk = await call_node(self._link, node, request, timeout_s + SNAPSHOT_WAIT_S)
+            while not (size or chunk.size) and self._clock.monotonic() < until:
+                chunk = await call_node(self._link, node, request, timeout_s + SNAPSHOT_WAIT_S)
             if not size:
-                size, transfer.sha256 = piece.size, piece.sha256
+                size, transfer.sha256 = chunk.size, chunk.sha256
                 self._require_disk_space(3 * size)  # the file, the write-ahead log, and the store
-            if piece.size != size or not size:
+            if chunk.size != size or not size:
                 raise CoordinationError("the pieces of its snapshot do not fit together")
-            return Chunk(piece.data, size)
+            return Chunk(chunk.data, size)
 
         transfer = Transfer(
-            name=f"the host states of {node}", peer=node, move=move, max_bytes=MAX_SNAPSHOT_BYTES
+            name=f"the host states of {node}", peer=node, move=fetch_chunk, max_bytes=MAX_SNAPSHOT_BYTES
         )
         await self._link.transfers.run(transfer, lambda data: asyncio.to_thread(file.write, data))
 
@@ -108,48 +117,58 @@ class HostSnapshots:
             raise OSError(f"{self._link.node_name} needs {size_bytes >> 20} MB of free disk")
 
     @handler
-    async def _read_chunk(self, request: ReadHostSnapshot) -> SnapshotChunk:
-        self.expire()
+    async def _serve_snapshot_chunk(self, request: ReadHostSnapshot) -> SnapshotChunk:
+        self.drop_idle_snapshots()
         if not request.offset and request.node in self._offered and self._offered[request.node].is_read:
             self._drop_snapshot(request.node)
-        if not request.offset and request.node not in self._offered and len(self._offered) < MAX_OFFERED:
-            making = start(asyncio.to_thread(self._create_snapshot), name="hosts.snapshot")
+        if (
+            not request.offset
+            and request.node not in self._offered
+            and len(self._offered) < MAX_SERVED_SNAPSHOTS
+        ):
+            making = start_task(asyncio.to_thread(self._create_snapshot), name="hosts.snapshot")
             self._offered[request.node] = _OfferedSnapshot(making)
         if (offered := self._offered.get(request.node)) is None:
             raise Refused("it has no snapshot for this node now")
         offered.used_at = self._clock.monotonic()
-        if not (await asyncio.wait([offered.file], timeout=HELD_S))[0]:
+        if not (await asyncio.wait([offered.file], timeout=SNAPSHOT_WAIT_S))[0]:
             return SnapshotChunk()
         try:
             file, sha256 = offered.file.result()
-            data = os.pread(file.fileno(), request.length or PIECE_BYTES, request.offset)
-            piece = SnapshotChunk(os.fstat(file.fileno()).st_size, data, sha256)
+            data = os.pread(file.fileno(), request.length or MAX_CHUNK_BYTES, request.offset)
+            chunk = SnapshotChunk(os.fstat(file.fileno()).st_size, data, sha256)
         except (OSError, StoreError) as error:
             self._drop_snapshot(request.node)
             raise Refused(f"it cannot make a snapshot: {error}") from error
-        offered.is_read |= request.offset + len(piece.data) >= piece.size
-        return piece
+        offered.is_read |= request.offset + len(chunk.data) >= chunk.size
+        return chunk
 
     def _create_snapshot(self) -> tuple[BinaryIO, str]:
-        """Return a snapshot and its checksum. The file has no name, so that it disappears with this process."""
+        """Copy the host state store to a temporary file, and return the open file and its SHA-256.
+
+        The file is unlinked, so it disappears when this process exits.
+        """
         path = self._path.with_name("outgoing.db")
         with self._making:
             self._require_disk_space(2 * self._path.stat().st_size)
             try:
                 copy_store(self._path, path)
             except StoreError:
-                report_damage(self._path)
+                flag_store_as_possibly_corrupt(self._path)
                 raise
             file = path.open("rb")
             path.unlink()
         return file, hashlib.file_digest(file, "sha256").hexdigest()
 
-    def expire(self, *, is_ending: bool = False) -> None:
-        """Delete the snapshots that nobody reads any more; all of them when the node is ending."""
+    def drop_idle_snapshots(self, *, is_shutting_down: bool = False) -> None:
+        """Delete the snapshots that no node reads any more.
+
+        With `is_shutting_down` (the node stops), delete all finished snapshots.
+        """
         for node, offered in list(self._offered.items()):
             idle_s = self._clock.monotonic() - offered.used_at
             if offered.file.done() and (
-                is_ending or idle_s >= (IDLE_S if offered.is_read else MAX_ENGINE_AWAY_S)
+                is_shutting_down or idle_s >= (IDLE_S if offered.is_read else MAX_ENGINE_OUTAGE_S)
             ):
                 self._drop_snapshot(node)
 

@@ -10,7 +10,10 @@ from garrison.hosts.store.batch import BatchOutcome, LogPosition
 
 
 class ApplyEntries(Struct, tag=True):
-    """Apply entries of the log `log` in one transaction. The last one has the sequence `last`."""
+    """Command to apply entries of the log with the id `log` in one transaction.
+
+    `last` is the sequence number of the last entry.
+    """
 
     log: str
     last: int
@@ -18,17 +21,26 @@ class ApplyEntries(Struct, tag=True):
 
 
 class OpenStore(Struct, tag=True):
-    """Open the store. The file `replacement`, if given, first replaces its contents and is then deleted."""
+    """Command to open the host state store.
+
+    If `replacement` names a file, the store's contents are replaced with that file, and the file is deleted.
+    """
 
     replacement: str = ""
 
 
 class CheckStore(Struct, tag=True):
-    """Read the whole store, because a reader met damage. A damaged file is moved aside, which is a fault."""
+    """Command to check the whole store after a reader found corruption.
+
+    A corrupt file is moved aside, and the reply reports an error.
+    """
 
 
 class WriterReply(Struct):
-    """The result of an order. The node ends the process after a `fault`. `warnings` are for the node's log."""
+    """The result of a writer command.
+
+    The node stops the writer process if `fault` holds an error. `warnings` are for the node's log.
+    """
 
     position: LogPosition = LogPosition()
     outcomes: list[BatchOutcome] = []

@@ -1,1 +1,1 @@
-"""From the messages of agents to rows in the store, and the answers to integrity checks."""
+"""Turns agent messages into rows of the host state store, and builds the responses to integrity checks."""

@@ -1,4 +1,7 @@
-"""One entry of the cluster's log of host states: a format byte, then msgpack, compressed with zlib. Pure."""
+"""Encodes and decodes the entries of the cluster's host state log.
+
+An entry is a format byte followed by a zlib-compressed MessagePack batch. Pure.
+"""
 
 from __future__ import annotations
 
@@ -13,23 +16,23 @@ from garrison.core.rpc import Count
 
 BATCH_FORMAT = 1
 QUEUES = frozenset("589dep")
-"""The queues of the messages that `messages` reads."""
+"""The Wazuh queue ids of the agent messages that carry host states. The module `messages` parses them."""
 
 MAX_MESSAGE_BYTES = 1 << 16
-"""The limit of the agents' protocol."""
+"""Maximum size of one message in the Wazuh agent protocol."""
 MAX_BATCH_BYTES = 400_000
-"""A batch is closed at this size."""
+"""Size at which no further agent messages are added to a batch."""
 
 AgentMessage = tuple[Count, str, Annotated[bytes, Meta(max_length=MAX_MESSAGE_BYTES)]]
-"""Agent, queue and text."""
+"""One agent message as (agent number, queue id, text)."""
 
 
 class HostBatch(Struct, frozen=True, omit_defaults=True):
-    """Messages of agents in their order, then the changes that a node orders.
+    """One log entry: agent messages in their order of arrival, followed by deletions that a node requests.
 
     The node `sender` counts its batches with `number`, so that a repeated batch is applied once. `moment` is the
-    arrival of the last message. `cleared` has pairs of agent and table. `pruned` names a step of `upkeep_store`, which
-    deletes the history before `kept_since`.
+    arrival of the last message. `cleared` lists the (agent, table) pairs to clear. `pruned` names a cleanup step in
+    `upkeep_store`, which deletes the history before `kept_since`.
     """
 
     sender: str = ""
@@ -43,9 +46,10 @@ class HostBatch(Struct, frozen=True, omit_defaults=True):
 
 
 class BatchOutcome(Struct):
-    """The work that a batch leaves for its sender.
+    """The follow-up work for the node that sent a batch, after the batch was applied.
 
-    Each item begins with an agent: control messages, policies with True for complete results, and reasons for refusals.
+    `answers` holds (agent, control message) pairs. `policies` holds (agent, SCA policy, whether its results are
+    complete). `faults` maps agents to the reason why a message was refused.
     """
 
     sender: str
@@ -56,9 +60,12 @@ class BatchOutcome(Struct):
 
 
 class LogPosition(Struct, frozen=True):
-    """A store has applied the log with the id `log` up to `sequence`, whose last message has `moment`.
+    """The position up to which a store has applied the cluster's host state log.
 
-    `batches` counts the applied entries of all logs.
+    `log` is the log's id, `sequence` is the last applied entry, and `moment` is the timestamp of the last applied
+    message.
+
+    `batches` counts all entries ever applied, including those of earlier logs.
     """
 
     log: str = ""
@@ -71,12 +78,12 @@ _decode = msgspec.msgpack.Decoder(HostBatch).decode
 
 
 def encode_host_batch(batch: HostBatch) -> bytes:
-    """Return the batch as an entry of the log."""
+    """Encode a batch of host state messages as an entry of the cluster's host state log."""
     return bytes([BATCH_FORMAT]) + zlib.compress(msgspec.msgpack.encode(batch), 1)
 
 
 def decode_host_batch(entry: bytes) -> HostBatch:
-    """Return the batch in an entry of the log; `PeerError` for other data."""
+    """Decode a log entry into a batch. Raises `PeerError` for invalid data."""
     if entry[:1] != bytes([BATCH_FORMAT]):
         raise PeerError(f"a batch of host states does not have format {BATCH_FORMAT}: upgrade this node")
     try:

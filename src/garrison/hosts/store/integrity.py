@@ -1,4 +1,4 @@
-"""Range checksums, and the answers to integrity checks. Pure.
+"""Computes range checksums, and builds the responses to the integrity checks of agents. Pure.
 
     agent    begin, end, SHA-1 over the row checksums in the order of the keys' bytes
     manager  nothing if it is equal; `no_data` for all rows of the range; `checksum_fail` for a check of each half
@@ -18,9 +18,9 @@ from garrison.hosts.store.reports import RangeCheck
 from garrison.wire.control import PREFIX
 
 MAX_UNANSWERED = 2
-"""Times that a range is requested in vain before it is searched."""
+"""Number of unanswered `no_data` requests for a range, after which `checksum_fail` is sent to narrow the range down."""
 MAX_RANGES = 64
-"""Remembered requests of one table."""
+"""Maximum number of requested key ranges that are remembered for one table."""
 
 
 class OrderedChecksums:
@@ -31,22 +31,28 @@ class OrderedChecksums:
         self._keys = sorted(self.checksums)
 
     def put(self, key: bytes, checksum: str) -> None:
-        """Insert or replace a row."""
+        """Insert or replace the checksum of the row with this key."""
         if key not in self.checksums:
             self._keys.insert(bisect_left(self._keys, key), key)
         self.checksums[key] = checksum
 
     def delete(self, key: bytes) -> None:
-        """Delete a row that exists."""
+        """Delete the row key and its checksum. The key must exist."""
         del self.checksums[key], self._keys[bisect_left(self._keys, key)]
 
-    def surplus(self, check: RangeCheck) -> list[bytes]:
-        """Return the keys that the agent cannot have, because they are outside its table or between its halves."""
+    def find_keys_missing_on_agent(self, integrity_check: RangeCheck) -> list[bytes]:
+        """Return the stored row keys that the agent no longer has, according to an integrity check.
+
+        For a global check, these are the keys outside its range. For a split range, they are the keys between the two
+        halves.
+        """
         keys = self._keys
-        after = bisect_right(keys, check.end)
-        if check.is_global:
-            return keys[: bisect_left(keys, check.begin)] + keys[after:]
-        return keys[after : bisect_left(keys, check.tail)] if check.tail is not None else []
+        after = bisect_right(keys, integrity_check.end)
+        if integrity_check.is_global:
+            return keys[: bisect_left(keys, integrity_check.begin)] + keys[after:]
+        return (
+            keys[after : bisect_left(keys, integrity_check.tail)] if integrity_check.tail is not None else []
+        )
 
     def range_checksum(self, begin: bytes, end: bytes) -> tuple[int, str]:
         """Return the number of rows from `begin` to `end`, both included, and their range checksum."""
@@ -57,7 +63,9 @@ class OrderedChecksums:
 
 @dataclass(slots=True)
 class TableRepair:
-    """The requests for one table that differs from the agent's. `rounds` counts its global checks.
+    """Tracks the resynchronization of one table that differs from the agent's.
+
+    `rounds` counts its global integrity checks.
 
     For some keys an agent sends nothing after `no_data`, but it follows `checksum_fail` down to the single row.
     """
@@ -66,23 +74,36 @@ class TableRepair:
     _requested: dict[int, int] = field(default_factory=dict)
     _searched_id: int | None = None
 
-    def answer(self, check: RangeCheck, rows: int) -> bytes:
-        """Return the control message for a range that differs and has `rows` rows here."""
-        self.rounds += check.is_global
-        if not rows:
+    def build_failed_check_response(self, integrity_check: RangeCheck, row_count: int) -> bytes:
+        """Return the `checksum_fail` or `no_data` message for a failed integrity check.
+
+        `row_count` is the number of stored rows in the checked key range.
+        """
+        self.rounds += integrity_check.is_global
+        if not row_count:
             if len(self._requested) >= MAX_RANGES:
                 self._requested.clear()
-            place = hash((check.begin, check.end))
+            place = hash((integrity_check.begin, integrity_check.end))
             self._requested[place] = self._requested.get(place, 0) + 1
             if self._requested[place] > MAX_UNANSWERED:
-                self._searched_id = check.id
-        return encode_answer(check, "checksum_fail" if rows or check.id == self._searched_id else "no_data")
+                self._searched_id = integrity_check.id
+        return encode_integrity_check_response(
+            integrity_check,
+            "checksum_fail" if row_count or integrity_check.id == self._searched_id else "no_data",
+        )
 
 
-def encode_answer(check: RangeCheck, verb: str) -> bytes:
-    """Return the control message `no_data` or `checksum_fail` for the range of a check."""
-    begin, end = (key.decode("utf-8", "surrogateescape") for key in (check.begin, check.end))
-    named = json.dumps(
-        {"begin": begin, "end": end, "id": check.id}, ensure_ascii=False, separators=(",", ":")
+def encode_integrity_check_response(integrity_check: RangeCheck, response_type: str) -> bytes:
+    """Encode the response to an agent's integrity check as a control message.
+
+    `response_type` is `no_data` or `checksum_fail`.
+    """
+    begin, end = (
+        key.decode("utf-8", "surrogateescape") for key in (integrity_check.begin, integrity_check.end)
     )
-    return PREFIX + f"{check.component} dbsync {verb} {named}".encode("utf-8", "surrogateescape")
+    named = json.dumps(
+        {"begin": begin, "end": end, "id": integrity_check.id}, ensure_ascii=False, separators=(",", ":")
+    )
+    return PREFIX + f"{integrity_check.component} dbsync {response_type} {named}".encode(
+        "utf-8", "surrogateescape"
+    )

@@ -1,7 +1,8 @@
-"""The facts that agents report about their hosts, as values of the store. Pure.
+"""The reports that agents send about their hosts (rows, deletions, integrity checks), converted to the types of the
+store. Pure.
 
-A key is the UTF-8 text by which the agent orders its rows. A value of a wrong type becomes None, because a refused row
-would be requested for ever.
+A key is the UTF-8 text by which the agent orders its rows. A value of the wrong type becomes None. Refusing the row
+instead would make every integrity check request it again.
 """
 
 from __future__ import annotations
@@ -21,20 +22,23 @@ from garrison.core.errors import PeerError
 from garrison.hosts.tables import Cell, HostTable
 
 MAX_KEY_BYTES = 8192
-"""The key of one row. The longest path of Linux fits."""
+"""Maximum size of a row's key. The longest Linux path fits."""
 MAX_SHORT_TEXT = 64
-"""Characters of a checksum or a gauge, which no budget counts."""
+"""Maximum length of a checksum or a gauge value. These do not count against an agent's quota."""
 _MAX_NUMBER = (1 << 63) - 1
 """The largest integer of SQLite."""
 
 _pack = msgspec.msgpack.Encoder().encode
 
 Members = dict[str, Any]
-"""A JSON object of an agent, not yet checked."""
+"""A JSON object from an agent, not yet validated."""
 
 
 class RowReport(Struct, gc=False):
-    """A row exists. `cells` follow `table.columns`. A partial row has only its changed columns."""
+    """An agent's report that a row exists.
+
+    `cells` are in the order of `table.columns`. A partial row has only its changed columns.
+    """
 
     table: HostTable
     key: bytes
@@ -45,14 +49,17 @@ class RowReport(Struct, gc=False):
 
 
 class RowDeletion(Struct):
-    """A row is gone."""
+    """An agent's report that a row was deleted."""
 
     table: HostTable
     key: bytes
 
 
 class RangeCheck(Struct):
-    """The agent's checksum of all rows from `begin` to `end`. `tail` is the agent's next key, if it names one."""
+    """An integrity check: the agent's checksum of all rows with keys from `begin` to `end`.
+
+    `tail` is the agent's next key, if it sent one.
+    """
 
     table: HostTable
     component: str
@@ -65,21 +72,24 @@ class RangeCheck(Struct):
 
 
 class TableSweep(Struct):
-    """A complete list of rows has ended. Only the rows remain for which `keeps(key, checksum)` is true."""
+    """An instruction to delete stale rows after an agent has sent a complete list.
+
+    Only rows for which `keeps(key, checksum)` is true remain.
+    """
 
     table: HostTable
     keeps: Callable[[bytes, str], bool] = lambda key, checksum: False
 
 
 class ScanMark(Struct):
-    """A scan starts or ends."""
+    """An agent's report that a scan has started or ended."""
 
     table: HostTable
     is_end: bool
 
 
 class PolicyCheck(Struct):
-    """The stored results of a policy should now have the hash of its summary."""
+    """An instruction to compare the stored results of an SCA policy with the hash in its summary."""
 
     policy: str
 
@@ -88,7 +98,7 @@ HostReport = RowReport | RowDeletion | RangeCheck | TableSweep | ScanMark | Poli
 
 
 def parse_json_object(text: bytes) -> Members:
-    """Return a JSON object; `PeerError` for other texts. Bytes that are not UTF-8 become lone surrogates."""
+    """Parse a JSON object; raise `PeerError` for any other text. Bytes that are not UTF-8 become lone surrogates."""
     try:
         try:
             document = orjson.loads(text)
@@ -101,16 +111,16 @@ def parse_json_object(text: bytes) -> Members:
     return document
 
 
-def require_object(members: Members, name: str) -> Members:
-    """Return a member that must be an object; `PeerError` otherwise."""
-    if not isinstance(member := members.get(name), dict):
+def require_object_field(fields: Members, name: str) -> Members:
+    """Return the field `name` of a JSON object; raise `PeerError` unless it is itself an object."""
+    if not isinstance(member := fields.get(name), dict):
         raise PeerError(f"'{name}' is not an object")
     return member
 
 
-def require_text(members: Members, name: str, default: str | None = None) -> str:
-    """Return a member that must be a text or a whole number; `PeerError` otherwise."""
-    member = members.get(name, default)
+def require_text_field(fields: Members, name: str, default: str | None = None) -> str:
+    """Return the field `name` of a JSON object as a string; raise `PeerError` unless it is a string or an integer."""
+    member = fields.get(name, default)
     if isinstance(member, str):
         return member
     if not isinstance(member, int):
@@ -119,7 +129,7 @@ def require_text(members: Members, name: str, default: str | None = None) -> str
 
 
 def to_compact_json(value: object) -> str | None:
-    """Return a nested member as compact JSON; None when it is too deep or not Unicode."""
+    """Return a value as compact JSON, or None if it is nested too deeply or is not valid Unicode."""
     try:
         return orjson.dumps(value).decode()
     except orjson.JSONEncodeError:
@@ -127,7 +137,10 @@ def to_compact_json(value: object) -> str | None:
 
 
 def encode_row_key(text: str) -> bytes:
-    """Return the bytes that the agent sent; `PeerError` when they are too many."""
+    """Convert a row key back to the bytes that the agent sent.
+
+    Raises `PeerError` if the key is not valid Unicode or is longer than MAX_KEY_BYTES.
+    """
     try:
         key = text.encode("utf-8", "surrogateescape")
     except UnicodeEncodeError as error:
@@ -138,24 +151,28 @@ def encode_row_key(text: str) -> bytes:
 
 
 def make_row_report(
-    table: HostTable, key: str, checksum: str, members: Members, is_event: bool = False
+    table: HostTable, key: str, checksum: str, fields: Members, is_event: bool = False
 ) -> RowReport:
-    """Return a row from the members that are columns of the table."""
+    """Build a `RowReport` from those fields of an agent's JSON object that are columns of the table."""
     if len(checksum) > MAX_SHORT_TEXT or not checksum.isascii():
         raise PeerError("'checksum' is not a checksum")
     try:
-        cells = astuple(msgspec.convert(members, _regular_row_type(table), strict=False))
+        cells = astuple(msgspec.convert(fields, _build_row_struct_type(table), strict=False))
         _pack(cells)  # refuses lone surrogates
     except (msgspec.ValidationError, UnicodeEncodeError):
         cells = tuple(
-            _to_cell(members.get(name), kind, name in table.gauges) for name, kind in table.columns.items()
+            _coerce_to_column_type(fields.get(name), kind, name in table.gauges)
+            for name, kind in table.columns.items()
         )
     return RowReport(table, encode_row_key(key), checksum, cells, is_event)
 
 
 @cache
-def _regular_row_type(table: HostTable) -> type[Struct]:
-    """Return the type of rows that need no `_to_cell`, which takes five times as long."""
+def _build_row_struct_type(table: HostTable) -> type[Struct]:
+    """Return a msgspec type for converting well-formed rows of a table.
+
+    The fallback `_coerce_to_column_type` takes five times as long.
+    """
     fields = []
     for name, kind in table.columns.items():
         texts = Meta(min_length=1, max_length=MAX_SHORT_TEXT if name in table.gauges else None)
@@ -164,12 +181,12 @@ def _regular_row_type(table: HostTable) -> type[Struct]:
     return msgspec.defstruct(table.name, fields, gc=False)
 
 
-def _to_cell(value: Any, kind: type, is_gauge: bool) -> Cell:
+def _coerce_to_column_type(value: Any, column_type: type, is_gauge: bool) -> Cell:
     if value is None or value == "":
         return None
     try:
-        if kind is not str:
-            number: float = kind(value)
+        if column_type is not str:
+            number: float = column_type(value)
             return number if math.isfinite(number) and abs(number) <= _MAX_NUMBER else None
         text = value if isinstance(value, str) else orjson.dumps(value).decode()
         if not text.isascii():

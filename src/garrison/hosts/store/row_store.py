@@ -1,4 +1,7 @@
-"""Writes rows and their history in SQL. The caller owns the transaction and calls `flush` before it commits."""
+"""Writes host state rows and their history to SQLite.
+
+The caller owns the transaction and must call `flush` before it commits.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +20,19 @@ from garrison.hosts.store.reports import RowReport
 from garrison.hosts.tables import FIM_TABLES, TABLES, HostTable
 
 MAX_CACHED_BYTES = 32 << 20
-"""Cached ids of keys and contents."""
-MAX_ORDERED_ROWS = 400_000
-"""Rows of tables under repair that stay in memory."""
+"""Maximum size of the cache of row key ids and content ids."""
+MAX_CACHED_CHECKSUMS = 400_000
+"""Maximum number of row checksums that stay in memory for tables that are being resynchronized."""
 _ENTRY_BYTES = 200
 
 _pack = msgspec.msgpack.Encoder().encode
 
 
 class TableState(Struct):
-    """A row of `host_tables`. `verified` is a digest of the last equal global check, until the next write."""
+    """The metadata of one host's table: a row of `host_tables`.
+
+    `verified` holds the digest of the last global integrity check that passed. The next write to the table resets it.
+    """
 
     rows: int = 0
     changed: int = 0
@@ -37,8 +43,14 @@ class TableState(Struct):
     verified: bytes | None = None
     highest: bytes = b""
 
-    def extends(self, key: bytes) -> bool:
-        """Return True for a key above all earlier ones, which needs no lookup. A first scan comes in this order."""
+    def advance_highest_key(self, key: bytes) -> bool:
+        """Store `key` as the table's highest row key and return True if it sorts above all earlier keys.
+
+        Otherwise return False.
+
+        A row with a new highest key cannot exist yet, so it needs no lookup. This speeds up a first scan, which arrives
+        in key order.
+        """
         if key <= self.highest:
             return False
         self.highest = key
@@ -46,7 +58,10 @@ class TableState(Struct):
 
 
 class _TableStatements:
-    """The SQL of one table, and its cached contents. `OR FAIL` spares SQLite a journal for each statement."""
+    """The SQL statements for one host state table, and a cache of the ids of its shared contents.
+
+    Inserts use `OR FAIL`, so that SQLite needs no statement journal.
+    """
 
     def __init__(self, table: HostTable) -> None:
         name, of_row = table.name, "WHERE agent = ? AND key = ?"
@@ -71,7 +86,7 @@ class _TableStatements:
 
 
 class RowStore:
-    """The rows of all hosts. Changes happen at `moment`, which the caller advances."""
+    """Writes the rows of all hosts, and their history. Changes get the timestamp `moment`, which the caller advances."""
 
     def __init__(self, db: sqlite3.Connection, moment: int) -> None:
         self.moment = moment
@@ -80,20 +95,23 @@ class RowStore:
         self._sql = {table: _TableStatements(table) for table in TABLES.values()}
         self._keys: dict[bytes, int] = {}
         self._cached_bytes = 0
-        self._ordered: dict[tuple[int, HostTable], OrderedChecksums] = {}
+        self._checksum_cache: dict[tuple[int, HostTable], OrderedChecksums] = {}
         self._ordered_rows = 0
         self._states: dict[tuple[int, HostTable], TableState] = {}
         self._budgets: dict[int, AgentBudget] = {}
 
-    def state(self, agent: int, table: HostTable) -> TableState:
-        """Return the facts of a host's table; `flush` stores changes to them."""
+    def get_table_state(self, agent: int, table: HostTable) -> TableState:
+        """Return the mutable metadata of a host's table. The next `flush` saves any changes to that object."""
         if (state := self._states.get((agent, table))) is None:
             cursor = self._run("SELECT * FROM host_tables WHERE agent = ? AND name = ?", (agent, table.name))
             state = self._states[agent, table] = TableState(*(cursor.fetchone() or ())[2:])
         return state
 
-    def last_change(self, agent: int, table: HostTable) -> int:
-        """Return the moment at which a host's table last changed; 0 for never."""
+    def last_change_time(self, agent: int, table: HostTable) -> int:
+        """Return the time of the last change to a host's table, in microseconds since 1970.
+
+        Return 0 if the table never changed.
+        """
         if state := self._states.get((agent, table)):
             return state.changed
         row = self._run(
@@ -101,34 +119,38 @@ class RowStore:
         ).fetchone()
         return int(row[0]) if row else 0
 
-    def budget(self, agent: int) -> AgentBudget:
-        """Return an agent's budget; `flush` stores changes to it."""
+    def get_budget(self, agent: int) -> AgentBudget:
+        """Return an agent's mutable quota usage. The next `flush` saves any changes to that object."""
         if (budget := self._budgets.get(agent)) is None:
             row = self._run("SELECT * FROM budgets WHERE agent = ?", (agent,)).fetchone()
             budget = self._budgets[agent] = AgentBudget(*(row or ())[1:])
-            budget.renew(self.moment)
+            budget.reset_expired_counters(self.moment)
         return budget
 
-    def put(self, agent: int, row: RowReport, size_bytes: int) -> None:
-        """Insert or replace a row. Beyond the agent's budget, raise `PeerError` and write nothing."""
+    def upsert_row(self, agent: int, row: RowReport, size_bytes: int) -> None:
+        """Insert or replace a row. If the agent's quota is used up, raise `PeerError` and write nothing."""
         table, run = row.table, self._run
-        sql, state = self._sql[table], self._states.get((agent, table)) or self.state(agent, table)
-        key = self._keys.get(row.key) or self._find_key(row.key)
-        before = None if state.extends(row.key) else run(sql.find, (agent, key)).fetchone()
+        sql, state = self._sql[table], self._states.get((agent, table)) or self.get_table_state(agent, table)
+        key = self._keys.get(row.key) or self._find_key_id(row.key)
+        before = None if state.advance_highest_key(row.key) else run(sql.find, (agent, key)).fetchone()
         if row.is_partial:
-            self._fill_missing_cells(agent, key, row)
+            self._fill_missing_cells_from_stored_row(agent, key, row)
         cells, checksum = row.cells, _pack_checksum(row.checksum)
         shared = cells[: sql.shared]
         packed = _pack(shared) + row.key if sql.has_keyed_contents else _pack(shared)
-        content, usual = sql.contents.get(packed) or self._find_content(sql, packed) or (0, checksum)
+        content, usual = (
+            sql.contents.get(packed) or self._find_content_id_and_checksum(sql, packed) or (0, checksum)
+        )
         own_checksum = None if checksum == usual else checksum
         if before and before[0] == content and before[2:] == cells[sql.shared : sql.gauges]:
             run(sql.refresh, (own_checksum, *cells[sql.gauges :], agent, key))
         else:
-            budget = self._budgets.get(agent) or self.budget(agent)
+            budget = self._budgets.get(agent) or self.get_budget(agent)
             budget.charge_change(table, size_bytes, not before)
-            key = key or self._insert("INSERT INTO row_keys VALUES (NULL, ?)", row.key)
-            content = content or self._insert(sql.add_content, _digest(packed), key, checksum, *shared)
+            key = key or self._insert_and_get_rowid("INSERT INTO row_keys VALUES (NULL, ?)", row.key)
+            content = content or self._insert_and_get_rowid(
+                sql.add_content, _hash_packed_cells(packed), key, checksum, *shared
+            )
             if before:
                 run(sql.retire, (self.moment, agent, key))
                 sql.held[before[0]] -= 1
@@ -149,26 +171,26 @@ class RowStore:
             sql.held[content] = sql.held.get(content, 0) + 1
             state.changed = self.moment
         state.verified = None
-        if (ordered := self._ordered.get((agent, table))) is not None:
+        if (ordered := self._checksum_cache.get((agent, table))) is not None:
             ordered.put(row.key, row.checksum)
             self._ordered_rows += not before
 
-    def delete(self, agent: int, table: HostTable, text: bytes) -> None:
+    def move_row_to_history(self, agent: int, table: HostTable, key: bytes) -> None:
         """Move the row with this key into the history, if it exists."""
-        sql, place = self._sql[table], (agent, self._keys.get(text) or self._find_key(text))
+        sql, place = self._sql[table], (agent, self._keys.get(key) or self._find_key_id(key))
         if (before := self._run(sql.find, place).fetchone()) is None:
             return
         self._run(sql.retire, (self.moment, *place))
         self._run(sql.delete, place)
         sql.held[before[0]] -= 1
-        state = self.state(agent, table)
+        state = self.get_table_state(agent, table)
         state.rows, state.changed, state.verified = state.rows - 1, self.moment, None
-        self.budget(agent).rows -= 1 + len(text) // ROW_KEY_BYTES
-        if (ordered := self._ordered.get((agent, table))) is not None:
-            ordered.delete(text)
+        self.get_budget(agent).rows -= 1 + len(key) // ROW_KEY_BYTES
+        if (ordered := self._checksum_cache.get((agent, table))) is not None:
+            ordered.delete(key)
             self._ordered_rows -= 1
 
-    def erase(self, agent: int) -> None:
+    def erase_agent(self, agent: int) -> None:
         """Delete all rows of an agent, and their history."""
         self.flush()
         for (name,) in self._run("SELECT name FROM host_tables WHERE agent = ?", (agent,)).fetchall():
@@ -178,27 +200,33 @@ class RowStore:
             for part in ("now", "past"):
                 self._run(f"DELETE FROM {table.name}_{part} WHERE agent = ?", (agent,))
             self._states[agent, table] = TableState(changed=self.moment, erased=self.moment)
-            self.release(agent, table)
+            self.evict_cached_checksums(agent, table)
         self._run("DELETE FROM budgets WHERE agent = ?", (agent,))
         self._run("DELETE FROM syncs WHERE agent = ?", (agent,))
 
-    def ordered(self, agent: int, table: HostTable) -> OrderedChecksums:
-        """Return the checksums of a host's table. They follow all writes, and stay in memory until `release`."""
-        if (ordered := self._ordered.get((agent, table))) is None:
+    def load_checksums(self, agent: int, table: HostTable) -> OrderedChecksums:
+        """Return the row checksums of a host's table in key order.
+
+        They are cached, and updated by all writes, until `evict_cached_checksums`.
+        """
+        if (ordered := self._checksum_cache.get((agent, table))) is None:
             self._trim_checksum_cache()
             ordered = OrderedChecksums(self._run(self._sql[table].checksums, (agent,)))
             if ordered.checksums:
-                self._ordered[agent, table] = ordered
+                self._checksum_cache[agent, table] = ordered
                 self._ordered_rows += len(ordered.checksums)
         return ordered
 
-    def release(self, agent: int, table: HostTable) -> None:
-        """Free the memory of `ordered`."""
-        if (ordered := self._ordered.pop((agent, table), None)) is not None:
+    def evict_cached_checksums(self, agent: int, table: HostTable) -> None:
+        """Drop the cached row checksums of a host's table."""
+        if (ordered := self._checksum_cache.pop((agent, table), None)) is not None:
             self._ordered_rows -= len(ordered.checksums)
 
-    def flush(self, *, forgets_ids: bool = False) -> None:
-        """Write the counts, and bound the caches. `forgets_ids` is needed before keys or contents are deleted."""
+    def flush(self, *, clear_id_caches: bool = False) -> None:
+        """Write the pending table metadata, quotas and reference counts to SQLite, and trim the caches.
+
+        Set `clear_id_caches` before you delete row keys or row contents, because their ids are cached.
+        """
         states = [(agent, table.name, *astuple(state)) for (agent, table), state in self._states.items()]
         self._db.executemany("REPLACE INTO host_tables VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", states)
         budgets = [(agent, *astuple(budget)) for agent, budget in self._budgets.items()]
@@ -209,44 +237,51 @@ class RowStore:
                 self._db.executemany(sql.count, sql.held.items())
                 sql.held.clear()
         self._trim_checksum_cache()
-        if forgets_ids or self._cached_bytes > MAX_CACHED_BYTES:
+        if clear_id_caches or self._cached_bytes > MAX_CACHED_BYTES:
             self._keys, self._cached_bytes = {}, 0
             for sql in self._sql.values():
                 sql.contents.clear()
 
     def _trim_checksum_cache(self) -> None:
-        while self._ordered_rows > MAX_ORDERED_ROWS:
-            self.release(*next(iter(self._ordered)))
+        while self._ordered_rows > MAX_CACHED_CHECKSUMS:
+            self.evict_cached_checksums(*next(iter(self._checksum_cache)))
 
-    def _fill_missing_cells(self, agent: int, key: int, row: RowReport) -> None:
+    def _fill_missing_cells_from_stored_row(self, agent: int, key: int, row: RowReport) -> None:
         if stored := self._run(self._sql[row.table].cells, (agent, key)).fetchone():
             row.cells = tuple(old if new is None else new for old, new in zip(stored, row.cells, strict=True))
         else:
             row.checksum = ""  # the next integrity check then fetches the whole row
 
-    def _insert(self, statement: str, *values: object) -> int:
+    def _insert_and_get_rowid(self, statement: str, *values: object) -> int:
         return self._run(statement, values).lastrowid or 0
 
-    def _find_key(self, text: bytes) -> int:
-        """Return the id of a key; 0 for a new one."""
-        if (row := self._run("SELECT id FROM row_keys WHERE text = ?", (text,)).fetchone()) is None:
+    def _find_key_id(self, key: bytes) -> int:
+        """Return the id of a row key in `row_keys`, or 0 if the key is new."""
+        if (row := self._run("SELECT id FROM row_keys WHERE text = ?", (key,)).fetchone()) is None:
             return 0
-        self._cached_bytes += _ENTRY_BYTES + len(text)
-        return self._keys.setdefault(text, row[0])
+        self._cached_bytes += _ENTRY_BYTES + len(key)
+        return self._keys.setdefault(key, row[0])
 
-    def _find_content(self, sql: _TableStatements, packed: bytes) -> tuple[int, bytes | str] | None:
-        if (row := self._run(sql.find_content, (_digest(packed),)).fetchone()) is None:
+    def _find_content_id_and_checksum(
+        self, statements: _TableStatements, packed_cells: bytes
+    ) -> tuple[int, bytes | str] | None:
+        if (
+            row := self._run(statements.find_content, (_hash_packed_cells(packed_cells),)).fetchone()
+        ) is None:
             return None
-        self._cached_bytes += _ENTRY_BYTES + len(packed)
-        return sql.contents.setdefault(packed, row)
+        self._cached_bytes += _ENTRY_BYTES + len(packed_cells)
+        return statements.contents.setdefault(packed_cells, row)
 
 
-def _digest(packed: bytes) -> bytes:
+def _hash_packed_cells(packed: bytes) -> bytes:
     return blake2b(packed, digest_size=16).digest()
 
 
 def _pack_checksum(checksum: str) -> bytearray | str:
-    """`sqlite3` binds a `bytearray` directly, but looks for an adapter for `bytes`."""
+    """Convert a lowercase hex checksum to bytes for storage; return other checksums unchanged.
+
+    `sqlite3` binds a `bytearray` faster than `bytes`.
+    """
     try:
         packed = bytearray.fromhex(checksum)
     except ValueError:

@@ -8,22 +8,24 @@ from pathlib import Path
 
 from garrison.core.errors import StoreError
 from garrison.hosts.reader import connect_readonly
-from garrison.hosts.schema import REPAIRING, SCHEMA_VERSION, SYNCS_SCRIPT, schema_script
+from garrison.hosts.schema import REPAIRING_MARKER, SCHEMA_VERSION, SYNCS_SCRIPT, schema_script
 from garrison.hosts.tables import FIM_TABLES, TABLES
 
 CACHE_KIB = 64 << 10
-"""SQLite's page cache."""
+"""Size of SQLite's page cache."""
 CHECKPOINT_PAGES = 16_000
 """Pages of SQLite's write-ahead log before a checkpoint: about 65 MB."""
 
 PRUNE_STEPS = (*TABLES, "row_keys")
-"""Each step is a batch of its own, so that agents get their answers in between."""
+"""The steps of deleting old history. Each step is a separate batch, so that agents get their responses in between."""
 
 
 def open_store(path: Path) -> sqlite3.Connection:
-    """Return the writing connection; `StoreError` for the file of a newer release. A new file appears complete.
+    """Open the SQLite store for writing, and create it atomically if it is missing.
 
-    A commit does not wait for the disk, because the cluster's log has the last batches.
+    Raises `StoreError` if the file has another schema version.
+
+    Commits are not synced to disk, because lost batches can be replayed from the cluster's log.
     """
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
@@ -35,7 +37,7 @@ def open_store(path: Path) -> sqlite3.Connection:
         fresh.rename(path)
     db = sqlite3.connect(path, isolation_level=None, cached_statements=512)
     try:
-        _check_version(db, path)
+        _require_current_schema_version(db, path)
         db.executescript(
             f"PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -{CACHE_KIB};"
             f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}; PRAGMA journal_size_limit = {CHECKPOINT_PAGES * 8192};"
@@ -47,7 +49,7 @@ def open_store(path: Path) -> sqlite3.Connection:
     return db
 
 
-def _check_version(db: sqlite3.Connection, path: Path) -> None:
+def _require_current_schema_version(db: sqlite3.Connection, path: Path) -> None:
     (version,) = db.execute("PRAGMA user_version").fetchone()
     if version != SCHEMA_VERSION:
         raise StoreError(
@@ -56,7 +58,7 @@ def _check_version(db: sqlite3.Connection, path: Path) -> None:
 
 
 def copy_store(source: Path, target: Path) -> None:
-    """Write a checked copy of a store, which may be in use. `target` appears complete, or `StoreError` is raised."""
+    """Write a verified copy of a store, which may be in use, to `target` atomically. Raises `StoreError` on failure."""
     partial = target.with_name(target.name + ".part")
     try:
         partial.unlink(missing_ok=True)
@@ -64,7 +66,7 @@ def copy_store(source: Path, target: Path) -> None:
         with closing(connect_readonly(source)) as db, closing(sqlite3.connect(partial)) as copy:
             db.backup(copy)
             copy.execute("PRAGMA journal_mode = DELETE")
-            _check_file(copy, source)
+            _require_intact_store(copy, source)
         partial.replace(target)
     except (sqlite3.Error, OSError) as error:
         raise StoreError(str(source), f"it cannot be copied to {target}: {error}") from error
@@ -74,10 +76,13 @@ def copy_store(source: Path, target: Path) -> None:
 
 
 def replace_store(db: sqlite3.Connection, source: Path) -> None:
-    """Replace all contents with those of `source` in one transaction, or raise `StoreError`. Deletes `source`."""
+    """Replace the contents of the open database `db` with those of the SQLite file `source`, in one transaction.
+
+    Raises `StoreError` on failure. The file `source` is always deleted.
+    """
     try:
         with closing(connect_readonly(source)) as other:
-            _check_file(other, source)
+            _require_intact_store(other, source)
             other.backup(db)
     except sqlite3.Error as error:
         raise StoreError(str(source), f"it cannot replace the store: {error}") from error
@@ -86,34 +91,37 @@ def replace_store(db: sqlite3.Connection, source: Path) -> None:
     db.executescript(f"{SYNCS_SCRIPT} PRAGMA wal_checkpoint(TRUNCATE);")
 
 
-def find_damage(path: Path) -> str:
-    """Read the whole store from the disk, and return its first fault; empty for a sound one."""
+def find_sqlite_corruption(path: Path) -> str:
+    """Run SQLite's integrity check on the store, and return the first problem, or "" if the file is intact."""
     with closing(connect_readonly(path)) as db:
         verdict = str(db.execute("PRAGMA integrity_check(1)").fetchone()[0])
     return "" if verdict == "ok" else " ".join(verdict.split())
 
 
-def move_aside(path: Path) -> Path:
-    """Return the new name of a damaged store. Readers refuse to answer until the node has rebuilt it."""
-    path.with_name(REPAIRING).touch()
+def quarantine_damaged_store(path: Path) -> Path:
+    """Rename a damaged store and return its new path. Readers raise an error until the node has rebuilt the store."""
+    path.with_name(REPAIRING_MARKER).touch()
     return path.replace(path.with_suffix(".damaged"))
 
 
-def _check_file(db: sqlite3.Connection, path: Path) -> None:
-    _check_version(db, path)
+def _require_intact_store(db: sqlite3.Connection, path: Path) -> None:
+    _require_current_schema_version(db, path)
     if (verdict := db.execute("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
         raise StoreError(str(path), f"it is damaged: {verdict}")
 
 
-def prune_history(db: sqlite3.Connection, step: str, kept_since: int) -> None:
-    """Delete the rows of a table that ended before `kept_since`, and the contents or keys that no row uses."""
-    db.execute("UPDATE progress SET kept_since = max(kept_since, ?)", (kept_since,))
-    if step in TABLES:
-        hosts = f"SELECT agent FROM host_tables WHERE name = '{step}'"
-        db.execute(f"DELETE FROM {step}_past WHERE agent IN ({hosts}) AND until <= ?", (kept_since,))
+def prune_history(db: sqlite3.Connection, prune_step: str, cutoff_us: int) -> None:
+    """Run one step of deleting the host history that ended before `cutoff_us`.
+
+    `prune_step` names the table to prune; the step `row_keys` deletes unused row keys and old metadata.
+    """
+    db.execute("UPDATE progress SET kept_since = max(kept_since, ?)", (cutoff_us,))
+    if prune_step in TABLES:
+        hosts = f"SELECT agent FROM host_tables WHERE name = '{prune_step}'"
+        db.execute(f"DELETE FROM {prune_step}_past WHERE agent IN ({hosts}) AND until <= ?", (cutoff_us,))
         db.execute(
-            f"DELETE FROM {step}_content WHERE held = 0"
-            f" AND NOT EXISTS (SELECT 1 FROM {step}_past WHERE content = {step}_content.content)"
+            f"DELETE FROM {prune_step}_content WHERE held = 0"
+            f" AND NOT EXISTS (SELECT 1 FROM {prune_step}_past WHERE content = {prune_step}_content.content)"
         )
         return
     used = " UNION ALL ".join(
@@ -122,9 +130,9 @@ def prune_history(db: sqlite3.Connection, step: str, kept_since: int) -> None:
         else f"SELECT key FROM {name}_now UNION ALL SELECT key FROM {name}_past"
         for name, table in TABLES.items()
     )
-    db.execute("DELETE FROM syncs WHERE ended <= ?", (kept_since,))
+    db.execute("DELETE FROM syncs WHERE ended <= ?", (cutoff_us,))
     db.execute(f"DELETE FROM row_keys WHERE id NOT IN ({used})")
     db.execute(
         "DELETE FROM host_tables WHERE erased BETWEEN 1 AND ? AND agent NOT IN (SELECT agent FROM budgets)",
-        (kept_since,),
+        (cutoff_us,),
     )

@@ -1,1 +1,1 @@
-"""The session of one agent, without its socket: data in, effects out."""
+"""The sans-I/O protocol logic of one agent's session: it takes received data and returns effects to perform."""

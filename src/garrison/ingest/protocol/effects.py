@@ -1,10 +1,9 @@
-"""The effects of a session, which its driver carries out in order. Pure values.
+"""The actions that an agent session returns, and that the I/O layer (its driver) performs in order. Pure values.
 
-FindAgent  Bind  AdmitAgent        questions: the session waits for `known`, `bound` or `greeted`
-ChallengeAgent                     the session waits for `challenge`, then for the agent's answer
-MoreWaiting                        messages are left: the driver calls `process_backlog` later
-SendMessage  SendClear  Close      the connection
-All others                         the content of a message
+After `FindAgent`, `Bind` and `AdmitAgent`, the session waits for `on_lookup_result`, `on_bind_result` and
+`on_admit_result` respectively. After `ChallengeAgent`, it waits for `start_challenge` and then for the agent's
+response. After `MoreWaiting`, the driver calls `process_backlog` later. `SendMessage`, `SendClear` and `Close` operate
+on the connection. All other effects report the content of a message.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from garrison.wire.keepalive import Keepalive
 
 @dataclass(frozen=True, slots=True)
 class FindAgent:
-    """Find the agent with this id or this registered address, and answer with `known`."""
+    """Look up the agent with this id or registered address, and pass the result to `ChannelSession.on_lookup_result`."""
 
     identity: str | None = None
     address: str | None = None
@@ -26,22 +25,30 @@ class FindAgent:
 
 @dataclass(frozen=True, slots=True)
 class ChallengeAgent:
-    """The data may be a replay of the agent's traffic. Answer with `challenge` and a random number."""
+    """An instruction to challenge the agent, because the received data may be a replay of recorded traffic.
+
+    The I/O layer must call `ChannelSession.start_challenge` with a random number.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Bind:
-    """The peer has the agent's key. Make this its one connection, and answer with `bound`."""
+    """An instruction to register this connection as the agent's only connection.
+
+    The peer has proven that it holds the agent's key.
+
+    Pass the result to `ChannelSession.on_bind_result`.
+    """
 
     agent: Agent
 
 
 @dataclass(frozen=True, slots=True)
 class AdmitAgent:
-    """The agent wants to be served here. Answer with `greeted`.
+    """Decide whether this node may serve the agent, and pass the result to `ChannelSession.on_admit_result`.
 
-    `is_hello` is false for a keepalive without a hello. Over UDP an agent does not notice that its node was restarted or
-    replaced.
+    `is_hello` is False if the agent sent a keepalive without a startup message (hello). That happens over UDP, where an
+    agent does not notice that its node was restarted or replaced.
     """
 
     agent: Agent
@@ -58,21 +65,24 @@ class SendMessage:
 
 @dataclass(frozen=True, slots=True)
 class SendClear:
-    """Send this without encryption."""
+    """Send this data to the peer without encryption."""
 
     data: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class AnswerProbe:
-    """Send this node's answer to a probe; see `wire.node_probe`."""
+    """Send this node's response to a probe that asks for the node's name (`wire.node_probe`)."""
 
     probe: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class KeepaliveReceived:
-    """Answer and report a keepalive. A keepalive with the same text as the last one is the same object."""
+    """Acknowledge and report an agent's keepalive.
+
+    If the keepalive's text is unchanged, `keepalive` is the same object as last time.
+    """
 
     agent: Agent
     keepalive: Keepalive
@@ -80,7 +90,10 @@ class KeepaliveReceived:
 
 @dataclass(frozen=True, slots=True)
 class RefusedVersion:
-    """A hello was refused because its version is too high (`code` 1) or missing (2)."""
+    """Reports that an agent's startup message was refused.
+
+    `code` is 1 if the agent's version is too high, and 2 if the version is missing.
+    """
 
     agent: Agent
     code: int
@@ -88,22 +101,28 @@ class RefusedVersion:
 
 @dataclass(frozen=True, slots=True)
 class AgentEnded:
-    """The agent stops. Over TCP its connection stays in the table until it is closed. Over UDP its place is free now, and
-    a later message asks for `Bind` again."""
+    """The agent has announced its shutdown.
+
+    A TCP connection stays in the connection table until it is closed. A UDP peer is removed now, and its next message
+    causes a new `Bind`.
+    """
 
     agent: Agent
 
 
 @dataclass(frozen=True, slots=True)
 class ReleasedElsewhere:
-    """Another node serves this UDP agent. Free its place here, because there is no connection to close."""
+    """Another node serves this UDP agent.
+
+    The I/O layer only removes the agent from the connection table, because UDP has no connection to close.
+    """
 
     agent: Agent
 
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """The agent answered a request, or acknowledged it over UDP."""
+    """The agent has responded to a request, or has acknowledged it over UDP."""
 
     agent: Agent
     counter: str
@@ -112,7 +131,7 @@ class Answered:
 
 @dataclass(slots=True, init=False)
 class Deliver:
-    """Events, in the order in which they came."""
+    """Pass these events to the event sink, in their order of arrival."""
 
     events: tuple[AgentEvent, ...]
 
@@ -122,7 +141,7 @@ class Deliver:
 
 @dataclass(frozen=True, slots=True)
 class ChannelLogLine:
-    """A line for the log. Text of the peer is escaped in it."""
+    """Write this line to the node's log. Any text that came from the peer is already escaped."""
 
     level: int
     text: str
@@ -130,19 +149,19 @@ class ChannelLogLine:
 
 @dataclass(frozen=True, slots=True)
 class InvalidEvent(ChannelLogLine):
-    """The line about a message that is neither a control message nor an event. It counts as a loss."""
+    """A log line about a message that is neither a control message nor an event. The message counts as dropped."""
 
 
 @dataclass(frozen=True, slots=True)
 class DatagramsRefused:
-    """Count datagrams that the session has dropped."""
+    """Reports the number of UDP datagrams that the session has dropped."""
 
     count: int
 
 
 @dataclass(frozen=True, slots=True)
 class MoreWaiting:
-    """Complete messages are left. Stop reading, let other peers have their turn, then call `process_backlog`."""
+    """More complete messages wait in the session. Stop reading, serve other peers first, then call `process_backlog`."""
 
 
 @dataclass(frozen=True, slots=True)

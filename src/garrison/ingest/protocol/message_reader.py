@@ -1,6 +1,6 @@
 """Turns the decrypted messages of one agent into effects. Pure.
 
-Events are collected until `take_events`, so that one read of the connection gives one `Deliver`.
+Events are collected until `drain_events`, so that one read of the connection gives one `Deliver`.
 Source: docs/protocol/agent-channel.md 4.1, 4.2, 5.3.
 """
 
@@ -37,20 +37,29 @@ NO_VERSION = "Couldn't retrieve version"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """The settings of a session. `our_version` is the newest protocol level, such as `v4.14.7`."""
+    """The protocol settings of an agent session.
+
+    `our_version` is the newest Wazuh version that this manager supports, such as `v4.14.7`.
+    """
 
     our_version: str
     allow_higher_versions: bool = True
     verify_counters: bool = False
     """Refuse each message whose counters are not higher than the last ones."""
     asks_on_old_counters: bool = False
-    """An agent that connects with counters that were used before must answer a question first."""
+    """If True, an agent that connects with already used message counters must first respond to a challenge."""
     is_udp: bool = False
     offers_receipts: bool = False
 
 
-def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentEvent | None:
-    """The event of a message whose `number`, if any, is removed; None for other messages."""
+def parse_agent_event(
+    agent: Agent, sequence_number: bytes, message: bytes, received_at: float
+) -> AgentEvent | None:
+    """Parse a decrypted message into an `AgentEvent`, or return None if it is not an event.
+
+    `sequence_number` is the event's number for delivery receipts, already removed from `message`. It is empty if the
+    event has no number.
+    """
     try:
         queue, location, text = decode_event(message)
     except PeerError:
@@ -58,7 +67,12 @@ def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentE
     if location.startswith(b"keepalive"):
         return None
     return AgentEvent(
-        agent, queue, location, text, at, number and receipts.event_id(agent.id, number, message)
+        agent,
+        queue,
+        location,
+        text,
+        received_at,
+        sequence_number and receipts.compute_event_id(agent.id, sequence_number, message),
     )
 
 
@@ -71,7 +85,7 @@ def _is_event(message: bytes) -> bool:
 
 
 class MessageReader:
-    """Reads the messages of one session."""
+    """Parses the decrypted messages of one agent session into effects, and counts the messages by type."""
 
     __slots__ = (
         "_early_keepalive",
@@ -99,23 +113,29 @@ class MessageReader:
         self._keepalive: Keepalive | None = None
         self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
-        """A keepalive that came without a hello. It is reported once the agent is admitted."""
+        """A keepalive that arrived without a hello. It is reported once the agent is admitted."""
         self.bundle_part: tuple[str, int] | None = None
-        """See `control.Startup`. `BundleTransfers` clears it."""
+        """The MD5 and the received size of a partly transferred bundle, as named in the agent's hello.
+
+        `BundleTransfers` clears it.
+        """
         self.has_receipts = self.has_heartbeats = False
         self.last_number = b""
-        """The number for the next receipt. `EventReceipts` clears it."""
+        """The sequence number of the agent's last numbered event, which the next delivery receipt confirms.
 
-    def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
-        """The effects of a message; empty for an event, which `take_events` returns."""
-        if control.is_control(message):
-            self._since = self._since or int(at)
-            return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
+        `EventReceipts` resets this attribute.
+        """
+
+    def read(self, agent: Agent, message: bytes, received_at: float, *, is_greeted: bool) -> list[Effect]:
+        """Process one decrypted message and return its effects. An event is buffered for `drain_events` instead."""
+        if control.is_control_message(message):
+            self._since = self._since or int(received_at)
+            return self.drain_events() + self._process_control_message(agent, message, is_greeted=is_greeted)
         number = b""
         if self.has_receipts:
-            number, message = receipts.split_number(message)
+            number, message = receipts.split_sequence_number(message)
             self.last_number = number or self.last_number
-        if event := read_event(agent, number, message, at):
+        if event := parse_agent_event(agent, number, message, received_at):
             self._events.append(event)
         elif not _is_event(message):
             return [
@@ -126,21 +146,24 @@ class MessageReader:
             ]
         return []
 
-    def take_events(self) -> list[Effect]:
-        """The collected events as one `Deliver`; empty without events."""
+    def drain_events(self) -> list[Effect]:
+        """Remove the buffered events and return them as one `Deliver` effect; return an empty list if there are none."""
         if not self._events:
             return []
         events, self._events = self._events, []
         self._event_count += len(events)
         return [Deliver(tuple(events))]
 
-    def traffic(self) -> AgentTraffic:
-        """The numbers of messages that were read."""
+    def get_message_counts(self) -> AgentTraffic:
+        """Return the numbers of events and control messages that this session has received."""
         controls = self._keepalive_count, self._request_count, self._shutdown_count, self._startup_count
         return AgentTraffic(self._since, self._event_count, *controls)
 
-    def greeting(self, agent: Agent) -> Effect:
-        """The answer to an admitted agent, or its early keepalive, which is answered too."""
+    def build_hello_response(self, agent: Agent) -> Effect:
+        """Return the effect that acknowledges the startup message (hello) of an admitted agent.
+
+        If the agent sent a keepalive instead of a hello, return the effect that reports this keepalive.
+        """
         keepalive, self._early_keepalive = self._early_keepalive, None
         if keepalive is not None:
             return KeepaliveReceived(agent, keepalive)
@@ -148,14 +171,14 @@ class MessageReader:
             return SendMessage((Agreement.BOTH if self.has_receipts else Agreement.HEARTBEATS).value)
         return SendMessage((Agreement.RECEIPTS if self.has_receipts else Agreement.NONE).value)
 
-    def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
+    def _process_control_message(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
         if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
             self._keepalive_count += 1
             return [KeepaliveReceived(agent, self._keepalive)]  # agents repeat the same keepalive for days
         match control.decode_from_agent(message):
             case control.Startup() as startup:
                 self._startup_count += 1
-                return self._read_startup(agent, startup)
+                return self._process_startup_message(agent, startup)
             case Keepalive() as keepalive if is_greeted:
                 self._keepalive_count += 1
                 self._keepalive, self._keepalive_hash = keepalive, hash(message)
@@ -175,12 +198,12 @@ class MessageReader:
                 line = f"Invalid message from agent: '{agent.name}' ({agent.id}): {shown}"
                 return [ChannelLogLine(logging.WARNING, line)]
 
-    def _read_startup(self, agent: Agent, startup: control.Startup) -> list[Effect]:
+    def _process_startup_message(self, agent: Agent, startup: control.Startup) -> list[Effect]:
         if startup.problem == "no version":
-            return [RefusedVersion(agent, 2), SendMessage(control.encode_err(NO_VERSION))]
+            return [RefusedVersion(agent, 2), SendMessage(control.encode_handshake_error(NO_VERSION))]
         is_higher = startup.version and compare_versions(startup.version, self._rules.our_version) > 0
         if is_higher and not self._rules.allow_higher_versions:
-            return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
+            return [RefusedVersion(agent, 1), SendMessage(control.encode_handshake_error(HIGHER_VERSION))]
         self.bundle_part = startup.bundle_part
         self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
         self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)

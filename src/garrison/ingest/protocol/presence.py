@@ -1,4 +1,5 @@
-"""The question that proves the presence of an agent, because a recording of its traffic cannot answer it. Pure.
+"""The challenge that detects replay attacks: a live agent can respond to it, but a recording of its traffic cannot.
+Pure.
 
 Source: docs/protocol/agent-channel.md 3.6, 7.1.
 """
@@ -10,30 +11,42 @@ from garrison.wire import agent_message, control
 from garrison.wire.agent_message import ChannelKey, ClearPing, OpenFailure
 
 
-def make_challenge(counter: str, first_message: bytes) -> list[Effect]:
-    """The request with this counter. A hello is answered first, because the agent waits for that."""
+def make_replay_challenge(counter: str, first_message: bytes) -> list[Effect]:
+    """Return the effects that send an agent a `getstate` request, to prove that the connection is not a replay.
+
+    `counter` is the request id that the response must repeat.
+
+    If `first_message` is a startup message, an acknowledgment is sent first, because the agent waits for one.
+    """
     request = SendMessage(control.encode_request(counter, "agent", b"getstate"))
-    is_hello = control.is_control(first_message) and isinstance(
+    is_hello = control.is_control_message(first_message) and isinstance(
         control.decode_from_agent(first_message), control.Startup
     )
     return [SendMessage(control.ACK), request] if is_hello else [request]
 
 
 def read_challenge_response(envelope: bytes, key: ChannelKey, counter: str) -> bytes | None:
-    """The body of the agent's answer to the request; None for any other envelope."""
+    """Return the body of the agent's response to the challenge with this counter, or None if the envelope holds
+    anything else.
+    """
     try:
         classified = agent_message.classify_envelope(envelope)
         if isinstance(classified, ClearPing):
             return None
-        message = agent_message.open_envelope(classified.rest, key).message
+        message = agent_message.decrypt_envelope(classified.rest, key).message
     except OpenFailure:
         return None
-    answer = control.decode_from_agent(message) if control.is_control(message) else None
-    return answer.body if isinstance(answer, control.AgentAnswer) and answer.counter == counter else None
+    response = control.decode_from_agent(message) if control.is_control_message(message) else None
+    return (
+        response.body if isinstance(response, control.AgentAnswer) and response.counter == counter else None
+    )
 
 
-def make_acknowledgment(counter: str, body: bytes, *, is_udp: bool) -> list[Effect]:
-    """The reply to the answer. Over UDP the agent repeats its answer until then; over TCP there is no reply."""
+def acknowledge_challenge_response(counter: str, body: bytes, *, is_udp: bool) -> list[Effect]:
+    """Return the effects that acknowledge an agent's response to a challenge.
+
+    A UDP agent repeats its response until it is acknowledged. TCP needs no acknowledgment.
+    """
     if not is_udp or body == b"ack":
         return []
     return [SendMessage(control.encode_request(counter, "ack", None))]

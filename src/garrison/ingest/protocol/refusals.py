@@ -1,6 +1,6 @@
 """Log lines about refused peers: what is wrong, and what to do. Pure.
 
-The numbers and their texts are those of the reference, because operators and tools search for them.
+The numbers and their texts are those of Wazuh, because operators and tools search for them.
 Source: docs/protocol/agent-channel.md 9.1.
 """
 
@@ -17,14 +17,14 @@ from garrison.wire.agent_message import ById, CipherMethod, OpenedMessage, OpenF
 from garrison.wire.counters import Counters, CounterVerdict
 
 
-def describe_malformed(identity: str, source: str) -> ChannelLogLine:
-    """The envelope has no known form."""
-    text = f"(1403): Incorrectly formatted message from agent '{identity}' (host '{source}')."
+def describe_malformed_message(agent_id: str, source: str) -> ChannelLogLine:
+    """Return the log line (1403) for a message that has no known format."""
+    text = f"(1403): Incorrectly formatted message from agent '{agent_id}' (host '{source}')."
     return ChannelLogLine(logging.ERROR, text)
 
 
 def describe_unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
-    """No agent has the id or the address."""
+    """Return the log line (1408 or 1213) for a message whose agent id or source address is not registered."""
     classified = agent_message.classify_envelope(envelope)
     if isinstance(classified, ById):
         text = (
@@ -43,8 +43,11 @@ def describe_unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def not_looked_up(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
-    """The agent is not in this node's view, and the cluster could not be asked."""
+def describe_lookup_failure(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
+    """Return the log line for an agent that could not be looked up.
+
+    The agent is not in this node's copy of the registry, and the cluster is unreachable.
+    """
     kind = agent_message.classify_envelope(envelope)
     if not isinstance(kind, ById) and describe_foreign_protocol(envelope):
         return describe_unknown_agent(envelope, source)
@@ -57,7 +60,7 @@ def not_looked_up(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
 
 
 def describe_wrong_address(agent: Agent, source: str) -> ChannelLogLine:
-    """The agent's key may not be used from this address."""
+    """Return the log line (1408) for an agent whose key may not be used from this source address."""
     text = (
         f"(1408): Invalid ID {agent.id} for the source ip: '{source}' (name '{agent.name}'). "
         f"Its key is bound to {agent.ip}: delete client.keys there, and it enrolls with its present address."
@@ -65,18 +68,18 @@ def describe_wrong_address(agent: Agent, source: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def key_in_use(agent: Agent, source: str, holder: str) -> ChannelLogLine:
-    """The agent has another live connection, from `holder`."""
+def describe_key_in_use(agent: Agent, source: str, other_source: str) -> ChannelLogLine:
+    """Return the log line for a refused second connection of an agent that is already connected from `other_source`."""
     text = (
-        f"Agent key already in use: agent ID '{agent.id}' ({agent.name}). It is connected from {holder}, "
+        f"Agent key already in use: agent ID '{agent.id}' ({agent.name}). It is connected from {other_source}, "
         f"and {source} is refused. If these are two hosts, one has a copy of the other's key: delete "
         "client.keys there, and it enrolls as an agent of its own."
     )
     return ChannelLogLine(logging.WARNING, text)
 
 
-def describe_replay(agent: Agent, source: str) -> ChannelLogLine:
-    """The first counters of a connection were used before."""
+def describe_suspected_replay(agent: Agent, source: str) -> ChannelLogLine:
+    """Return the log line for a connection that begins with already used message counters, which may be a replay."""
     text = (
         f"Agent '{agent.name}' ({agent.id}) at {source} begins with counters that were used before: it "
         "has to answer a question first. This is normal after a reinstallation; a recording is refused."
@@ -84,15 +87,15 @@ def describe_replay(agent: Agent, source: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def describe_old_counters(
-    agent: Agent, source: str, opened: OpenedMessage, saved: Counters | None, verdict: CounterVerdict
+def describe_reused_message_counters(
+    agent: Agent, source: str, message: OpenedMessage, last_counters: Counters | None, verdict: CounterVerdict
 ) -> list[ChannelLogLine]:
-    """The counters of a message are not higher than the last ones."""
-    if verdict is CounterVerdict.OLDER or saved is None:
+    """Return the log lines for a message whose counters are not higher than the agent's last ones."""
+    if verdict is CounterVerdict.OLDER or last_counters is None:
         return [_describe_wrong_key(agent, source)]
     text = (
-        f"Duplicate error:  global: {opened.counters.global_}, local: {opened.counters.local}, "
-        f"saved global: {saved.global_}, saved local:{saved.local}"
+        f"Duplicate error:  global: {message.counters.global_}, local: {message.counters.local}, "
+        f"saved global: {last_counters.global_}, saved local:{last_counters.local}"
     )
     return [
         ChannelLogLine(logging.WARNING, text),
@@ -101,19 +104,19 @@ def describe_old_counters(
 
 
 def describe_decryption_failure(
-    agent: Agent, source: str, sealed: bytes, failure: OpenFailure
+    agent: Agent, source: str, ciphertext: bytes, failure: OpenFailure
 ) -> ChannelLogLine:
-    """The message could not be decrypted.
+    """Return the log line for a message that could not be decrypted, verified or decompressed.
 
-    A failure before decryption names the registered address, a later one the source address. Blowfish has no padding, so
-    its failures are always late.
+    For error 1404 (wrong key), the line names the agent's registered address if the cipher is AES, and the source
+    address if it is Blowfish. Blowfish has no padding, so a wrong key shows only after decryption.
     """
     received = f"Message received from agent '{agent.id}' at '{agent.ip}'."
     match failure.number:
         case 1403:
-            return describe_malformed(agent.id, source)
+            return describe_malformed_message(agent.id, source)
         case 1404:
-            is_late = sealed.startswith(CipherMethod.BLOWFISH.value)
+            is_late = ciphertext.startswith(CipherMethod.BLOWFISH.value)
             return _describe_wrong_key(agent, source if is_late else agent.ip)
         case 1406:
             return ChannelLogLine(logging.ERROR, f"(1406): Checksum mismatch. {received}")

@@ -1,4 +1,7 @@
-"""HTTP requests of destinations. Answers are bounded and never unpacked, and redirects are never followed."""
+"""The HTTP client of destinations.
+
+Responses are limited in size and never decompressed, and redirects are never followed.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,8 @@ from garrison.core import version
 from garrison.outputs.connection_client import describe_failure
 from garrison.outputs.destination import DestinationUnavailable
 
-MAX_ANSWER_BYTES = 4 << 20
-"""The rest of an answer is not read."""
+MAX_RESPONSE_BYTES = 4 << 20
+"""Maximum size of an HTTP response body that is read; the remainder is ignored."""
 
 MAX_RETRY_AFTER_S = 300
 """The longest `Retry-After` that an output obeys."""
@@ -24,7 +27,7 @@ MAX_RETRY_AFTER_S = 300
 
 @dataclass(frozen=True, slots=True)
 class DestinationAnswer:
-    """The status of an answer and the beginning of its body."""
+    """A destination's HTTP response: the status code and the beginning of the body."""
 
     status: int
     body: bytes
@@ -32,7 +35,10 @@ class DestinationAnswer:
 
     @property
     def reason(self) -> str:
-        """The status in words. It has no text of the receiver, which may repeat secrets."""
+        """The HTTP status as text, such as `HTTP 404 Not Found`.
+
+        The response body is not included, because it may contain secrets.
+        """
         hint = (
             "; redirects are not followed, so configure the final address" if self.status // 100 == 3 else ""
         )
@@ -40,12 +46,15 @@ class DestinationAnswer:
 
 
 def basic_auth_header(username: str, password: str) -> str:
-    """Return the value of `Authorization`; an empty text without a user."""
+    """Return the `Authorization` header value for HTTP Basic authentication, or "" if `username` is empty."""
     return "Basic " + b64encode(f"{username}:{password}".encode()).decode() if username else ""
 
 
 class HttpSender:
-    """Keeps connections open. It uses the transport of httpx2 alone, because the client logs each URL."""
+    """An HTTP client with persistent connections.
+
+    It uses the transport of httpx2 directly, because the httpx2 client logs each URL.
+    """
 
     def __init__(self, tls: ssl.SSLContext, authorization: str) -> None:
         self._transport = httpx2.AsyncHTTPTransport(verify=tls)
@@ -56,15 +65,18 @@ class HttpSender:
     async def request(
         self, method: str, url: str, body: bytes = b"", headers: Mapping[str, str] | None = None
     ) -> DestinationAnswer:
-        """Return the answer, whatever its status. Raises `DestinationUnavailable`; the caller limits the time."""
+        """Send an HTTP request and return the response, whatever its status.
+
+        Raises `DestinationUnavailable` on a network error. The caller must enforce a timeout.
+        """
         request = httpx2.Request(method, url, content=body, headers={**self._headers, **(headers or {})})
         received = bytearray()
         try:
             response = await self._transport.handle_async_request(request)
             try:
-                async for piece in response.aiter_raw():
-                    received += piece
-                    if len(received) > MAX_ANSWER_BYTES:
+                async for chunk in response.aiter_raw():
+                    received += chunk
+                    if len(received) > MAX_RESPONSE_BYTES:
                         break
             finally:
                 await response.aclose()

@@ -1,4 +1,4 @@
-"""Runs a program of the site: without a shell, with bounded output, and in a process group that ends with a timeout."""
+"""Runs an external program without a shell, with limited output, in a process group that is killed on timeout."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from garrison.core.process import describe_exit_code
 from garrison.outputs.destination import DestinationUnavailable
 
 MAX_OUTPUT_BYTES = 16 << 20
-"""A program that prints more is killed."""
+"""Maximum size of an external program's output. A program that prints more is killed."""
 
-KEPT_OUTPUT_BYTES = 8192
-"""The end of the output that is searched for its last line."""
+OUTPUT_TAIL_BYTES = 8192
+"""Number of bytes at the end of a program's output that are retained, to report its last line."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProgramResult:
-    """The exit status, negative for a signal, and a description with the last line of the output."""
+    """A program's exit status (negative for a signal), and a description that includes the last line of its output."""
 
     status: int
     reason: str
@@ -40,7 +40,7 @@ class _ProgramOutput(asyncio.SubprocessProtocol):
 
     def pipe_data_received(self, fd: int, data: bytes) -> None:
         self.size_bytes += len(data)
-        self._tail = (self._tail + data)[-KEPT_OUTPUT_BYTES:]
+        self._tail = (self._tail + data)[-OUTPUT_TAIL_BYTES:]
         if self.size_bytes > MAX_OUTPUT_BYTES:
             self.is_over.set()
 
@@ -51,15 +51,21 @@ class _ProgramOutput(asyncio.SubprocessProtocol):
         self.is_over.set()
 
     def last_line(self) -> str:
-        """Return the last line if it is whole, because a part of a secret would not be masked."""
+        """Return the last line of the program's output.
+
+        Return an empty string if the start of that line was cut off, because a partial secret in it could not be
+        masked.
+        """
         _, newline, line = self._tail.rstrip().rpartition(b"\n")
         return line.decode("utf-8", "replace") if newline else ""
 
 
 async def run_program(
-    path: Path, arguments: Sequence[str], folder: Path, stdin: IO[bytes] | int = DEVNULL
+    path: Path, arguments: Sequence[str], cwd: Path, stdin: IO[bytes] | int = DEVNULL
 ) -> ProgramResult:
-    """Return the result after the program has ended and closed its output. Cancellation kills it and its children.
+    """Run a program until it exits and closes its output, and return the result.
+
+    Cancellation kills the program and its children.
 
     Raises `DestinationUnavailable` if the program cannot be started.
     """
@@ -75,7 +81,7 @@ async def run_program(
             stdin=stdin,
             stdout=PIPE,
             stderr=STDOUT,
-            cwd=folder,
+            cwd=cwd,
             start_new_session=True,
         )
     except OSError as error:

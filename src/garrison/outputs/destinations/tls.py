@@ -11,13 +11,18 @@ from garrison.outputs.destination import DestinationUnavailable
 
 
 async def load_client_tls(config: TlsConfig | None, home: Path) -> ssl.SSLContext:
-    """Return a context that verifies the server's certificate and name. Raises `DestinationUnavailable` with the faulty
-    file."""
+    """Return a TLS client context that verifies the server's certificate and name.
+
+    Raises `DestinationUnavailable` with the file's name if a file cannot be loaded.
+    """
     return await asyncio.to_thread(make_client_tls_context, config or TlsConfig(), home)
 
 
 def make_client_tls_context(config: TlsConfig, home: Path) -> ssl.SSLContext:
-    """As `load_client_tls`. Blocking."""
+    """Build a TLS client context that verifies the server's certificate and name.
+
+    This call blocks; `load_client_tls` runs it in a thread.
+    """
     context, name = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "the host's certificates"
     try:
         if not config.authorities:

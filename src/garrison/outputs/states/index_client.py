@@ -1,7 +1,7 @@
-"""Makes the documents of one agent in one index equal to the wanted ones.
+"""Synchronizes one agent's documents in one `wazuh-states-*` index with a desired set of documents.
 
-A document's id is a digest of its content. So the ids in the index tell which documents to add and which to delete,
-and any node can repeat this at any time.
+A document's id is a digest of its content. Comparing ids therefore shows which documents to add and which to delete.
+Any node can repeat the synchronization at any time.
 """
 
 from __future__ import annotations
@@ -17,15 +17,19 @@ from garrison.outputs.destinations.indexer import bulk
 from garrison.outputs.states.indexes import StateDocument, StateIndex
 
 PAGE_DOCUMENTS = 1000
-"""Documents in one request or answer."""
+"""Maximum number of documents in one request to, or response from, the indexer."""
 
 MAX_PAGES = 1000
-"""Pages in which the indexer lists the rows of one host."""
+"""Maximum number of scroll pages that are read to list one agent's documents."""
 
 IndexerCall = Callable[[str, str, bytes, int], Awaitable[bytes | None]]
-"""See `IndexerDestination.call`."""
+"""A function that sends an HTTP request to the indexer.
 
-_Answer = TypeVar("_Answer")
+It takes the method, path, body and a status code to ignore. It returns the response body, or None if the response has
+the ignored status.
+"""
+
+_Response = TypeVar("_Response")
 _IDS = "filter_path=_scroll_id,_shards.failed,timed_out,hits.hits._id"
 
 
@@ -37,23 +41,29 @@ class _IdPage(msgspec.Struct, rename={"scroll": "_scroll_id", "shards": "_shards
 
 
 def encode_documents_by_id(agent: str, documents: Iterable[StateDocument]) -> dict[str, bytes]:
-    """Return the documents as JSON, by id."""
+    """Encode an agent's state documents as JSON, and return them by document id.
+
+    An id consists of the agent id and a hash of the document's content.
+    """
     texts = map(msgspec.json.encode, documents)
     return {f"{agent}_{hashlib.blake2b(text, digest_size=16).hexdigest()}": text for text in texts}
 
 
 class StateIndexClient:
-    """One index. All methods raise `DestinationUnavailable`."""
+    """Reads and writes the documents of one `wazuh-states-*` index. All methods may raise `DestinationUnavailable`."""
 
     def __init__(self, call: IndexerCall, index: StateIndex, cluster: str) -> None:
         self._call = call
         self._index = index
         self._path = f"/wazuh-states-{index.name}-{cluster.lower()}"
 
-    async def open(self) -> str:
-        """Return the UUID of the index, which is created if needed. All earlier changes are visible afterwards."""
+    async def ensure_index(self) -> str:
+        """Create the index if it is missing, and return its UUID.
+
+        An existing index is refreshed, so that all earlier writes become searchable.
+        """
         if await self._call("POST", f"{self._path}/_refresh", b"", 404) is None:
-            template = msgspec.json.encode(self._index.template())
+            template = msgspec.json.encode(self._index.build_index_template())
             await self._call("PUT", f"/_template/garrison-states-{self._index.name}", template, 0)
             await self._call("PUT", self._path, b"", 0)
         index_settings = await self._request_json(
@@ -64,20 +74,23 @@ class StateIndexClient:
                 return uuid[:64]
         raise DestinationUnavailable(f"{self._path[1:]} is no single index")
 
-    async def replace(self, agent: str, wanted: dict[str, bytes]) -> list[str]:
-        """Return the reason for each document that the index refuses. Call it once for an agent after each `open`."""
+    async def replace_agent_documents(self, agent: str, documents: dict[str, bytes]) -> list[str]:
+        """Replace an agent's documents in the index, and return the reason for each refused document.
+
+        Call this at most once for an agent after each `ensure_index`.
+        """
         present, quote = await self._fetch_document_ids(agent), msgspec.json.encode
         actions = [
-            b'{"create":{"_id":%b}}\n%b\n' % (quote(document_id), wanted[document_id])
-            for document_id in wanted.keys() - present
+            b'{"create":{"_id":%b}}\n%b\n' % (quote(document_id), documents[document_id])
+            for document_id in documents.keys() - present
         ]
         actions += [
-            b'{"delete":{"_id":%b}}\n' % quote(document_id) for document_id in present - wanted.keys()
+            b'{"delete":{"_id":%b}}\n' % quote(document_id) for document_id in present - documents.keys()
         ]
         refused: list[str] = []
         while page := actions[:PAGE_DOCUMENTS]:
-            answer = await self._call("POST", self._path + bulk.BULK_PATH, b"".join(page), 0)
-            receipt = bulk.parse_receipt(answer or b"", len(page))
+            response = await self._call("POST", self._path + bulk.BULK_PATH, b"".join(page), 0)
+            receipt = bulk.parse_bulk_receipt(response or b"", len(page))
             refused += receipt.refused.values()
             del actions[: receipt.done]
         return refused
@@ -103,10 +116,12 @@ class StateIndexClient:
                 return document_ids
         raise DestinationUnavailable(f"{self._path[1:]} did not list all documents of agent {agent}")
 
-    async def _request_json(self, method: str, path: str, body: object, kind: type[_Answer]) -> _Answer:
-        answer = await self._call(method, path, msgspec.json.encode(body) if body else b"", 0)
+    async def _request_json(
+        self, method: str, path: str, body: object, response_type: type[_Response]
+    ) -> _Response:
+        response = await self._call(method, path, msgspec.json.encode(body) if body else b"", 0)
         try:
-            return msgspec.json.decode(answer or b"", type=kind)
+            return msgspec.json.decode(response or b"", type=response_type)
         except (ValueError, RecursionError):
             raise DestinationUnavailable(
                 "the answer has an unknown form; check that the host is an indexer"

@@ -1,7 +1,7 @@
-"""The indexes `wazuh-states-*`: their fields, and the documents of inventory rows. Pure.
+"""Defines the fields of the `wazuh-states-*` indexes, and converts inventory rows to index documents. Pure.
 
-Names and types are those of the index templates of 4.14, which refuse every other field. Agents send the values, so
-one that does not fit its type is left out.
+Field names and types come from Wazuh 4.14's index templates, which refuse every other field. Agents send the values, so
+a value that does not fit its type is left out.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ StateDocument = dict[str, Any]
 
 
 def _normalize_time(value: Any) -> str | None:
-    """Seconds since 1970, or a time such as `2026/11/05 10:00:00` in UTC. Agents send 0 or -1 for never."""
+    """Convert Unix seconds, or a UTC time such as `2026/11/05 10:00:00`, to ISO 8601.
+
+    Return None for 0 or -1, which agents send to mean "never".
+    """
     try:
         at = datetime.fromtimestamp(float(value), UTC)
     except ValueError:
@@ -35,7 +38,7 @@ def _make_integer_converter(
     return lambda value: number if (number := int(value) * factor) in valid else None
 
 
-def _parse_addresses(value: Any) -> str | list[str]:
+def _parse_ip_addresses(value: Any) -> str | list[str]:
     addresses = [
         str(ipaddress.ip_address(address.strip().partition("%")[0])) for address in str(value).split(",")
     ]
@@ -57,9 +60,9 @@ _KINDS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "percent": ("float", lambda value: value / 100 if 0 <= value <= 100 else None),
     "flag": ("boolean", lambda value: value in (1, "enabled")),
     "time": ("date", _normalize_time),
-    "ip": ("ip", _parse_addresses),
+    "ip": ("ip", _parse_ip_addresses),
 }
-"""Each kind of field with its type in the index, and the conversion of a cell."""
+"""Maps each kind of field to its mapping type in the index and the function that converts a column value."""
 
 
 class StateField(NamedTuple):
@@ -70,8 +73,11 @@ class StateField(NamedTuple):
     kind: str
 
 
-def _parse_fields(text: str) -> tuple[StateField, ...]:
-    """Return the fields of `NAME=COLUMN:KIND ...`. The column is by default the name with `_` for each dot."""
+def _parse_field_specs(text: str) -> tuple[StateField, ...]:
+    """Parse space-separated index field definitions of the form `NAME=COLUMN:KIND`.
+
+    If COLUMN is omitted, it is NAME with each dot replaced by `_`.
+    """
     fields = []
     for word in text.split():
         names, _, kind = word.partition(":")
@@ -146,7 +152,10 @@ _INVENTORY = {
 
 
 class StateIndex(NamedTuple):
-    """The index `wazuh-states-NAME-CLUSTER`. `table` fills the `fields`; `more` has the types of all other fields."""
+    """The definition of the index `wazuh-states-NAME-CLUSTER`.
+
+    The rows of `table` fill its `fields`; `more` has the mapping types of all other fields.
+    """
 
     name: str
     table: HostTable
@@ -154,9 +163,12 @@ class StateIndex(NamedTuple):
     fields: tuple[StateField, ...]
     more: Mapping[str, str] = {}
 
-    def document(self, cells: Mapping[str, Cell]) -> StateDocument:
-        """Return the document of a row. `cells` also has the columns that begin with `agent_` and `wazuh_`."""
-        cells = {**cells, **_compute_derived_cells(cells), "wazuh_schema_version": self.schema_version}
+    def build_document(self, cells: Mapping[str, Cell]) -> StateDocument:
+        """Convert a host state row to an index document.
+
+        `cells` holds the row's columns and the metadata columns whose names begin with `agent_` or `wazuh_`.
+        """
+        cells = {**cells, **_compute_derived_columns(cells), "wazuh_schema_version": self.schema_version}
         document: StateDocument = {}
         for name, column, kind in self.fields:
             if (cell := cells.get(column)) in (None, "", " "):
@@ -170,8 +182,8 @@ class StateIndex(NamedTuple):
                     place[last] = value
         return document
 
-    def template(self) -> StateDocument:
-        """Return a legacy template with the lowest order, so that a stock template overrides it."""
+    def build_index_template(self) -> StateDocument:
+        """Return a legacy index template with the lowest order, so that Wazuh's own template overrides it."""
         types = {field.name: _KINDS[field.kind][0] for field in self.fields} | dict(self.more)
         keyword = {"type": "keyword", "ignore_above": 1024}
         properties = {name: keyword if kind == "keyword" else {"type": kind} for name, kind in types.items()}
@@ -183,7 +195,7 @@ class StateIndex(NamedTuple):
         }
 
 
-def _compute_derived_cells(cells: Mapping[str, Cell]) -> dict[str, Cell]:
+def _compute_derived_columns(cells: Mapping[str, Cell]) -> dict[str, Cell]:
     match cells:
         case {"ram_total": int(total), "ram_free": int(free)}:
             return {"ram_used": max(0, total - free)}
@@ -193,7 +205,7 @@ def _compute_derived_cells(cells: Mapping[str, Cell]) -> dict[str, Cell]:
 
 
 INVENTORY_INDEXES = tuple(
-    StateIndex(f"inventory-{name}", table, "1.0", _parse_fields(f"{_AGENT} agent.host.ip:ip {text}"))
+    StateIndex(f"inventory-{name}", table, "1.0", _parse_field_specs(f"{_AGENT} agent.host.ip:ip {text}"))
     for (name, table), text in _INVENTORY.items()
 )
 
@@ -208,7 +220,8 @@ VULNERABILITY_INDEX = StateIndex(
     "vulnerabilities",
     tables.OSINFO,
     "1.0.0",
-    _parse_fields(f"""{_AGENT} host.os.full=os_full host.os.name=os_name host.os.version=os_version host.os.kernel=release
+    _parse_field_specs(f"""{_AGENT} host.os.full=os_full
+        host.os.name=os_name host.os.version=os_version host.os.kernel=release
         host.os.platform=os_platform host.os.type=os_platform"""),
     {f"vulnerability.{name}": kind for kind, names in _FINDING_TYPES.items() for name in names.split()}
     | {f"package.{name}": "keyword" for name in ("name", "version", "architecture", "type")},

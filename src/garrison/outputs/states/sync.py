@@ -18,9 +18,9 @@ import msgspec
 
 from garrison.core.errors import GarrisonError
 from garrison.core.files import make_folder, write_atomic
-from garrison.core.tasks import Stop, pause
+from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.hosts.reader import read_hosts
-from garrison.hosts.schema import agent_number, format_agent_id, store_path
+from garrison.hosts.schema import agent_id_to_number, format_agent_id, store_path
 from garrison.hosts.tables import Cell
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
@@ -31,10 +31,10 @@ from garrison.outputs.states.ports import StateSources
 
 log = logging.getLogger(__name__)
 
-ROUND_EVERY_S = 10.0
+SYNC_INTERVAL_S = 10.0
 
-CHECK_EVERY_S = 300.0
-"""Interval of looking for deleted indexes and of saving the revisions."""
+FULL_CHECK_INTERVAL_S = 300.0
+"""Interval of the full check, which looks for deleted indexes and saves the sent revisions."""
 
 _INDEXES = (*INVENTORY_INDEXES, VULNERABILITY_INDEX)
 
@@ -43,11 +43,17 @@ class _SentRevisions(msgspec.Struct):
     uuid: str = ""
     agents: dict[str, str] = {}
     refused: set[str] = set()
-    """Agents with refused documents. Each check tries them again, also after a restart."""
+    """Ids of the agents whose documents the indexer refused.
+
+    Each full check sends these documents again, even after a restart.
+    """
 
 
 class StateIndexSync:
-    """The state indexes of one `<indexer>`. It has a connection of its own, so that it delays no alert."""
+    """Keeps the `wazuh-states-*` indexes of one `<indexer>` up to date.
+
+    It uses a separate connection, so that it does not delay alerts.
+    """
 
     def __init__(self, context: OutputContext, sources: StateSources) -> None:
         self._context = context
@@ -58,7 +64,10 @@ class StateIndexSync:
         self._sent: dict[str, _SentRevisions] = {}
         self._revisions: dict[str, dict[str, str]] = {index.table.name: {} for index in INVENTORY_INDEXES}
         self._order = deque(_INDEXES)
-        """An index that fails comes last in the next round, so that it does not block the others."""
+        """The order in which the indexes are synced.
+
+        An index that fails comes last in the next round, so that it does not block the others.
+        """
         self._moment = 0
         self._checked_at = -math.inf
         self._failure = ""
@@ -66,48 +75,52 @@ class StateIndexSync:
 
     @property
     def problem(self) -> str:
-        """The text for operators; empty while all is well."""
+        """The current indexing error as a status message, or "" if there is none."""
         return self._failure or next(iter(self._refusals.values()), "")
 
     async def run(self, stop: Stop) -> None:
-        """Send changes until `stop`."""
-        while await pause(self._context.clock, ROUND_EVERY_S, stop):
-            await self.step()
+        """Send changes of host states to the indexer periodically, until `stop` is set."""
+        while await sleep_or_stop(self._context.clock, SYNC_INTERVAL_S, stop):
+            await self.sync_changes()
 
-    async def step(self) -> None:
-        """Send all changes since the last step, if this node is the sender."""
+    async def sync_changes(self) -> None:
+        """Send all host state changes since the last call to the indexer, if this node is the one that writes the
+        indexes.
+        """
         try:
             if self._sources.is_sender():
-                await self._send_all()
+                await self._sync_all_indexes()
             else:
                 self._refusals.clear()
                 self._sent = {}
             self._failure = ""
         except GarrisonError as error:
-            failure = self._connection.masked(f"wazuh-states-* are not renewed: {error}")
+            failure = self._connection.mask_secrets(f"wazuh-states-* are not renewed: {error}")
             if not self._failure:
                 log.warning("Output '%s': %s", self._context.config.name, failure)
             self._failure = failure
         finally:
             await self._connection.close()
 
-    async def _send_all(self) -> None:
+    async def _sync_all_indexes(self) -> None:
         now = self._context.clock.monotonic()
-        is_check = now - self._checked_at >= CHECK_EVERY_S
+        is_full_check = now - self._checked_at >= FULL_CHECK_INTERVAL_S
         self._sent = self._sent or await asyncio.to_thread(self._load_sent_revisions)
-        await asyncio.to_thread(self._read_revisions, is_check)
+        await asyncio.to_thread(self._refresh_agent_revisions, is_full_check)
         if not any(self._revisions.values()):
             return
         for index in tuple(self._order):
             self._order.rotate(-1)
-            if (revisions := await self._wanted_revisions(index)) is not None:
-                await self._sync_index(index, revisions, is_check)
-        if is_check:
+            if (revisions := await self._get_agent_revisions(index)) is not None:
+                await self._sync_index(index, revisions, is_full_check)
+        if is_full_check:
             self._checked_at = now
             await asyncio.to_thread(self._save_sent_revisions)
 
-    async def _wanted_revisions(self, index: StateIndex) -> Mapping[str, str] | None:
-        """Return the revision of each agent; None while the findings are not known."""
+    async def _get_agent_revisions(self, index: StateIndex) -> Mapping[str, str] | None:
+        """Return each agent's current data revision for an index, or None while the vulnerability findings are
+        unavailable.
+        """
         hosts = self._revisions[index.table.name]
         if index is not VULNERABILITY_INDEX:
             return hosts
@@ -115,30 +128,30 @@ class StateIndexSync:
         # Hosts without findings count too, because another master may have sent some.
         return None if finding_revisions is None else {**dict.fromkeys(hosts, ""), **finding_revisions}
 
-    async def _sync_index(self, index: StateIndex, revisions: Mapping[str, str], is_check: bool) -> None:
+    async def _sync_index(self, index: StateIndex, revisions: Mapping[str, str], is_full_check: bool) -> None:
         sent = self._sent[index.name]
-        if revisions == sent.agents and sent.uuid and not is_check:
+        if revisions == sent.agents and sent.uuid and not is_full_check:
             return
         client = StateIndexClient(self._call_indexer, index, self._sources.cluster)
-        if (uuid := await client.open()) != sent.uuid:
+        if (uuid := await client.ensure_index()) != sent.uuid:
             sent.uuid, sent.agents = uuid, {}
         due = {agent for agent, _ in revisions.items() ^ sent.agents.items()}
-        if is_check:
+        if is_full_check:
             due |= sent.refused
         for agent in sorted(due):
             if not self._sources.is_sender():
                 return
             findings = await self._sources.findings(agent) if index is VULNERABILITY_INDEX else None
-            about = {
+            agent_fields = {
                 "agent_id": agent,
                 "wazuh_cluster_name": self._sources.cluster,
                 **self._sources.agent_cells(agent),
             }
-            wanted = await asyncio.to_thread(self._build_documents, index, agent, about, findings)
+            documents = await asyncio.to_thread(self._build_documents, index, agent, agent_fields, findings)
             self._refusals.pop((index.name, agent), None)
-            if refused := await client.replace(agent, wanted):
+            if refused := await client.replace_agent_documents(agent, documents):
                 text = f"wazuh-states-{index.name} refused {len(refused)} documents of agent {agent}: {refused[0]}"
-                self._refusals[index.name, agent] = self._connection.masked(text)
+                self._refusals[index.name, agent] = self._connection.mask_secrets(text)
                 sent.refused.add(agent)
             else:
                 sent.refused.discard(agent)
@@ -147,44 +160,45 @@ class StateIndexSync:
             else:
                 sent.agents.pop(agent, None)
 
-    async def _call_indexer(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
-        async with self._connection.started() as indexer:
+    async def _call_indexer(self, method: str, path: str, body: bytes, ignored_status: int) -> bytes | None:
+        async with self._connection.use_destination() as indexer:
             # A thread has imported it by now; the import of httpx2 would hold up the node.
             from garrison.outputs.destinations.indexer.client import IndexerDestination
 
             assert isinstance(indexer, IndexerDestination)
-            return await indexer.call(method, path, body, harmless)
+            return await indexer.send_request(method, path, body, ignored_status)
 
     # -- in a thread
 
-    def _read_revisions(self, is_check: bool) -> None:
-        """Follow the store's feed. A check reads it from its start, because a restore may have replaced the store."""
+    def _refresh_agent_revisions(self, is_full_check: bool) -> None:
+        """Update the agents' revisions from the changes in the host state store.
+
+        A full check rereads all of them, because a restore may have replaced the store.
+        """
         with self._read_hosts() as hosts:
             tables = [index.table for index in INVENTORY_INDEXES]
-            changed = hosts.changed_tables(tables, 0 if is_check else self._moment)
+            changed = hosts.list_changed_tables(tables, 0 if is_full_check else self._moment)
             self._moment = hosts.moment
-        if is_check:
+        if is_full_check:
             self._revisions = {table.name: {} for table in tables}
-        for table_facts in changed:
-            self._revisions[table_facts.table.name][format_agent_id(table_facts.agent)] = str(
-                table_facts.changed
-            )
+        for metadata in changed:
+            self._revisions[metadata.table.name][format_agent_id(metadata.agent)] = str(metadata.changed)
 
     def _build_documents(
         self,
         index: StateIndex,
         agent: str,
-        about: Mapping[str, Cell],
+        agent_fields: Mapping[str, Cell],
         findings: Iterable[Mapping[str, Any]] | None,
     ) -> dict[str, bytes]:
         with self._read_hosts() as hosts:
             rows = [
-                index.document({**row.cells, **about})
-                for row in hosts.rows(index.table, [agent_number(agent)])
+                index.build_document({**row.cells, **agent_fields})
+                for row in hosts.iter_rows(index.table, [agent_id_to_number(agent)])
             ]
         if findings is None:
             return encode_documents_by_id(agent, rows)
-        host = rows[0] if rows else index.document(about)
+        host = rows[0] if rows else index.build_document(agent_fields)
         return encode_documents_by_id(agent, ({**host, **finding} for finding in findings))
 
     def _load_sent_revisions(self) -> dict[str, _SentRevisions]:

@@ -1,1 +1,1 @@
-"""The acceptor processes, and the hub's side of them."""
+"""The acceptor processes, which hold agent connections, and the code in the main process that manages them."""

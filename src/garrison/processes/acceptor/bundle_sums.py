@@ -1,4 +1,6 @@
-"""The checksums of bundles that were sent to acceptors, and their changes."""
+"""Tracks which checksums of group configuration bundles were sent to the acceptor processes, and detects changed
+checksums.
+"""
 
 from __future__ import annotations
 
@@ -10,27 +12,36 @@ from garrison.processes.acceptor.held_agents import DEFAULT_GROUPS
 Groups = tuple[str, ...]
 
 
-class BundleSums:
-    """Groups -> checksum that was sent last; None when there was no bundle."""
+class SentBundleChecksums:
+    """Tracks, for each combination of agent groups, the bundle checksum that was last sent to the acceptors (None if
+    there was no bundle).
+    """
 
     def __init__(self, bundles: Bundles) -> None:
         self._bundles = bundles
         self._sent: dict[Groups, str | None] = {}
 
-    def of(self, groups: Groups) -> str | None:
-        """The checksum for an agent's groups. The caller sends it."""
+    def get_checksum_and_mark_sent(self, groups: Groups) -> str | None:
+        """Return the current bundle checksum for an agent's groups, and record it as sent. The caller sends it."""
         groups = groups or DEFAULT_GROUPS
         self._sent[groups] = md5 = self._current_checksum(groups)
         return md5
 
-    def unsent_checksums(self, groups: Groups) -> Iterator[tuple[Groups, str | None]]:
-        """The checksum to send before an agent gets these groups; nothing when it was sent before."""
+    def pop_unsent_checksums(self, groups: Groups) -> Iterator[tuple[Groups, str | None]]:
+        """Yield the (groups, bundle checksum) pair for these groups if the acceptors do not have it yet, and record it
+        as sent.
+
+        Yield nothing if a checksum for these groups was sent to the acceptors before.
+        """
         groups = groups or DEFAULT_GROUPS
         if groups not in self._sent:
-            yield groups, self.of(groups)
+            yield groups, self.get_checksum_and_mark_sent(groups)
 
-    def changed(self) -> list[tuple[Groups, str | None]]:
-        """The checksums that changed since they were sent. The caller sends them."""
+    def pop_changed_checksums(self) -> list[tuple[Groups, str | None]]:
+        """Return the bundle checksums that have changed since they were sent, and record them as sent.
+
+        The caller sends them.
+        """
         changes = [
             (groups, md5)
             for groups, sent in self._sent.items()
@@ -40,5 +51,5 @@ class BundleSums:
         return changes
 
     def _current_checksum(self, groups: Groups) -> str | None:
-        bundle = self._bundles.bundle(groups)
+        bundle = self._bundles.get_bundle(groups)
         return bundle.md5 if bundle is not None else None

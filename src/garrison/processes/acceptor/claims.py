@@ -1,14 +1,14 @@
-"""The acceptor that serves each agent of a node. Pure.
+"""Tracks which acceptor process serves each agent of a node. Pure.
 
-The hub has the only table. Acceptors are numbered from 0. Their messages arrive in order, so that an acceptor always
-gives back its latest claim.
+Only the main process holds this mapping. Acceptors are numbered from 0. Each acceptor's messages arrive in order, so a
+release always refers to that acceptor's latest claim.
 """
 
 from __future__ import annotations
 
 
 class AcceptorClaims:
-    """Agent id -> number of its acceptor."""
+    """Maps each agent id to the number of the acceptor process that serves the agent."""
 
     def __init__(self) -> None:
         self._holder: dict[str, int] = {}
@@ -16,29 +16,29 @@ class AcceptorClaims:
     def __len__(self) -> int:
         return len(self._holder)
 
-    def holder(self, identity: str) -> int | None:
-        """The acceptor that serves the agent."""
-        return self._holder.get(identity)
+    def get_acceptor(self, agent_id: str) -> int | None:
+        """Return the number of the acceptor process that serves the agent, or None."""
+        return self._holder.get(agent_id)
 
-    def ids(self) -> list[str]:
+    def agent_ids(self) -> list[str]:
         """Ids of all connected agents."""
         return list(self._holder)
 
-    def count(self, acceptor: int) -> int:
-        """Number of agents of one acceptor."""
+    def count_agents(self, acceptor: int) -> int:
+        """Return the number of agents that the acceptor process with this number serves."""
         return sum(holder == acceptor for holder in self._holder.values())
 
-    def take(self, identity: str, acceptor: int) -> None:
-        """Gives the agent to the acceptor."""
-        self._holder[identity] = acceptor
+    def assign_agent(self, agent_id: str, acceptor: int) -> None:
+        """Record that this acceptor process serves the agent."""
+        self._holder[agent_id] = acceptor
 
-    def leave(self, identity: str, acceptor: int) -> None:
-        """Frees the agent, unless another acceptor has it by now."""
-        if self._holder.get(identity) == acceptor:
-            del self._holder[identity]
+    def release_agent(self, agent_id: str, acceptor: int) -> None:
+        """Remove this acceptor's claim on the agent, unless another acceptor has claimed the agent by now."""
+        if self._holder.get(agent_id) == acceptor:
+            del self._holder[agent_id]
 
-    def drop(self, acceptor: int) -> list[str]:
-        """Frees all agents of an acceptor that ended, and returns their ids."""
+    def release_all_agents(self, acceptor: int) -> list[str]:
+        """Remove all claims of an acceptor process that has exited, and return the ids of its agents."""
         gone = [identity for identity, holder in self._holder.items() if holder == acceptor]
         for identity in gone:
             del self._holder[identity]

@@ -1,4 +1,4 @@
-"""The hub's view of one acceptor process, and the events that it sent."""
+"""The main process's handle on one acceptor process, and the event stream that it receives from that acceptor."""
 
 from __future__ import annotations
 
@@ -12,143 +12,156 @@ from garrison.ingest.ports import AgentServerDependencies
 from garrison.processes.control_link import ProcessUnavailable
 from garrison.processes.event_link import EventReceiver
 from garrison.processes.messages import AcceptorFigures, EventsWritten, Request, Value
-from garrison.processes.supervisor import Child
+from garrison.processes.supervisor import ChildSupervisor
 
-ANSWER_WITHIN_S = 1.5
-"""Time for an acceptor's answer."""
+RESPONSE_TIMEOUT_S = 1.5
+"""Seconds to wait for an acceptor's response to a request."""
 
-REST_WITHIN_S = 5.0
-"""Time to take the last events of acceptors at the end."""
+DRAIN_TIMEOUT_S = 5.0
+"""Seconds to wait for the acceptors' last events at shutdown."""
 
-NO_FIGURES = AcceptorFigures(0, 0, 0, 0, 0, 0)
+EMPTY_METRICS = AcceptorFigures(0, 0, 0, 0, 0, 0)
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class AcceptorStream:
-    """The events of one process. `received` counts those that were passed on."""
+    """The event stream from one acceptor process. `received` counts the events that were passed on to the analysis."""
 
     def __init__(
         self,
-        take: Callable[[bytes], int],
+        on_batch: Callable[[bytes], int],
         has_room: Callable[[], bool],
         deps: AgentServerDependencies,
         acceptor: AcceptorHandle,
     ) -> None:
         self.received = 0
 
-        def confirm(count: int) -> None:
+        def acknowledge_written(count: int) -> None:
             if acceptor.stream is self:  # a later process counts from 0
                 acceptor.child.send(EventsWritten(count))
 
-        def take_batch(batch: bytes) -> bool:
-            self.received += take(batch)
-            deps.after_written(partial(confirm, self.received))
+        def forward_batch(batch: bytes) -> bool:
+            self.received += on_batch(batch)
+            deps.after_written(partial(acknowledge_written, self.received))
             return has_room()
 
-        self.inlet = EventReceiver(take_batch, deps.events.wait_for_room)
+        self.receiver = EventReceiver(forward_batch, deps.events.wait_for_room)
 
 
 class AcceptorHandle:
-    """One acceptor. `stream` belongs to its current process."""
+    """The main process's state for one acceptor, which outlasts restarts.
+
+    `stream` belongs to the acceptor's current process.
+    """
 
     def __init__(self, number: int) -> None:
         self.number = number
         self.name = f"acceptor {number + 1}"
-        self.figures = NO_FIGURES
+        self.metrics = EMPTY_METRICS
         self.is_open = False
         self.deserted: set[str] = set()
-        """Agents that moved to another acceptor because this one did not answer."""
+        """Ids of agents that were reassigned to another acceptor because this acceptor did not respond."""
         self.stream: AcceptorStream | None = None
-        self.taken_before = 0
-        """Number of events that its former processes received."""
-        self.child: Child
+        self.received_before_restart = 0
+        """Number of events that earlier processes of this acceptor received."""
+        self.child: ChildSupervisor
 
     @property
-    def received(self) -> int:
-        """Number of events that came from the current process."""
+    def received_events(self) -> int:
+        """The number of events received from this acceptor since its process last started."""
         return self.stream.received if self.stream is not None else 0
 
-    async def ask(self, request: Request, default: Value) -> Value:
-        """The acceptor's answer; `default` when it is away or too slow."""
+    async def request_or_default(self, request: Request, default: Value) -> Value:
+        """Send a request to the acceptor and return its response, or `default` if the acceptor is down or too slow."""
         if self.child.link is None:
             return default
         try:
-            async with asyncio.timeout(ANSWER_WITHIN_S):
-                return await self.child.link.ask(request)
+            async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+                return await self.child.link.request(request)
         except (ProcessUnavailable, TimeoutError) as error:
             log.debug("The %s did not answer: %s", self.name, error)
             return default
 
 
 class AcceptorEvents:
-    """The event streams of all acceptors, and the events that were lost with their processes.
+    """Receives the event streams of all acceptors, and counts the events that are lost when an acceptor process dies.
 
-    `take` gets a batch and returns its number of events. `taken` returns the number of events that the acceptor with this
-    number ever received, also after it was killed. For `recover` see `NodeWals`.
+    `on_batch` submits a batch and returns its number of events. `count_received` takes an acceptor's number and returns
+    the total of events that it received, even after it was killed. `recover_wal` queues a journal for replay and
+    returns its number of messages.
     """
 
     def __init__(
         self,
         deps: AgentServerDependencies,
-        take: Callable[[bytes], int],
+        on_batch: Callable[[bytes], int],
         has_room: Callable[[], bool],
-        taken: Callable[[int], int],
-        recover: Callable[[str], int],
+        count_received: Callable[[int], int],
+        recover_wal: Callable[[str], int],
     ) -> None:
         self._deps = deps
-        self._recover = recover
-        self._take = take
+        self._recover_wal = recover_wal
+        self._on_batch = on_batch
         self._has_room = has_room
-        self._taken = taken
+        self._count_received = count_received
         self._task_set = TaskSet("acceptor events")
-        self._ending: set[AcceptorStream] = set()
+        self._draining_streams: set[AcceptorStream] = set()
         self.lost = 0
-        """Least number of events that acceptors had received and did not pass on before they ended."""
+        """A lower bound on the number of events that acceptor processes received but did not forward before they died."""
         self.replayed = 0
-        """Number of further such events, which their journals had."""
+        """Number of events that acceptors did not forward before they died, and that were recovered from their
+        write-ahead logs.
+        """
 
-    def open(self, acceptor: AcceptorHandle) -> EventReceiver:
-        """The stream of a new process."""
-        acceptor.taken_before = self._taken(acceptor.number)
-        acceptor.stream = AcceptorStream(self._take, self._has_room, self._deps, acceptor)
-        return acceptor.stream.inlet
+    def open_stream(self, acceptor: AcceptorHandle) -> EventReceiver:
+        """Create and return the receiver for the events of a newly started acceptor process."""
+        acceptor.received_before_restart = self._count_received(acceptor.number)
+        acceptor.stream = AcceptorStream(self._on_batch, self._has_room, self._deps, acceptor)
+        return acceptor.stream.receiver
 
-    def ended(self, acceptor: AcceptorHandle) -> None:
-        """Takes the remaining events of a process that ended, and counts the lost ones."""
+    def recover_events_of_exited_acceptor(self, acceptor: AcceptorHandle) -> None:
+        """Read the remaining events of an acceptor process that exited, replay its write-ahead log, and count the lost
+        events.
+        """
         stream, acceptor.stream = acceptor.stream, None
         if stream is None:
             return
-        offered = max(self._taken(acceptor.number) - acceptor.taken_before, acceptor.figures.offered)
-        recovered = self._recover(f"acceptor{acceptor.number}")
+        offered = max(
+            self._count_received(acceptor.number) - acceptor.received_before_restart, acceptor.metrics.offered
+        )
+        recovered = self._recover_wal(f"acceptor{acceptor.number}")
 
-        async def finish() -> None:
-            await stream.inlet.closed.wait()
-            self._ending.discard(stream)
+        async def count_lost_after_drain() -> None:
+            await stream.receiver.closed.wait()
+            self._draining_streams.discard(stream)
             missing = max(0, offered - stream.received)
             self.replayed += min(missing, recovered)
             if missing > recovered:
                 self.lost += missing - recovered
                 log.error("At least %d events of %s are lost.", missing - recovered, acceptor.name)
 
-        self._ending.add(stream)
-        self._task_set.start(finish(), name=acceptor.name)
+        self._draining_streams.add(stream)
+        self._task_set.start(count_lost_after_drain(), name=acceptor.name)
 
-    async def end(self, acceptors: list[AcceptorHandle]) -> None:
-        """Takes the last events of all acceptors while there is room for them."""
-        streams = [*self._ending, *(acceptor.stream for acceptor in acceptors if acceptor.stream is not None)]
+    async def drain_and_close(self, acceptors: list[AcceptorHandle]) -> None:
+        """Read the last events of all acceptors for up to `DRAIN_TIMEOUT_S`, then close their streams."""
+        streams = [
+            *self._draining_streams,
+            *(acceptor.stream for acceptor in acceptors if acceptor.stream is not None),
+        ]
         try:
-            async with asyncio.timeout(REST_WITHIN_S):
+            async with asyncio.timeout(DRAIN_TIMEOUT_S):
                 for stream in streams:
-                    await stream.inlet.closed.wait()
+                    await stream.receiver.closed.wait()
         except TimeoutError:
             log.error("The last events of acceptors are lost, because the queue was full at shutdown.")
         for stream in streams:
-            await stream.inlet.end()
-        await self._task_set.end()
+            await stream.receiver.abort()
+        await self._task_set.cancel_all()
 
-    def is_complete(self, acceptors: list[AcceptorHandle]) -> bool:
-        """True when every event that an acceptor received has arrived here."""
-        return not self._ending and all(
-            acceptor.received >= acceptor.figures.offered for acceptor in acceptors
+    def has_received_all_acceptor_events(self, acceptors: list[AcceptorHandle]) -> bool:
+        """Return True if every event that the acceptors received has reached the main process."""
+        return not self._draining_streams and all(
+            acceptor.received_events >= acceptor.metrics.offered for acceptor in acceptors
         )

@@ -1,6 +1,6 @@
-"""The agents that an acceptor knows: the connected ones, and some that it looked up recently. Pure.
+"""An acceptor's cache of agent records: the connected agents, and those that it looked up recently. Pure.
 
-It also holds the checksum of their groups' bundles.
+The cache also holds the checksums of these agents' group configuration bundles.
 """
 
 from __future__ import annotations
@@ -10,49 +10,49 @@ from collections import OrderedDict
 from garrison.registry.model import Agent
 
 MAX_LOOKED_UP = 4096
-"""Agents that were looked up and are not connected."""
+"""Maximum number of cached agents that were looked up but are not connected."""
 
 DEFAULT_GROUPS = ("default",)
 
 
-class HeldAgents:
-    """Agents by id, as the hub sent them last."""
+class AgentCache:
+    """An acceptor's cache of agent records by id, as last sent by the main process."""
 
     def __init__(self, max_looked_up: int = MAX_LOOKED_UP) -> None:
         self._max_looked_up = max_looked_up
-        self._held: dict[str, Agent] = {}
+        self._connected: dict[str, Agent] = {}
         self._looked_up: OrderedDict[str, Agent] = OrderedDict()
-        self._sums: dict[tuple[str, ...], str | None] = {}
+        self._bundle_checksums: dict[tuple[str, ...], str | None] = {}
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._connected)
 
-    def get(self, identity: str) -> Agent | None:
-        """The agent; None when it is not known here."""
-        return self._held.get(identity) or self._looked_up.get(identity)
+    def get(self, agent_id: str) -> Agent | None:
+        """Return the cached agent with this id, or None if it is not cached."""
+        return self._connected.get(agent_id) or self._looked_up.get(agent_id)
 
-    def learn(self, agent: Agent, md5: str | None) -> None:
-        """Remembers an agent that was looked up, and the checksum of its groups' bundle."""
+    def store_lookup_result(self, agent: Agent, md5: str | None) -> None:
+        """Cache an agent that was looked up, and the checksum of its groups' configuration bundle."""
         self.record_bundle_checksum(agent.groups or DEFAULT_GROUPS, md5)
-        if agent.id in self._held:
-            self._held[agent.id] = agent
+        if agent.id in self._connected:
+            self._connected[agent.id] = agent
             return
         self._looked_up[agent.id] = agent
         self._looked_up.move_to_end(agent.id)
         if len(self._looked_up) > self._max_looked_up:
             self._looked_up.popitem(last=False)
 
-    def hold(self, agent: Agent) -> None:
-        """Marks the agent as connected."""
-        self._held[agent.id] = self._looked_up.pop(agent.id, agent)
+    def mark_connected(self, agent: Agent) -> None:
+        """Mark the agent as connected, so that it is not evicted from the cache."""
+        self._connected[agent.id] = self._looked_up.pop(agent.id, agent)
 
-    def leave(self, identity: str) -> None:
-        """Forgets an agent that disconnected."""
-        self._held.pop(identity, None)
+    def remove_disconnected_agent(self, agent_id: str) -> None:
+        """Remove an agent from the cache after it has disconnected."""
+        self._connected.pop(agent_id, None)
 
-    def change(self, agent: Agent) -> None:
-        """Replaces the record of a known agent, or removes it."""
-        for table in (self._held, self._looked_up):
+    def apply_agent_change(self, agent: Agent) -> None:
+        """Update the cached record of an agent, or delete the record if the agent was removed."""
+        for table in (self._connected, self._looked_up):
             if agent.id not in table:
                 continue
             if agent.removed:
@@ -61,9 +61,12 @@ class HeldAgents:
                 table[agent.id] = agent
 
     def record_bundle_checksum(self, groups: tuple[str, ...], md5: str | None) -> None:
-        """Remembers the checksum of the groups' bundle; None when there is no bundle."""
-        self._sums[groups] = md5
+        """Cache the MD5 of the configuration bundle for these agent groups.
+
+        `md5` is None if the groups have no bundle.
+        """
+        self._bundle_checksums[groups] = md5
 
     def bundle_checksum(self, groups: tuple[str, ...]) -> str | None:
-        """The checksum of the groups' bundle."""
-        return self._sums.get(groups)
+        """Return the MD5 of the configuration bundle for these groups, or None if no bundle is known."""
+        return self._bundle_checksums.get(groups)

@@ -1,1 +1,1 @@
-"""The analyzer process, and the hub's side of it."""
+"""The child process that analyzes events, and its client in the main process."""

@@ -1,4 +1,4 @@
-"""The hub's side of the analyzer process. It has the methods of an `AlertSink`, which it replaces."""
+"""The main process's client for the analyzer process. It has the methods of an `AlertSink`, which it replaces."""
 
 from __future__ import annotations
 
@@ -26,21 +26,27 @@ from garrison.processes.messages import (
     Request,
     Value,
 )
-from garrison.processes.supervisor import Child, ChildRole, run_together
+from garrison.processes.supervisor import ChildRole, ChildSupervisor, supervise_children
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 
 MODULE = "garrison.processes.analyzer.process"
 
-MAX_SENT_AT_ONCE = 500
-"""Agents whose facts a new analyzer gets before the hub waits for it."""
+MAX_AGENTS_PER_BURST = 500
+"""Number of agent metadata messages that the main process sends to a new analyzer in one burst.
+
+After each burst it waits for room in the control link.
+"""
 
 log = logging.getLogger(__name__)
 
 
 class AnalyzerClient:
-    """One analyzer process. `events` and `ruleset` are its other parts."""
+    """Supervises the analyzer process and exchanges messages with it.
+
+    `events` sends events to it, and `ruleset` reloads its rules.
+    """
 
     def __init__(
         self,
@@ -62,137 +68,145 @@ class AnalyzerClient:
         self._was_open = False
         self._min_level: int | None = None
         self.events = AnalyzerEvents(clock, counts, listeners.on_events)
-        self.ruleset = AnalyzerRuleset(config, lambda: self._child.link, lambda: self.events.figures)
+        self.ruleset = AnalyzerRuleset(config, lambda: self._child.link, lambda: self.events.metrics)
         self.opened = self.events.is_open
         self.lost_events = 0
         role = ChildRole(
-            name="analyzer", module=MODULE, message_union=messages.FromAnalyzer, dies_with_hub=False
+            name="analyzer", module=MODULE, message_union=messages.FromAnalyzer, dies_with_parent=False
         )
-        self._child = Child(
+        self._child = ChildSupervisor(
             role,
             clock,
             entropy,
-            begin=lambda: BeginAnalyzer(str(self._home.root), self._host_name, self.ruleset.config),
-            receive=self._handle_message,
-            answer=self._reject_request,
-            events=self.events.make_sender,
-            ended=self._handle_process_exit,
+            make_first_message=lambda: BeginAnalyzer(
+                str(self._home.root), self._host_name, self.ruleset.config
+            ),
+            on_message=self._dispatch_analyzer_message,
+            on_request=self._reject_analyzer_request,
+            make_event_protocol=self.events.make_sender,
+            on_exit=self._clean_up_after_analyzer_exit,
         )
 
     async def run(self, stop: Stop) -> None:
-        """Keeps the analyzer running until `stop`. It then analyzes the events in progress and ends."""
+        """Keep the analyzer process running until `stop`. The analyzer then finishes the events in progress and exits."""
         inner = Stop()
 
-        async def end() -> None:
+        async def close_events_on_stop() -> None:
             await stop.wait()
             self.events.close()
             inner.set()
 
-        ending = self._task_set.start(end(), name="end")
+        ending = self._task_set.start(close_events_on_stop(), name="end")
         try:
-            await run_together([self._child], inner)
+            await supervise_children([self._child], inner)
         finally:
             ending.cancel()
-            await self._task_set.end()
+            await self._task_set.cancel_all()
             if left := self.events.waiting_batches:
                 log.error("%d batches of events came after the analyzer's end and are lost.", left)
 
-    def _handle_message(self, message: Message) -> None:
+    def _dispatch_analyzer_message(self, message: Message) -> None:
         match message:
             case AnalyzerFigures():
-                self.events.update(message)
+                self.events.update_metrics(message)
             case messages.EventsWritten(count=count):
-                self.events.record_written(count)
+                self.events.release_written_events(count)
             case messages.ResponseOrdered(order=order):
                 self._listeners.on_response(order)
             case messages.RequestResults(agent=agent, policy=policy, is_first=is_first):
                 self._listeners.on_dump_request(DumpRequest(agent, policy, is_first))
             case messages.ChildReady():
-                self._task_set.start(self._send_initial_state(), name="open")
+                self._task_set.start(self._send_agent_metadata_then_events(), name="open")
             case messages.Alerts(batch=batch):
                 self._listeners.on_alerts(batch)
             case _:
                 raise PeerError("a message that analyzers do not send")
 
-    async def _reject_request(self, request: Request) -> Value:
+    async def _reject_analyzer_request(self, request: Request) -> Value:
         raise PeerError("analyzers ask nothing")
 
-    async def _send_initial_state(self) -> None:
-        """Sends the facts about agents that alerts contain, then the events."""
+    async def _send_agent_metadata_then_events(self) -> None:
+        """Send a newly started analyzer the agent addresses and labels that alerts need, then start the event stream."""
         link = self._child.link
         self.watch_alerts(self._min_level)
-        for place, status in enumerate(self._status_table.all()):
+        for index, status in enumerate(self._status_table.list_statuses()):
             if link is None:
                 return
             if status.address is not None or status.labels is not None:
                 link.send(AgentDescription(status.id, status.address, status.labels))
-            if place % MAX_SENT_AT_ONCE == 0:
+            if index % MAX_AGENTS_PER_BURST == 0:
                 await link.wait_for_room()
-        if self._child.link is link and self.events.begin():
+        if self._child.link is link and self.events.start_sending():
             self._was_open = True
 
-    def _handle_process_exit(self, how: str) -> None:
-        self._earlier_counts += self.events.figures.counts
-        again, lost = self.events.ended()
+    def _clean_up_after_analyzer_exit(self, exit_reason: str) -> None:
+        self._earlier_counts += self.events.metrics.counts
+        resent, lost = self.events.requeue_unfinished_events()
         self.lost_events += lost
         log.error(
             "The analyzer was %s and is restarted; agents are not read meanwhile. %d events that it held are analyzed "
             "again, %d are lost. Its statistics of earlier events begin anew.",
-            how,
-            again,
+            exit_reason,
+            resent,
             lost,
         )
 
-    # -- facts for the analyzer
+    # -- agent metadata for the analyzer
 
-    def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None:
-        """Sends the address and labels of an agent when they changed."""
+    def on_status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None:
+        """Send an agent's address and labels to the analyzer if they changed."""
         if before is None or (before.address, before.labels) != (after.address, after.labels):
             self._child.send(AgentDescription(after.id, after.address, after.labels))
 
-    def agent_changed(self, agent: Agent) -> None:
-        """Makes the analyzer forget a removed agent."""
+    def on_agent_changed(self, agent: Agent) -> None:
+        """Notify the analyzer process if the agent was removed, so that it drops the agent's data."""
         if agent.removed:
             self._child.send(messages.AgentRemoved(agent.id))
 
     def watch_alerts(self, min_level: int | None) -> None:
-        """See `AlertTap`."""
+        """Make the analyzer send copies of the alerts of at least `min_level` to the main process.
+
+        None stops the copies.
+        """
         self._min_level = min_level
         self._child.send(messages.WatchAlerts(min_level))
 
     # -- see `AlertSink`
 
-    def accept_remaining(self) -> None:
-        """See `AlertSink`."""
+    def raise_limit_for_shutdown(self) -> None:
+        """Make the analyzer accept all events in progress even if its outputs are full, because the node is stopping."""
         self._child.send(messages.TakeAllEvents())
 
-    def counts(self) -> AlertCounts:
-        """See `AlertSink`."""
-        return self._earlier_counts + self.events.figures.counts
+    def alert_counts(self) -> AlertCounts:
+        """Return the alert counts of the current analyzer process plus those of its predecessors."""
+        return self._earlier_counts + self.events.metrics.counts
 
     @property
     def pending_bytes(self) -> int:
-        """Bytes that are not in a file yet. An event without a known result counts as one byte."""
-        return self.events.figures.pending_bytes + self.events.unwritten
+        """Bytes of output that the analyzer has not written to files yet.
 
-    def healthy(self) -> bool:
-        """False while alerts cannot be written, or the analyzer is away."""
-        return self.events.figures.is_healthy and (self.opened.is_set() or not self._was_open)
+        Each event that the analyzer has not yet confirmed as written adds one byte.
+        """
+        return self.events.metrics.pending_bytes + self.events.unwritten_count
 
-    def reason(self) -> str:
-        """The reason why `healthy` is False."""
+    def is_healthy(self) -> bool:
+        """Return False while alerts cannot be written or the analyzer is restarting."""
+        return self.events.metrics.is_healthy and (self.opened.is_set() or not self._was_open)
+
+    def failure_reason(self) -> str:
+        """Return the reason why alerts cannot be written at present, as a text for operators."""
         if self._was_open and not self.opened.is_set():
             return "the analyzer is restarting"
-        return self.events.figures.reason
+        return self.events.metrics.reason
 
-    def row(self) -> ProcessStatus:
-        """The state of the process, for operators."""
+    def process_status(self) -> ProcessStatus:
+        """Return the status of the analyzer process, for display to operators."""
         return ProcessStatus(
             name="analyzer",
             pid=self._child.pid,
             open=self.opened.is_set(),
             agents=0,
             starts=self._child.starts,
-            events=self.events.figures.received,
+            events=self.events.metrics.received,
             dropped=0,
         )

@@ -1,6 +1,8 @@
-"""The process of an analyzer. The hub starts it as `python -m garrison.processes.analyzer.process CONTROL EVENTS`.
+"""Entry point of the analyzer process, which runs decoders and rules.
 
-It gets batches of events from the hub, analyzes them, and writes the alerts of the node.
+The main process starts it as `python -m garrison.processes.analyzer.process CONTROL EVENTS`.
+
+It gets batches of events from the main process, analyzes them, and writes the alerts of the node.
 """
 
 from __future__ import annotations
@@ -12,21 +14,21 @@ from pathlib import Path
 
 import uvloop
 
-from garrison.alerts.plan import sink_plan
+from garrison.alerts.plan import build_sink_plan
 from garrison.alerts.sink import AlertSink
 from garrison.config.home import Home
 from garrison.core.errors import PeerError
-from garrison.core.garbage import freeze
-from garrison.core.tasks import Stop, TaskSet, keep_running, pause
+from garrison.core.garbage import collect_and_freeze
+from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error, sleep_or_stop
 from garrison.history.search.live import AlertBatch
-from garrison.pipeline.alert_context import alert_context
+from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
 from garrison.pipeline.event_counts_store import WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
-from garrison.pipeline.response_orders import RuleOrders
+from garrison.pipeline.response_orders import ActiveResponseTrigger
 from garrison.pipeline.ruleset_reloader import RulesetReloader
 from garrison.processes import messages
-from garrison.processes.child import HubChild, init_child_logs, init_child_process
+from garrison.processes.child import BaseChildProcess, init_child_logs, init_child_process
 from garrison.processes.control_link import ControlLink
 from garrison.processes.event_link import EventReceiver
 from garrison.processes.messages import (
@@ -41,25 +43,30 @@ from garrison.processes.messages import (
     Value,
 )
 
-FIGURES_EVERY_S = 0.25
+METRICS_INTERVAL_S = 0.25
 
-FINISH_WITHIN_S = 8.0
-"""Time to analyze the remaining events at the end."""
+DRAIN_TIMEOUT_S = 8.0
+"""Seconds allowed at shutdown for analyzing the remaining events."""
 
 log = logging.getLogger(__name__)
 
 
-class AnalyzerProcess(HubChild[BeginAnalyzer]):
-    """One analyzer."""
+class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
+    """A child process that analyzes the events from the main process and writes the node's alerts."""
 
     def __init__(self) -> None:
         super().__init__()
         self._agents: dict[str, tuple[str | None, str | None]] = {}
-        self.link = ControlLink(messages.ToAnalyzer, self._receive, self._answer, self._lost)
-        self.inlet = EventReceiver(self._analyze_batch, self._wait_for_output_room)
+        self.link = ControlLink(
+            messages.ToAnalyzer,
+            self._dispatch_main_process_message,
+            self._respond_to_reload_request,
+            self._stop_after_main_process_exit,
+        )
+        self.event_receiver = EventReceiver(self._analyze_batch, self._wait_for_output_room)
         self._ruleset_reloader: RulesetReloader
         self._outputs: AlertSink
-        self._orders: RuleOrders
+        self._orders: ActiveResponseTrigger
         self._pipeline: EventPipeline | None = None
         self._tap: AlertTap | None = None
         self._min_level: int | None = None
@@ -68,18 +75,20 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         self._counts: EventCounts
 
     async def run(self) -> None:
-        """Runs from the hub's first message to its last one."""
+        """Wait for the configuration from the main process, then analyze events until the main process orders a stop."""
         begin = await self._begin
         home = Home(Path(begin.home))
         init_child_logs(home)
-        context = alert_context(begin.config, begin.host_name, self._address_of, self._labels_of)
+        context = build_alert_context(
+            begin.config, begin.host_name, self._get_agent_address, self._get_agent_labels
+        )
         self._ruleset_reloader = ruleset_reloader = RulesetReloader(home, begin.config, begin.host_name)
         self._counts = EventCounts(home.root)
-        plan = sink_plan(begin.config)
-        self._outputs = AlertSink(home.logs, plan, context, self._clock, unwritten=home.unwritten_alerts)
-        self._orders = RuleOrders(
+        plan = build_sink_plan(begin.config)
+        self._outputs = AlertSink(home.logs, plan, context, self._clock, unwritten_path=home.unwritten_alerts)
+        self._orders = ActiveResponseTrigger(
             begin.config,
-            self._outputs.line_of,
+            self._outputs.format_alert_line,
             lambda order: self.link.send(ResponseOrdered(order)),
             self._clock,
         )
@@ -91,7 +100,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             on_dump_request=lambda request: self.link.send(
                 messages.RequestResults(request.agent, request.policy, request.is_first)
             ),
-            on_written=self._record_written,
+            on_written=self._publish_written_event_count,
         )
         pipeline.recent.load(home.recent_event_ids)
         ruleset_reloader.swap = pipeline.replace_analyzer
@@ -99,49 +108,56 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         tap = self._tap = AlertTap(pipeline, self._clock, self._send_alerts)
         tap.watch_alerts(self._min_level)
         self._is_ready.set()
-        freeze()
+        collect_and_freeze()
         stop_outputs = Stop()
         task_set = TaskSet("analyzer")
         work = [
             task_set.start(
-                keep_running(self._clock, self._outputs.run, stop_outputs, name="outputs"), name="outputs"
+                run_with_restart_on_error(self._clock, self._outputs.run, stop_outputs, name="outputs"),
+                name="outputs",
             ),
             task_set.start(
-                keep_running(
-                    self._clock, partial(ruleset_reloader.keep, self._clock), stop_outputs, name="memory"
+                run_with_restart_on_error(
+                    self._clock,
+                    partial(ruleset_reloader.save_memory_periodically, self._clock),
+                    stop_outputs,
+                    name="memory",
                 ),
                 name="memory",
             ),
         ]
-        self._send_state()
+        self._send_metrics()
         self.link.send(ChildReady(True))
-        while await pause(self._clock, FIGURES_EVERY_S, self._stop):
-            self._send_state()
-        await self._finish()
+        while await sleep_or_stop(self._clock, METRICS_INTERVAL_S, self._stop):
+            self._send_metrics()
+        await self._drain_events()
         tap.watch_alerts(None)
         stop_outputs.set()
         await asyncio.wait(work)
-        pipeline.save_recent(home.recent_event_ids)
-        self._send_state()
-        await task_set.end()
+        pipeline.save_recent_event_ids(home.recent_event_ids)
+        self._send_metrics()
+        await task_set.cancel_all()
         self.link.close()
         await self.link.closed.wait()
 
-    def _record_written(self, events: int) -> None:
-        """Counts the events whose results are written, so that a killed process loses only the others."""
-        self._written = events
-        self._counts.note(WRITTEN, events)
-        self.link.send(messages.EventsWritten(events))
+    def _publish_written_event_count(self, event_count: int) -> None:
+        """Report to the main process how many events have their results written to files.
 
-    async def _finish(self) -> None:
+        If this process is killed, only later events are resent or lost.
+        """
+        self._written = event_count
+        self._counts.set_count(WRITTEN, event_count)
+        self.link.send(messages.EventsWritten(event_count))
+
+    async def _drain_events(self) -> None:
         try:
-            async with asyncio.timeout(FINISH_WITHIN_S):
-                await self.inlet.closed.wait()
+            async with asyncio.timeout(DRAIN_TIMEOUT_S):
+                await self.event_receiver.closed.wait()
         except TimeoutError:
             log.error("The last events are lost, because the queue was full at shutdown.")
-        await self.inlet.end()
+        await self.event_receiver.abort()
 
-    def _send_state(self) -> None:
+    def _send_metrics(self) -> None:
         ruleset_reloader, outputs, pipeline = self._ruleset_reloader, self._outputs, self._pipeline
         assert pipeline is not None
         self.link.send(
@@ -149,20 +165,20 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                 received=pipeline.received,
                 written=self._written,
                 alerts=pipeline.alerts,
-                counts=outputs.counts(),
+                counts=outputs.alert_counts(),
                 failed=pipeline.failed,
                 unfinished=pipeline.timed_out,
-                rules=ruleset_reloader.rules,
+                rules=ruleset_reloader.rule_count,
                 pending_bytes=outputs.pending_bytes,
-                forgotten=dict(ruleset_reloader.forgotten()),
-                is_judging=ruleset_reloader.is_judging,
+                forgotten=dict(ruleset_reloader.eviction_counts()),
+                is_judging=ruleset_reloader.has_usable_rules,
                 has_room=outputs.has_room(),
-                is_healthy=outputs.healthy(),
-                reason=outputs.reason(),
-                fault=ruleset_reloader.fault,
-                faults=ruleset_reloader.faults,
+                is_healthy=outputs.is_healthy(),
+                reason=outputs.failure_reason(),
+                fault=ruleset_reloader.error_message,
+                faults=ruleset_reloader.ruleset_errors,
                 dropped_responses=self._orders.dropped,
-                problems=ruleset_reloader.problems(self._clock.now().timestamp()),
+                problems=ruleset_reloader.list_detection_gaps(self._clock.now().timestamp()),
             )
         )
 
@@ -171,28 +187,31 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
     def _analyze_batch(self, batch: bytes) -> bool:
         if self._pipeline is None:
             raise PeerError("events before the beginning")
-        self._pipeline.offer_batch(batch)
+        self._pipeline.submit_encoded_batch(batch)
         return self._pipeline.has_room()
 
     async def _wait_for_output_room(self) -> None:
         await self._outputs.wait_for_room()
 
     def _send_alerts(self, batch: AlertBatch) -> None:
-        """Sends alerts for live views. A hub that is too slow misses some, and sees the gap in their numbers."""
+        """Send copies of alerts to the main process for live streams.
+
+        They are dropped if the link is full, which leaves a gap in their sequence numbers.
+        """
         if self.link.has_room:
             self.link.send(messages.Alerts(batch))
 
-    # -- messages of the hub
+    # -- messages from the main process
 
-    def _address_of(self, identity: str) -> str | None:
-        facts = self._agents.get(identity)
-        return facts[0] if facts is not None else None
+    def _get_agent_address(self, agent_id: str) -> str | None:
+        metadata = self._agents.get(agent_id)
+        return metadata[0] if metadata is not None else None
 
-    def _labels_of(self, identity: str) -> str | None:
-        facts = self._agents.get(identity)
-        return facts[1] if facts is not None else None
+    def _get_agent_labels(self, agent_id: str) -> str | None:
+        metadata = self._agents.get(agent_id)
+        return metadata[1] if metadata is not None else None
 
-    def _receive(self, message: Message) -> None:
+    def _dispatch_main_process_message(self, message: Message) -> None:
         match message:
             case BeginAnalyzer():
                 if not self._begin.done():
@@ -207,28 +226,28 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                     self._tap.watch_alerts(min_level)
             case messages.TakeAllEvents():
                 if self._pipeline is not None:
-                    self._outputs.accept_remaining()
+                    self._outputs.raise_limit_for_shutdown()
             case messages.EndChild():
                 self._stop.set()
             case _:
                 raise PeerError("an order that analyzers do not know")
 
-    async def _answer(self, request: Request) -> Value:
+    async def _respond_to_reload_request(self, request: Request) -> Value:
         match request:
             case Reload(config=config):
                 await self._is_ready.wait()
-                self._orders.use(config)
+                self._orders.apply_config(config)
                 done = await self._ruleset_reloader.reload(config)
-                self._send_state()
+                self._send_metrics()
                 return Reloaded(done)
-        raise PeerError("a question that analyzers do not know")
+        raise PeerError("a request that analyzers do not know")
 
 
-async def _serve() -> None:
+async def _run_analyzer_process() -> None:
     analyzer = AnalyzerProcess()
-    await analyzer.serve(analyzer.inlet)
+    await analyzer.connect_streams_and_run(analyzer.event_receiver)
 
 
 if __name__ == "__main__":
     init_child_process()
-    uvloop.run(_serve())
+    uvloop.run(_run_analyzer_process())

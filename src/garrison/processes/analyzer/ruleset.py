@@ -1,4 +1,7 @@
-"""The ruleset of the analyzer process. It has the methods of a `RulesetReloader`, which it replaces."""
+"""The main process's proxy for the ruleset in the analyzer process.
+
+The proxy offers the same methods as `RulesetReloader`, and replaces it when the analysis runs in a child process.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,17 @@ from dataclasses import replace
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
-from garrison.pipeline.ruleset_reloader import FollowedRuleset
+from garrison.pipeline.ruleset_reloader import AutoReloadedRuleset
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.messages import AnalyzerFigures, Reload, Reloaded
 
 log = logging.getLogger(__name__)
 
 
-class AnalyzerRuleset(FollowedRuleset):
-    """`link` returns the link to the current analyzer, and `figures` returns its last figures.
+class AnalyzerRuleset(AutoReloadedRuleset):
+    """Proxy for the ruleset in the analyzer process.
+
+    `link` returns the link to the current analyzer, and `metrics` returns its latest metrics.
 
     The next analyzer starts with `config`.
     """
@@ -26,62 +31,74 @@ class AnalyzerRuleset(FollowedRuleset):
         self,
         config: ManagerConfig,
         link: Callable[[], ControlLink | None],
-        figures: Callable[[], AnalyzerFigures],
+        metrics: Callable[[], AnalyzerFigures],
     ) -> None:
         super().__init__(strip_secrets(config))
         self._link = link
-        self._figures = figures
+        self._metrics = metrics
 
     @property
-    def rules(self) -> int:
-        """See `RulesetReloader`."""
-        return self._figures().rules
+    def rule_count(self) -> int:
+        """Number of rules that the analyzer process has loaded."""
+        return self._metrics().rules
 
     @property
-    def fault(self) -> str:
-        """See `RulesetReloader`."""
-        return self._figures().fault
+    def error_message(self) -> str:
+        """A status message saying that the analyzer's ruleset is broken or that its detection memory cannot be saved.
+
+        Empty if there is no such problem.
+        """
+        return self._metrics().fault
 
     @property
-    def faults(self) -> tuple[str, ...]:
-        """See `RulesetReloader`."""
-        return self._figures().faults
+    def ruleset_errors(self) -> tuple[str, ...]:
+        """The errors in the ruleset's files, one line each."""
+        return self._metrics().faults
 
     @property
-    def is_judging(self) -> bool:
-        """See `RulesetReloader`."""
-        return self._figures().is_judging
+    def has_usable_rules(self) -> bool:
+        """False if the ruleset is broken and the analyzer has no rule left to evaluate."""
+        return self._metrics().is_judging
 
-    def forgotten(self) -> Mapping[str, int]:
-        """See `RulesetReloader`."""
-        return self._figures().forgotten
+    def eviction_counts(self) -> Mapping[str, int]:
+        """Return the number of entries, by kind, that the analyzer evicted from its full correlation state."""
+        return self._metrics().forgotten
 
-    def problems(self, at: float) -> tuple[str, ...]:
-        """See `RulesetReloader`. The analyzer has its own time."""
-        return self._figures().problems
+    def list_detection_gaps(self, timestamp: float) -> tuple[str, ...]:
+        """Return the gaps in detection that the analyzer last reported.
+
+        The time argument is ignored, because the analyzer uses its own clock.
+        """
+        return self._metrics().problems
 
     async def reload(self, config: ManagerConfig) -> bool:
-        """True when the analyzer uses the new ruleset. An analyzer that is away loads it when it starts."""
+        """Make the analyzer reload its ruleset, and return True if it uses the new one.
+
+        An analyzer that is down loads the ruleset at its next start.
+        """
         link, config = self._link(), strip_secrets(config)
         if link is None:
             self.config = config
             return False
         try:
-            answer = await link.ask(Reload(config))
+            response = await link.request(Reload(config))
         except ProcessUnavailable as error:
             log.warning("The ruleset is loaded when the analyzer is back: %s", error)
             self.config = config
             return False
-        if not isinstance(answer, Reloaded) or not answer.ok:
+        if not isinstance(response, Reloaded) or not response.ok:
             return False
         self.config = config
         return True
 
-    async def keep(self, clock: Clock, stop: Stop) -> None:
-        """Does nothing until `stop`, because the analyzer saves its own memory."""
+    async def save_memory_periodically(self, clock: Clock, stop: Stop) -> None:
+        """Only wait for `stop`, because the analyzer process saves its correlation state itself."""
         await stop.wait()
 
 
 def strip_secrets(config: ManagerConfig) -> ManagerConfig:
-    """The configuration without the cluster's key and the outputs with their secrets, which an analyzer does not need."""
+    """Return the configuration without the cluster key and without the outputs, which hold secrets.
+
+    An analyzer needs neither.
+    """
     return replace(config, cluster=replace(config.cluster, key=""), outputs=())

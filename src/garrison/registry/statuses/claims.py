@@ -1,11 +1,11 @@
-"""Checks reports of restricted nodes about agents against the engine's status. Pure.
+"""Validates the agent statuses that restricted nodes report against the status in the cluster engine. Pure.
 
     engine: 017 is active on m1, epoch 4      w1 reports: active on w1, epoch 5       m1 must release the agent first
     engine: 017 is disconnected, epoch 4      w1 reports: active on w1, epoch 9e15    refused: the epoch jumps
     engine: 017 is disconnected, epoch 4      w1 reports: disconnected for two days   refused: it never had the agent
 
 Such a node may be stolen. It knows the agents' keys, so nothing proves that an agent is connected to it. But it
-cannot take an agent from a node that hears the agent, and its reports end with its identity.
+cannot take an agent from a node that receives the agent's messages, and its reports end with its identity.
 """
 
 from __future__ import annotations
@@ -16,40 +16,54 @@ from garrison.core.errors import Refused
 from garrison.registry.statuses.model import AgentStatus, is_same_session, status_after_disconnect
 
 MAX_EPOCH_STEP = 10_000
-"""Connections of an agent that its node could not report."""
+"""Maximum jump of an agent's session epoch in one report. It allows for connections that the node could not report."""
 
 MAX_HONEST_EPOCH = 1 << 32
-"""The highest epoch that connections can reach. A higher epoch was invented."""
+"""The highest session epoch that real connections can reach. A higher epoch is forged."""
 
 
-def validate_claim(before: AgentStatus | None, claim: AgentStatus, now: float) -> AgentStatus:
-    """The claim with corrected times; `Refused` when it cannot be true.
+def validate_reported_status(
+    stored_status: AgentStatus | None, reported: AgentStatus, now: float
+) -> AgentStatus:
+    """Validate an agent status that a restricted node reported, and return it with corrected times.
 
-    `now` is seconds since 1970. The correction keeps a wrong clock of the other node out of all decisions.
+    Raises `Refused` if the report contradicts the stored status.
+
+    `now` is seconds since 1970. The times are corrected so that a wrong clock on the reporting node has no effect.
     """
-    known = before or AgentStatus(id=claim.id)
-    if before is not None and is_same_session(before, claim):
-        if claim.epoch != before.epoch:
-            raise Refused(f"the session of agent {claim.id} has another epoch", 4000)
-    elif not claim.is_live:
-        raise Refused(f"agent {claim.id} was not connected to {claim.node}", 4000)
-    elif not known.epoch < claim.epoch <= known.epoch + MAX_EPOCH_STEP:
-        raise Refused(f"a new session of agent {claim.id} follows epoch {known.epoch}", 4000)
-    ended_at = 0.0 if claim.is_live else known.disconnected_at or now
+    previous = stored_status or AgentStatus(id=reported.id)
+    if stored_status is not None and is_same_session(stored_status, reported):
+        if reported.epoch != stored_status.epoch:
+            raise Refused(f"the session of agent {reported.id} has another epoch", 4000)
+    elif not reported.is_live:
+        raise Refused(f"agent {reported.id} was not connected to {reported.node}", 4000)
+    elif not previous.epoch < reported.epoch <= previous.epoch + MAX_EPOCH_STEP:
+        raise Refused(f"a new session of agent {reported.id} follows epoch {previous.epoch}", 4000)
+    ended_at = 0.0 if reported.is_live else previous.disconnected_at or now
     return replace(
-        claim,
-        since=min(claim.since, now),
-        last_keepalive=max(known.last_keepalive, min(claim.last_keepalive, now)),
+        reported,
+        since=min(reported.since, now),
+        last_keepalive=max(previous.last_keepalive, min(reported.last_keepalive, now)),
         disconnected_at=ended_at,
     )
 
 
-def former_holder(before: AgentStatus | None, claim: AgentStatus) -> str:
-    """The node that has the agent according to the engine, if it is another one; else empty."""
-    return before.node if before is not None and before.is_live and before.node != claim.node else ""
+def find_previous_node(stored_status: AgentStatus | None, reported: AgentStatus) -> str:
+    """Return the name of the node that the agent is still connected to according to `stored_status`.
+
+    Return "" if the agent is not connected, or is connected to the reporting node itself.
+    """
+    return (
+        stored_status.node
+        if stored_status is not None and stored_status.is_live and stored_status.node != reported.node
+        else ""
+    )
 
 
-def status_after_revocation(status: AgentStatus, code: int, at: float) -> AgentStatus:
-    """The status after its node was revoked: disconnected, with an epoch that later reports can exceed."""
+def status_after_revocation(status: AgentStatus, status_code: int, timestamp: float) -> AgentStatus:
+    """Return the disconnected status that an agent gets when its node is revoked.
+
+    A forged, very high session epoch is reset to 1, so that later reports can exceed it.
+    """
     epoch = status.epoch if status.epoch <= MAX_HONEST_EPOCH else 1
-    return replace(status_after_disconnect(status, code, at), epoch=epoch)
+    return replace(status_after_disconnect(status, status_code, timestamp), epoch=epoch)

@@ -1,6 +1,6 @@
-"""The time of each agent's last message, and the duration since then by this node's monotonic clock. Pure.
+"""Tracks when each agent last sent a message, and how long ago that was on this node's monotonic clock. Pure.
 
-Other nodes send this duration instead of a time, so that no decision depends on a wall clock.
+Nodes exchange this duration instead of a time, so that no decision depends on a wall clock.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 
 class Moment(NamedTuple):
-    """The time of a message: `heard` by this node's monotonic clock for durations, `at` in seconds since 1970 for
-    people.
+    """The time of a message on two clocks: `heard` is this node's monotonic time, for durations; `at` is Unix time, for
+    display.
 
     Thousands of agents may share one object.
     """
@@ -19,31 +19,34 @@ class Moment(NamedTuple):
     at: float
 
 
-class AgentSilence:
-    """The last message of each live agent."""
+class LastSeenTracker:
+    """Tracks the time of each connected agent's last message."""
 
     def __init__(self) -> None:
         self._last: dict[str, Moment] = {}
 
-    def begin(self, identity: str, moment: Moment) -> None:
-        """Starts a session with its last message. Earlier sessions do not count any more."""
-        self._last[identity] = moment
+    def reset_last_seen(self, agent_id: str, moment: Moment) -> None:
+        """Overwrite the time of the agent's last message, even if the new time is earlier.
 
-    def heard(self, identity: str, moment: Moment) -> None:
-        """Notes a message of the same session; an older message changes nothing."""
-        last = self._last.get(identity)
+        This is used, for example, when a new session starts.
+        """
+        self._last[agent_id] = moment
+
+    def advance_last_seen(self, agent_id: str, moment: Moment) -> None:
+        """Record the time of a message from the agent, unless a later message is already recorded."""
+        last = self._last.get(agent_id)
         if last is None or moment.heard >= last.heard:
-            self._last[identity] = moment
+            self._last[agent_id] = moment
 
-    def forget(self, identity: str) -> None:
-        """Ends the session."""
-        self._last.pop(identity, None)
+    def stop_tracking_agent(self, agent_id: str) -> None:
+        """Stop tracking an agent whose session has ended."""
+        self._last.pop(agent_id, None)
 
-    def last(self, identity: str) -> Moment | None:
-        """The last message; None for an agent that is not live."""
-        return self._last.get(identity)
+    def get_last_seen(self, agent_id: str) -> Moment | None:
+        """Return the time of the agent's last message, or None if the agent is not connected."""
+        return self._last.get(agent_id)
 
-    def of(self, identity: str, now: float) -> float:
-        """Seconds of silence at `now` (monotonic); 0 for an unknown agent."""
-        last = self._last.get(identity)
+    def seconds_since_last_seen(self, agent_id: str, now: float) -> float:
+        """Return the seconds from the agent's last message until `now` (monotonic); 0 for an unknown agent."""
+        last = self._last.get(agent_id)
         return 0.0 if last is None else max(0.0, now - last.heard)

@@ -4,10 +4,10 @@ Each report belongs to a session: one connection of the agent to a node. Each se
 that of the session before. The report with the higher epoch counts. So a late report of the agent's former node never
 overrides a new one, whatever the clocks of the nodes show.
 
-Two nodes that start a session without knowing of each other use the same epoch. The report that the engine has first
-stays, until the agent sends something in the other session.
+Two nodes that start a session without knowing of each other use the same epoch. The report that reaches the cluster
+engine first wins, until the agent sends a message in the other session.
 
-Times in a status are for people. Durations of silence come from monotonic clocks.
+The times in a status are only for display. Durations of silence come from monotonic clocks.
 
 Source: docs/protocol/agent-channel.md 4.3, 4.6.
 """
@@ -29,26 +29,26 @@ from garrison.wire.keepalive import Keepalive
 
 State = Literal["never_connected", "pending", "active", "disconnected"]
 
-SEEN_EVERY_S = 1.0
-"""Time between two batches that tell other nodes of keepalives."""
+KEEPALIVE_PUBLISH_INTERVAL_S = 1.0
+"""Seconds between two batches of keepalive times that a node publishes to the other nodes."""
 
 SHUTDOWN_RECEIVED = 3
 NO_KEEPALIVE = 4
 RESET_BY_MANAGER = 5
 
-_MAX_TEXT = 70_000
-"""Characters of one text of a status. A full keepalive fits."""
+_MAX_FIELD_CHARS = 70_000
+"""Maximum length of a text field in a status. A full keepalive fits."""
 _MAX_EPOCH = 1 << 53
-"""Larger whole numbers are not exact in every JSON reader."""
+"""Upper bound of a session epoch. Larger integers are not exact in every JSON reader."""
 _MAX_AGE_S = 1e9
-"""About 30 years. The exact value does not matter: it refuses ages that would overflow a date."""
+"""Upper bound of a reported duration, about 30 years. It only serves to refuse values that would overflow a date."""
 
 
 class AgentStatus(Struct, frozen=True, kw_only=True, gc=False):
     """One agent's state. Times are seconds since 1970, 0 for never. `node` and `session` are empty before the first
     session.
 
-    It is no dataclass, because copying 25 fields costs a tenth this way.
+    It is a msgspec Struct, because that is ten times faster to copy than a dataclass with 25 fields.
     """
 
     id: str
@@ -60,7 +60,10 @@ class AgentStatus(Struct, frozen=True, kw_only=True, gc=False):
     last_keepalive: float = 0.0
     disconnected_at: float = 0.0
     lost_at: float = 0.0
-    """The time when the connection ended without a shutdown message; 0 while it exists. `state` stays as in 4.x."""
+    """The Unix time at which the agent's connection ended without a shutdown message, or 0 while the connection exists.
+
+    As in Wazuh 4.x, such a loss does not change `state`.
+    """
     status_code: int = 0
     version: str | None = None
     address: str | None = None
@@ -81,12 +84,12 @@ class AgentStatus(Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def is_live(self) -> bool:
-        """True while a node holds a session of the agent."""
+        """True while the agent has a session on some node, so that its state is `pending` or `active`."""
         return self.state in ("pending", "active")
 
     @property
     def is_sent_away(self) -> bool:
-        """True for an agent whose session `node` has ended on purpose, and that has reached no node since."""
+        """True if the agent's node disconnected it on purpose, and it has not connected to any node since."""
         return self.state == "disconnected" and self.status_code == RESET_BY_MANAGER
 
 
@@ -98,18 +101,18 @@ _KEEPALIVE_FIELDS = tuple(
 
 
 def status_after_startup(
-    before: AgentStatus | None, identity: str, node: str, session: str, version: str | None, at: float
+    before: AgentStatus | None, agent_id: str, node: str, session: str, version: str | None, timestamp: float
 ) -> AgentStatus:
-    """The status after a startup: pending, in a new session."""
-    base = before or AgentStatus(id=identity)
+    """Return an agent's status after its startup message: `pending`, in a new session."""
+    base = before or AgentStatus(id=agent_id)
     return replace(
         base,
         state="pending",
         node=node,
         session=session,
         epoch=base.epoch + 1,
-        since=at,
-        last_keepalive=at,
+        since=timestamp,
+        last_keepalive=timestamp,
         disconnected_at=0.0,
         lost_at=0.0,
         status_code=0,
@@ -117,21 +120,30 @@ def status_after_startup(
     )
 
 
-def status_after_refusal(before: AgentStatus | None, identity: str, code: int, at: float) -> AgentStatus:
-    """The status after a startup that was refused: 1 for a version that is too high, 2 for none."""
-    base = before or AgentStatus(id=identity)
-    return base if base.is_live else replace(base, state="disconnected", disconnected_at=at, status_code=code)
+def status_after_version_refusal(
+    before: AgentStatus | None, agent_id: str, code: int, timestamp: float
+) -> AgentStatus:
+    """Return an agent's status after its startup was refused.
+
+    `code` is 1 for a version that is too high, and 2 for a missing version.
+    """
+    base = before or AgentStatus(id=agent_id)
+    return (
+        base
+        if base.is_live
+        else replace(base, state="disconnected", disconnected_at=timestamp, status_code=code)
+    )
 
 
 def status_after_keepalive(
-    before: AgentStatus, keepalive: Keepalive, *, synced: bool, at: float
+    before: AgentStatus, keepalive: Keepalive, *, synced: bool, timestamp: float
 ) -> AgentStatus:
-    """The status after a keepalive: active, with the agent's own data."""
+    """Return an agent's status after a keepalive: `active`, with the data that the keepalive reported."""
     reported: dict[str, Any] = {name: getattr(keepalive, name) for name in _KEEPALIVE_FIELDS}
     return replace(
         before,
         state="active",
-        last_keepalive=at,
+        last_keepalive=timestamp,
         disconnected_at=0.0,
         lost_at=0.0,
         status_code=0,
@@ -141,23 +153,29 @@ def status_after_keepalive(
     )
 
 
-def status_after_disconnect(before: AgentStatus, code: int, at: float) -> AgentStatus:
-    """The status after the agent disconnected or was silent for too long. `code` is the reason."""
-    return replace(before, state="disconnected", disconnected_at=at, status_code=code)
+def status_after_disconnect(before: AgentStatus, code: int, timestamp: float) -> AgentStatus:
+    """Return an agent's status after it disconnected or was silent for too long. `code` is the reason."""
+    return replace(before, state="disconnected", disconnected_at=timestamp, status_code=code)
 
 
-def status_after_connection_loss(before: AgentStatus, at: float) -> AgentStatus:
-    """The status after the connection ended without a shutdown message. The agent may come back soon."""
-    return replace(before, lost_at=at)
+def status_after_connection_loss(before: AgentStatus, timestamp: float) -> AgentStatus:
+    """Return an agent's status after its connection ended without a shutdown message.
+
+    The `state` field is unchanged, because the agent may reconnect soon.
+    """
+    return replace(before, lost_at=timestamp)
 
 
-def is_same_session(one: AgentStatus, other: AgentStatus) -> bool:
-    """True when both belong to the same connection of the agent."""
-    return (one.node, one.session) == (other.node, other.session)
+def is_same_session(status: AgentStatus, other: AgentStatus) -> bool:
+    """Return True if both statuses belong to the same connection of the agent."""
+    return (status.node, status.session) == (other.node, other.session)
 
 
-def outranks(new: AgentStatus, old: AgentStatus | None) -> bool:
-    """True when `new` belongs to a later session than `old`. Times decide for records without an epoch."""
+def is_newer_session(new: AgentStatus, old: AgentStatus | None) -> bool:
+    """Return True if the status `new` belongs to a later session than `old`.
+
+    Session epochs are compared. If either status has no epoch, the sessions' start times are compared instead.
+    """
     if old is None or is_same_session(new, old):
         return old is None
     if new.epoch and old.epoch:
@@ -165,21 +183,29 @@ def outranks(new: AgentStatus, old: AgentStatus | None) -> bool:
     return (new.since, new.session) > (old.since, old.session)
 
 
-def is_only_time(old: AgentStatus | None, new: AgentStatus) -> bool:
-    """True when only the time of the last keepalive differs. Such changes travel in batches."""
+def differs_only_in_keepalive_time(old: AgentStatus | None, new: AgentStatus) -> bool:
+    """Return True if two statuses differ only in the time of the last keepalive.
+
+    Such changes are published in batches.
+    """
     return old is not None and replace(old, last_keepalive=new.last_keepalive) == new
 
 
-def count_by_state(statuses: Iterable[AgentStatus], known: int) -> dict[str, int]:
-    """The number of agents in each state. `known` is the number of all agents; those without a status never
-    connected."""
+def count_by_state(statuses: Iterable[AgentStatus], total_agents: int) -> dict[str, int]:
+    """Return the number of agents in each connection state.
+
+    `total_agents` is the number of registered agents. Agents without a status count as never connected.
+    """
     counts = dict.fromkeys(get_args(State), 0) | Counter(status.state for status in statuses)
-    counts["never_connected"] = max(0, known - sum(counts.values()) + counts["never_connected"])
+    counts["never_connected"] = max(0, total_agents - sum(counts.values()) + counts["never_connected"])
     return counts
 
 
 def encode_status(status: AgentStatus, silent_s: float = 0.0) -> bytes:
-    """The status as text, without members that are None. `silent_s` are the seconds since the agent's last message."""
+    """Encode an agent's status as JSON, without fields that are None.
+
+    `silent_s` is the time since the agent's last message.
+    """
     values = {
         name: value for name in AgentStatus.__struct_fields__ if (value := getattr(status, name)) is not None
     }
@@ -198,60 +224,63 @@ _TYPES: dict[str, type | tuple[type, ...]] = {
 
 
 def decode_status(text: bytes) -> AgentStatus:
-    """The status; `PeerError` for a member of another type. Unknown members are ignored."""
-    return decode_report(text)[0]
+    """Decode an agent's status from JSON, ignoring unknown fields. Raises `PeerError` for a field of the wrong type."""
+    return decode_status_and_silence_duration(text)[0]
 
 
-def decode_report(text: bytes) -> tuple[AgentStatus, float]:
-    """The status, and the agent's seconds of silence when it was written; 0 when the record has none."""
+def decode_status_and_silence_duration(text: bytes) -> tuple[AgentStatus, float]:
+    """Decode an agent's status from JSON, and return (status, seconds of silence).
+
+    The silence is the time between the agent's last message and the writing of the status, or 0 if it was not recorded.
+    """
     try:
         values = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise PeerError("status is not JSON") from error
     if not isinstance(values, dict):
         raise PeerError("status is not an object")
-    known = {name: value for name, value in values.items() if name in AgentStatus.__struct_fields__}
-    for name, value in known.items():
+    declared = {name: value for name, value in values.items() if name in AgentStatus.__struct_fields__}
+    for name, value in declared.items():
         if not isinstance(value, _TYPES.get(name, str)) or (
-            isinstance(value, str) and len(value) > _MAX_TEXT
+            isinstance(value, str) and len(value) > _MAX_FIELD_CHARS
         ):
             raise PeerError(f"status with a member '{name}' of another type")
-    if not known.get("id") or known.get("state") not in get_args(State):
+    if not declared.get("id") or declared.get("state") not in get_args(State):
         raise PeerError("status without an id or state")
-    if not 0 <= known.get("epoch", 0) < _MAX_EPOCH:
+    if not 0 <= declared.get("epoch", 0) < _MAX_EPOCH:
         raise PeerError("status with an epoch out of range")
-    return AgentStatus(**cast(Any, known)), _parse_duration(values.get("silent_s", 0.0))
+    return AgentStatus(**cast(Any, declared)), _parse_duration(values.get("silent_s", 0.0))
 
 
 def _parse_duration(value: object) -> float:
-    """A duration in seconds; 0 for an invalid value."""
+    """Return a JSON value as a duration in seconds, or 0 if it is invalid."""
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < _MAX_AGE_S:
         return 0.0
     return float(value)
 
 
 class HeardAgents(Struct, frozen=True, kw_only=True):
-    """Agents whose last keepalive on `node` changed nothing.
+    """A batch of agents whose last keepalive on `node` changed nothing but its time.
 
-    Each group has the time in seconds since 1970 for people, the seconds since then, and the ids with spaces between
-    them.
+    Each of `groups` holds a keepalive's Unix time, the seconds since that keepalive, and the space-separated ids of the
+    agents.
     """
 
     node: Annotated[str, Meta(min_length=1)]
     groups: list[tuple[float, Annotated[float, Meta(ge=0, lt=_MAX_AGE_S)], str]]
 
 
-_decode_heard = msgspec.json.Decoder(HeardAgents).decode
+_decode_batch = msgspec.json.Decoder(HeardAgents).decode
 
 
-def encode_heard(heard: HeardAgents) -> bytes:
-    """The batch as JSON."""
-    return msgspec.json.encode(heard)
+def encode_keepalive_batch(batch: HeardAgents) -> bytes:
+    """Encode a batch of agents' keepalive times as JSON."""
+    return msgspec.json.encode(batch)
 
 
-def decode_heard(text: bytes) -> HeardAgents:
-    """The batch; `PeerError` for anything else. Unknown members are ignored."""
+def decode_keepalive_batch(text: bytes) -> HeardAgents:
+    """Decode a batch of agents' keepalive times, ignoring unknown fields. Raises `PeerError` for invalid data."""
     try:
-        return _decode_heard(text)
+        return _decode_batch(text)
     except (msgspec.MsgspecError, RecursionError, ValueError) as error:
         raise PeerError("batch of keepalives is damaged") from error

@@ -1,4 +1,4 @@
-"""The statuses of all agents as a part of a node: the table in memory, exchanged with the other nodes."""
+"""The node component that holds the statuses of all agents in memory and exchanges them with the other nodes."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ from collections.abc import Callable
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
-from garrison.registry.statuses.marks_store import StatusMarks
+from garrison.registry.statuses.marks_store import StatusCorrector
 from garrison.registry.statuses.sync import StatusSync
 from garrison.registry.statuses.table import StatusTable
 
 
 class AgentStatusTable(StatusTable):
-    """`marks` writes the master's corrections."""
+    """The table of all agents' statuses, kept in sync with the other nodes.
+
+    The master uses `corrector` to correct statuses, for example to mark silent agents as disconnected.
+    """
 
     def __init__(
         self,
@@ -23,9 +26,9 @@ class AgentStatusTable(StatusTable):
         is_restricted: Callable[[str], bool] = lambda node: False,
     ) -> None:
         super().__init__(node_name, clock, is_restricted)
-        self.marks = StatusMarks(self, link, clock)
+        self.corrector = StatusCorrector(self, link, clock)
         self._sync = StatusSync(self, link, clock)
 
     async def run(self, stop: Stop) -> None:
-        """Exchanges reports with the other nodes until `stop`, then writes the last ones."""
+        """Exchange agent statuses with the other nodes until `stop`, then write the last pending ones."""
         await self._sync.run(stop)

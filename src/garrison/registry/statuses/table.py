@@ -4,8 +4,8 @@ Each status belongs to a session: one connection of an agent to one node. A repo
 about an earlier session (see `model`). `sync` exchanges the reports with the other nodes. `marks_store`
 has the master's corrections.
 
-Each node counts by its own monotonic clock how long an agent has been silent, and tells the others this duration. A new
-master therefore knows it too, and a wall clock that jumps disconnects no agent.
+Each node counts by its own monotonic clock how long an agent has been silent, and reports this duration to the others.
+A new master therefore knows it too, and a wall clock that jumps disconnects no agent.
 """
 
 from __future__ import annotations
@@ -17,232 +17,281 @@ from msgspec.structs import replace
 from garrison.core.clock import Clock
 from garrison.core.tasks import Wakeup
 from garrison.registry.statuses import model as statuses
-from garrison.registry.statuses.last_heard import AgentSilence, Moment
-from garrison.registry.statuses.model import SEEN_EVERY_S, AgentStatus
+from garrison.registry.statuses.last_heard import LastSeenTracker, Moment
+from garrison.registry.statuses.model import KEEPALIVE_PUBLISH_INTERVAL_S, AgentStatus
 from garrison.wire.keepalive import Keepalive
 
 Listener = Callable[[AgentStatus | None, AgentStatus], None]
 
 
 class StatusTable:
-    """Every agent's status as this node knows it."""
+    """The in-memory table of every agent's connection status, as this node knows it."""
 
     def __init__(self, node_name: str, clock: Clock, is_restricted: Callable[[str], bool]) -> None:
-        """`is_restricted` is true for nodes with an issued identity, whose reports end no session of this node."""
+        """Create an empty table.
+
+        `is_restricted` takes a node name, and returns True for a restricted worker. A report from such a worker cannot
+        end an agent's session on this node.
+        """
         self._is_restricted = is_restricted
         self._clock = clock
         self._statuses: dict[str, AgentStatus] = {}
         self._listeners: list[Listener] = []
-        self._active: dict[str, str] = {}
-        """The sessions of the agents that are active here. `record_seen` reads only this table."""
-        self._newest: dict[str, str] = {}
+        self._active_sessions: dict[str, str] = {}
+        """Maps the id of each agent that is active on this node to its session id.
+
+        It lets repeated keepalives be recorded without reading the statuses.
+        """
+        self._newest_sessions: dict[str, str] = {}
         """The newest session of each agent on this node since its start."""
-        self._former: dict[str, str] = {}
-        """The last session of each agent that a later one replaced. It never becomes valid again."""
+        self._replaced_sessions: dict[str, str] = {}
+        """Maps each agent id to the agent's most recent superseded session.
+
+        Late keepalives from that session are ignored.
+        """
         self.node_name = node_name
-        self.silence = AgentSilence()
+        self.last_seen = LastSeenTracker()
         self.revisions: dict[str, int] = {}
-        """The engine's revision of each status."""
+        """The revision of each agent's status in the cluster engine."""
         self.unwritten: dict[str, AgentStatus] = {}
-        """The newest reports of this node that the engine does not have yet."""
+        """Maps agent ids to the statuses that this node still has to write to the cluster engine."""
         self.has_unwritten = Wakeup()
         self.unpublished: set[str] = set()
         """Agents whose last keepalive the other nodes do not know yet."""
         self.lost: dict[str, tuple[str, Moment]] = {}
-        """Agents whose connection here has just ended: their session, and when it ended."""
+        """Maps the id of each agent whose connection to this node has just ended to its session id and the time of the
+        end.
+        """
         self.outdated: set[str] = set()
-        """Lost agents whose last keepalive in the engine is earlier than the one this node knows."""
+        """Ids of agents whose last-keepalive time in the cluster engine needs a correction.
+
+        They lost their connection, and this node knows a later keepalive.
+        """
 
     # -- reading ------------------------------------------------------------------------------------------------
 
-    def get(self, identity: str) -> AgentStatus | None:
-        """The agent's status; None when it never connected."""
-        status = self._statuses.get(identity)
+    def get(self, agent_id: str) -> AgentStatus | None:
+        """Return the agent's status, or None if the agent has never connected."""
+        status = self._statuses.get(agent_id)
         return None if status is None else self.with_last_keepalive(status)
 
     @property
     def by_id(self) -> Mapping[str, AgentStatus]:
-        """All statuses by id; a live view. `last_keepalive` is that of the last keepalive that changed something."""
+        """A live mapping of all statuses by agent id.
+
+        `last_keepalive` is the time of the last keepalive that changed something.
+        """
         return self._statuses
 
-    def all(self) -> list[AgentStatus]:
-        """All statuses, unsorted; times as in `by_id`."""
+    def list_statuses(self) -> list[AgentStatus]:
+        """Return all agent statuses, unsorted.
+
+        `last_keepalive` is the time of the last keepalive that changed something.
+        """
         return list(self._statuses.values())
 
-    def count_active_on(self, node: str) -> int:
-        """The number of agents that are active on that node."""
+    def count_active_agents_on_node(self, node: str) -> int:
+        """Return the number of active agents that are connected to `node`."""
         return sum(status.state == "active" and status.node == node for status in self._statuses.values())
 
-    def silence_of(self, identity: str) -> float:
-        """Seconds since the last message of a live agent."""
-        return self.silence.of(identity, self._clock.monotonic())
+    def seconds_since_last_message(self, agent_id: str) -> float:
+        """Return the seconds since the last message of a connected agent; 0 for any other agent."""
+        return self.last_seen.seconds_since_last_seen(agent_id, self._clock.monotonic())
 
-    def overdue(self, threshold_s: float) -> list[tuple[AgentStatus, float]]:
-        """The agents that were silent for longer than the threshold, each with its seconds of silence.
+    def list_silent_agents(self, threshold_s: float) -> list[tuple[AgentStatus, float]]:
+        """Return the agents that have been silent for longer than `threshold_s`, each with its seconds of silence.
 
-        They are live, or were sent away: these count as disconnected already, but have not raised an alert.
+        Only connected agents and agents that were asked to move to another node are considered. A moving agent already
+        counts as disconnected, but no alert has been raised for it.
         """
-        at = self._now().at
+        timestamp = self._now().at
         silent = (
-            (status, self.silence_of(status.id) if status.is_live else at - status.disconnected_at)
+            (
+                status,
+                self.seconds_since_last_message(status.id)
+                if status.is_live
+                else timestamp - status.disconnected_at,
+            )
             for status in self._statuses.values()
             if status.is_live or status.is_sent_away
         )
         return [(status, silent_s) for status, silent_s in silent if silent_s > threshold_s]
 
     def with_last_keepalive(self, status: AgentStatus) -> AgentStatus:
-        """The status with the time of the agent's last keepalive, even if that changed nothing else."""
-        last = self.silence.last(status.id)
+        """Return the status with the time of the agent's latest keepalive, even if that keepalive changed nothing
+        else.
+        """
+        last = self.last_seen.get_last_seen(status.id)
         if last is None or last.at == status.last_keepalive:
             return status
         return replace(status, last_keepalive=last.at)
 
-    def on_change(self, listener: Listener) -> None:
-        """Calls `listener` with the status before and after each change of more than the time."""
+    def add_change_listener(self, listener: Listener) -> None:
+        """Register a listener that gets the old and the new status whenever more than the keepalive time changes."""
         self._listeners.append(listener)
 
     # -- this node's reports ------------------------------------------------------------------------------------
 
-    def record_startup(self, identity: str, session: str, version: str | None) -> None:
-        """An agent of this node sent its startup message."""
-        self._begin(identity, session)
-        before = self._statuses.get(identity)
-        self._report(
-            statuses.status_after_startup(before, identity, self.node_name, session, version, self._now().at)
+    def record_startup(self, agent_id: str, session: str, version: str | None) -> None:
+        """Record that an agent sent its startup message to this node, which begins a new session."""
+        self._begin_session(agent_id, session)
+        before = self._statuses.get(agent_id)
+        self._record_local_status(
+            statuses.status_after_startup(before, agent_id, self.node_name, session, version, self._now().at)
         )
 
-    def _begin(self, identity: str, session: str) -> None:
-        former = self._newest.get(identity)
+    def _begin_session(self, agent_id: str, session: str) -> None:
+        former = self._newest_sessions.get(agent_id)
         if former is not None and former != session:
-            self._former[identity] = former
-        self._newest[identity] = session
+            self._replaced_sessions[agent_id] = former
+        self._newest_sessions[agent_id] = session
 
-    def record_refusal(self, identity: str, code: int) -> None:
-        """This node refused an agent because of its version."""
-        before = self._statuses.get(identity)
+    def record_refusal(self, agent_id: str, code: int) -> None:
+        """Record that this node refused an agent because of its version."""
+        before = self._statuses.get(agent_id)
         if before is None or not before.is_live:
-            self._report(statuses.status_after_refusal(before, identity, code, self._now().at))
+            self._record_local_status(
+                statuses.status_after_version_refusal(before, agent_id, code, self._now().at)
+            )
 
-    def record_keepalive(self, identity: str, session: str, keepalive: Keepalive, *, synced: bool) -> None:
-        """An agent of this node sent a keepalive."""
-        at = self._now().at
-        before = self.get(identity)
+    def record_keepalive(self, agent_id: str, session: str, keepalive: Keepalive, *, synced: bool) -> None:
+        """Record a keepalive that an agent sent to this node, and mark the agent as active."""
+        timestamp = self._now().at
+        before = self.get(agent_id)
         if before is None or (before.node, before.session) != (self.node_name, session):
-            if self._former.get(identity) == session:
+            if self._replaced_sessions.get(agent_id) == session:
                 return  # read late: the agent already has another connection
-            self._begin(identity, session)
-            before = statuses.status_after_startup(before, identity, self.node_name, session, None, at)
-        self._report(statuses.status_after_keepalive(before, keepalive, synced=synced, at=at))
+            self._begin_session(agent_id, session)
+            before = statuses.status_after_startup(before, agent_id, self.node_name, session, None, timestamp)
+        self._record_local_status(
+            statuses.status_after_keepalive(before, keepalive, synced=synced, timestamp=timestamp)
+        )
 
     def record_seen(self, seen: Iterable[tuple[str, str]]) -> list[str]:
-        """Notes agents, each with its session, that repeated their last keepalive.
+        """Update the last-seen time of agents that repeated their previous keepalive, given as (agent id, session)
+        pairs.
 
-        Returns the agents whose status differs here. The caller reports their whole keepalives.
+        Return the ids of the agents that are not active on this node with that session. The caller must report their
+        full keepalives.
         """
-        moment, active, heard = self._now(), self._active, self.silence.begin
+        moment, active, reset_last_seen = self._now(), self._active_sessions, self.last_seen.reset_last_seen
         others: list[str] = []
         for identity, session in seen:
             if active.get(identity) == session:
-                heard(identity, moment)
+                reset_last_seen(identity, moment)
                 self.unpublished.add(identity)
             else:
                 others.append(identity)
         return others
 
-    def record_shutdown(self, identity: str, session: str) -> None:
-        """An agent of this node sent its shutdown message."""
-        before = self.get(identity)
+    def record_shutdown(self, agent_id: str, session: str) -> None:
+        """Mark an agent as disconnected because it sent its shutdown message to this node."""
+        before = self.get(agent_id)
         if before is not None and before.session == session:
-            self._report(statuses.status_after_disconnect(before, statuses.SHUTDOWN_RECEIVED, self._now().at))
+            self._record_local_status(
+                statuses.status_after_disconnect(before, statuses.SHUTDOWN_RECEIVED, self._now().at)
+            )
 
-    def record_sent_away(self, identity: str, session: str) -> None:
-        """An agent left this node because it was asked to. It is disconnected until another node reports it."""
-        before = self.get(identity)
+    def record_sent_away(self, agent_id: str, session: str) -> None:
+        """Mark an agent that this node asked to move as disconnected, until another node reports it."""
+        before = self.get(agent_id)
         if before is not None and before.is_live and before.session == session:
-            self._report(statuses.status_after_disconnect(before, statuses.RESET_BY_MANAGER, self._now().at))
+            self._record_local_status(
+                statuses.status_after_disconnect(before, statuses.RESET_BY_MANAGER, self._now().at)
+            )
 
-    def record_lost(self, identity: str, session: str) -> None:
-        """The connection of an agent ended. The other nodes hear of it unless the agent soon comes back."""
-        self.lost[identity] = session, self._now()
+    def record_lost(self, agent_id: str, session: str) -> None:
+        """Record that an agent's connection ended. The other nodes are notified unless the agent reconnects soon."""
+        self.lost[agent_id] = session, self._now()
 
-    def has_served(self, identity: str) -> bool:
-        """True when the agent has had a session on this node since its start."""
-        return identity in self._newest
+    def has_served_agent(self, agent_id: str) -> bool:
+        """Return True if the agent has had a session on this node since the node started."""
+        return agent_id in self._newest_sessions
 
-    def reclaim(self, own: AgentStatus) -> None:
-        """Reports this node's session again, because a late report of another node replaced it while it was alive."""
-        other = self.get(own.id)
-        if other is None or other.node == self.node_name or self._newest.get(own.id) != own.session:
+    def reassert_local_session(self, local_status: AgentStatus) -> None:
+        """Restore this node's session as the agent's current one, by reporting it again with a higher epoch.
+
+        Use this when a late report from another node has replaced a session that is still connected.
+        """
+        other = self.get(local_status.id)
+        if (
+            other is None
+            or other.node == self.node_name
+            or self._newest_sessions.get(local_status.id) != local_status.session
+        ):
             return
-        if self._former.get(own.id) == own.session:
-            del self._former[own.id]
-        self._report(replace(own, epoch=other.epoch + 1, last_keepalive=self._now().at))
+        if self._replaced_sessions.get(local_status.id) == local_status.session:
+            del self._replaced_sessions[local_status.id]
+        self._record_local_status(replace(local_status, epoch=other.epoch + 1, last_keepalive=self._now().at))
 
-    def is_of_former_process(self, status: AgentStatus) -> bool:
-        """True for a session of this node from before its restart."""
+    def is_session_from_before_restart(self, status: AgentStatus) -> bool:
+        """Return True if the status shows a live session on this node that dates from before the node's restart."""
         is_own = status.is_live and status.node == self.node_name
-        return is_own and self._newest.get(status.id) != status.session
+        return is_own and self._newest_sessions.get(status.id) != status.session
 
-    def forget(self, identity: str) -> None:
+    def delete_agent_status(self, agent_id: str) -> None:
         """Deletes the status of an agent that was removed from the registry."""
         tables = (
             self._statuses,
-            self._active,
-            self._newest,
-            self._former,
+            self._active_sessions,
+            self._newest_sessions,
+            self._replaced_sessions,
             self.unwritten,
             self.revisions,
             self.lost,
         )
         for table in tables:
-            table.pop(identity, None)
-        self.unpublished.discard(identity)
-        self.outdated.discard(identity)
-        self.silence.forget(identity)
+            table.pop(agent_id, None)
+        self.unpublished.discard(agent_id)
+        self.outdated.discard(agent_id)
+        self.last_seen.stop_tracking_agent(agent_id)
 
     def _now(self) -> Moment:
         return Moment(self._clock.monotonic(), self._clock.now().timestamp())
 
-    def _report(self, status: AgentStatus) -> None:
+    def _record_local_status(self, status: AgentStatus) -> None:
         before = self.get(status.id)
         if status.is_live:
-            self.silence.begin(status.id, Moment(self._clock.monotonic(), status.last_keepalive))
+            self.last_seen.reset_last_seen(status.id, Moment(self._clock.monotonic(), status.last_keepalive))
         else:
-            self.silence.forget(status.id)
+            self.last_seen.stop_tracking_agent(status.id)
         if before == status:
             return
-        if statuses.is_only_time(before, status) and status.id not in self.unwritten:
+        if statuses.differs_only_in_keepalive_time(before, status) and status.id not in self.unwritten:
             self.unpublished.add(status.id)
             return
-        self.change(before, status)
+        self.store_status_and_queue_write(before, status)
 
-    def change(self, before: AgentStatus | None, status: AgentStatus) -> None:
-        """Sets the status and queues it for the engine."""
+    def store_status_and_queue_write(self, before: AgentStatus | None, status: AgentStatus) -> None:
+        """Store an agent's new status, notify the listeners, and queue the status for writing to the cluster engine."""
         self.unwritten[status.id] = status
         self.has_unwritten.set()
-        self._set_and_notify(before, status)
+        self._store_status_and_notify_listeners(before, status)
 
-    def _set_and_notify(self, before: AgentStatus | None, status: AgentStatus) -> None:
+    def _store_status_and_notify_listeners(self, before: AgentStatus | None, status: AgentStatus) -> None:
         self._statuses[status.id] = status
         if status.state == "active" and status.node == self.node_name:
-            self._active[status.id] = status.session
+            self._active_sessions[status.id] = status.session
         else:
-            self._active.pop(status.id, None)
+            self._active_sessions.pop(status.id, None)
         for listener in self._listeners:
             listener(before, status)
 
     # -- reports of the engine ----------------------------------------------------------------------------------
 
-    def accept(self, status: AgentStatus, silent_s: float) -> None:
-        """Takes the engine's status of an agent that has been silent for `silent_s`."""
+    def apply_cluster_status(self, status: AgentStatus, silent_s: float) -> None:
+        """Store an agent's status that came from the cluster engine.
+
+        `silent_s` is the time since the agent's last message.
+        """
         before = self.get(status.id)
         is_same = before is not None and statuses.is_same_session(before, status)
-        told_at = status.last_keepalive
+        reported_keepalive = status.last_keepalive
         if before is not None and is_same and status.is_live:
             self.outdated.discard(status.id)
-            if status.lost_at and before.last_keepalive > told_at + SEEN_EVERY_S:
+            if status.lost_at and before.last_keepalive > reported_keepalive + KEEPALIVE_PUBLISH_INTERVAL_S:
                 self.outdated.add(status.id)
-            status = replace(status, last_keepalive=max(before.last_keepalive, told_at))
+            status = replace(status, last_keepalive=max(before.last_keepalive, reported_keepalive))
         elif (
             before is not None
             and before.node == self.node_name != status.node
@@ -250,16 +299,16 @@ class StatusTable:
             and not self._is_restricted(status.node)
         ):
             # The agent has moved on. Messages of its old connection that are read later must not bring it back.
-            self._former[status.id] = before.session
+            self._replaced_sessions[status.id] = before.session
         moment = Moment(self._clock.monotonic() - silent_s, status.last_keepalive)
         if not status.is_live:
-            self.silence.forget(status.id)
+            self.last_seen.stop_tracking_agent(status.id)
         elif before is not None and is_same and before.is_live:
             if not status.lost_at:
-                self.silence.heard(status.id, moment)
-            elif told_at > before.last_keepalive:
-                self.silence.begin(status.id, moment)
+                self.last_seen.advance_last_seen(status.id, moment)
+            elif reported_keepalive > before.last_keepalive:
+                self.last_seen.reset_last_seen(status.id, moment)
         else:
-            self.silence.begin(status.id, moment)
+            self.last_seen.reset_last_seen(status.id, moment)
         if before != status:
-            self._set_and_notify(before, status)
+            self._store_status_and_notify_listeners(before, status)

@@ -1,4 +1,7 @@
-"""Builds the feed file from a folder of sources. A temporary database sorts the statements, so memory stays small."""
+"""Builds the vulnerability feed file from a folder of advisory sources.
+
+A temporary database sorts the statements, so memory use stays small.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import astuple, replace
 
 from garrison.vulnerabilities.feeds.file_store import (
-    ALWAYS,
+    MAX_VERSION_KEY,
     FeedContents,
     FeedWriter,
     IndexEntry,
@@ -40,19 +43,22 @@ from garrison.vulnerabilities.feeds.model import (
     release_family,
     release_package_format,
 )
-from garrison.vulnerabilities.feeds.sources import read_file
-from garrison.wire.package_versions import UnorderedVersion, version_key
+from garrison.vulnerabilities.feeds.sources import read_advisory_file
+from garrison.wire.package_versions import UnorderedVersion, version_sort_key
 
 MAX_STATEMENTS = 100_000
-"""For one package of one release."""
+"""Maximum number of advisory statements about one package of one release."""
 
 MAX_EXAMPLES = 8
-"""Examples in a warning about unused entries. The warning counts all."""
+"""Maximum number of examples that a warning about unused advisory entries lists.
+
+The warning still gives the total count.
+"""
 
 _TRACKERS = {"debian": "the JSON of the security tracker", "alpine": "the files of secdb"}
 
 _MALFORMED = (LookupError, TypeError, AttributeError, ValueError, RecursionError, msgspec.MsgspecError)
-"""The readers take the documented form for granted. A record of another form raises one of these."""
+"""The exceptions that a malformed record raises, because the readers assume the documented format."""
 
 _encode = msgspec.msgpack.encode
 _decode_statement = msgspec.msgpack.Decoder(AdvisoryStatement).decode
@@ -63,12 +69,13 @@ def build_feed(
     folder: Path,
     out: Path,
     key: Ed25519PrivateKey,
-    at: datetime,
+    built_at: datetime,
     warn: Callable[[str], None],
-    names: Sequence[str] = SOURCES,
+    source_names: Sequence[str] = SOURCES,
 ) -> FeedSummary:
-    """Write the feed and return its summary. `warn` gets a line for each file, record or package that is left out,
-    and one for each kind of entries that a source has in vain.
+    """Build a signed vulnerability feed file from the advisories in `folder`, and return its summary.
+
+    `warn` is called for each skipped file, record or package, and for each kind of unused entry.
 
     Raises FeedError for a damaged file or a folder without records. An existing file at `out` then stays as it is.
     """
@@ -77,24 +84,24 @@ def build_feed(
         closing(sqlite3.connect(Path(scratch, "facts"))) as database,
     ):
         try:
-            facts = _FactSorter(database, warn)
-            sources = [facts.read_source(name, folder / name) for name in sorted(names)]
+            sorter = _AdvisorySorter(database, warn)
+            sources = [sorter.read_source(name, folder / name) for name in sorted(source_names)]
             summary = FeedSummary(
-                at, tuple(source_summary for source_summary in sources if source_summary.records)
+                built_at, tuple(source_summary for source_summary in sources if source_summary.records)
             )
             if not summary.sources:
-                raise FeedError(f"{folder} has no records. It needs folders named {', '.join(names)}.")
+                raise FeedError(f"{folder} has no records. It needs folders named {', '.join(source_names)}.")
             with Path(scratch, "feed").open("wb") as file:
                 writer = FeedWriter(file)
-                writer.sign(facts.write(writer, summary), key)
+                writer.finish_and_sign(sorter.write(writer, summary), key)
         except sqlite3.OperationalError as error:
             raise FeedError(f"The records cannot be sorted in {out.parent}: {error}") from error
         Path(scratch, "feed").replace(out)
     return summary
 
 
-class _FactSorter:
-    """Takes facts in the order of the sources, and writes them in the order of the packages."""
+class _AdvisorySorter:
+    """Collects advisory data source by source in a temporary database, and writes it to the feed sorted by package."""
 
     def __init__(self, database: sqlite3.Connection, warn: Callable[[str], None]) -> None:
         self._database = database
@@ -115,13 +122,13 @@ class _FactSorter:
         for path in sorted(entry_path for entry_path in folder.rglob("*") if entry_path.is_file()):
             before, written = days.total(), datetime.fromtimestamp(path.stat().st_mtime, UTC).date()
             undated = written if name in ("debian", "alpine") else date.min  # the trackers have no dates
-            for place, records in read_file(name, path):
+            for location, records in read_advisory_file(name, path):
                 try:
                     for record in records:
-                        if (is_sound := self._add_record(name, place, record)) is not None:
+                        if (is_sound := self._add_record(name, location, record)) is not None:
                             days[(record.changed or undated) if is_sound else None] += 1
                 except _MALFORMED as error:
-                    raise FeedError(f"{place} does not have the form of its source: {error!r}") from error
+                    raise FeedError(f"{location} does not have the form of its source: {error!r}") from error
             if days.total() == before:
                 self._warn(f"{path} is not used: it has no record in a format that feeds are built from")
         for reason, examples in sorted(self._unused.items()):
@@ -136,8 +143,11 @@ class _FactSorter:
             )
         return SourceSummary(name, max(filter(None, days), default=date.min), days.total(), skipped)
 
-    def _add_record(self, source: str, place: str, record: SourceRecord) -> bool | None:
-        """Return False for a malformed record, and None for one that has only unused entries."""
+    def _add_record(self, source: str, location: str, record: SourceRecord) -> bool | None:
+        """Store a source record's statements and CVE details in the database.
+
+        Return True if stored, False if malformed, and None if it has only unused entries.
+        """
         statements, details, kinds = [], [], set()
         try:
             for fact in record.facts:
@@ -153,7 +163,7 @@ class _FactSorter:
                     _decode_details(body := _encode(fact))
                     details.append((fact.cve, SOURCES.index(source), str(record.changed or ""), body))
         except _MALFORMED as error:
-            self._warn(f"{place}: a malformed record is left out: {error!r}")
+            self._warn(f"{location}: a malformed record is left out: {error!r}")
             return False
         self._database.executemany("INSERT INTO statements VALUES (?, ?, ?)", statements)
         self._database.executemany("INSERT INTO details VALUES (?, ?, ?, ?)", details)
@@ -168,13 +178,13 @@ class _FactSorter:
             index = {}
             for package, of_package in groupby(of_release, itemgetter(1)):
                 try:
-                    index[package] = self._write_package(
+                    index[package] = self._write_package_statements(
                         writer, release_package_format(release), map(itemgetter(2), of_package)
                     )
                 except FeedError as error:
                     self._warn(f"{package} of {release} cannot be judged: {error}")
-                    index[package] = IndexEntry(None, ALWAYS)
-            indexes[release] = writer.add(index)
+                    index[package] = IndexEntry(None, MAX_VERSION_KEY)
+            indexes[release] = writer.add_block(index)
         if self._inexact:
             self._warn(
                 f"ubuntu: {self._inexact.total()} fixes give no verdict about older versions, because only VEX has them."
@@ -184,50 +194,55 @@ class _FactSorter:
         for (family, binary), sources in sorted(self._origins.items()):
             if binary not in sources:
                 families[family][binary] = sources.most_common(1)[0][0]
-        origins = {family: writer.add(names) for family, names in families.items()}
-        return FeedContents(summary, indexes, origins, self._write_details(writer))
+        origins = {family: writer.add_block(names) for family, names in families.items()}
+        return FeedContents(summary, indexes, origins, self._write_cve_details(writer))
 
-    def _write_package(self, writer: FeedWriter, package_format: str, rows: Iterable[bytes]) -> IndexEntry:
+    def _write_package_statements(
+        self, writer: FeedWriter, package_format: str, rows: Iterable[bytes]
+    ) -> IndexEntry:
         bodies = list(islice(rows, MAX_STATEMENTS + 1))
         if len(bodies) > MAX_STATEMENTS:
             raise FeedError(f"the sources have more than {MAX_STATEMENTS} statements about it")
         statements = sorted(
-            (_add_version_key(package_format, _decode_statement(body)) for body in set(bodies)), key=astuple
+            (_with_fixed_version_sort_key(package_format, _decode_statement(body)) for body in set(bodies)),
+            key=astuple,
         )
         self._cves.update(statement.cve for statement in statements)
         bounded = {statement.cve for statement in statements if statement.is_upper_bound}
         if bounded:
             exact = (statement.cve for statement in statements if not statement.record.startswith(VEX_RECORD))
             self._inexact.update(bounded.difference(exact))
-        safe_from = max(ALWAYS if statement.state == "open" else statement.key for statement in statements)
-        return IndexEntry(writer.add(statements), safe_from)
+        safe_from = max(
+            MAX_VERSION_KEY if statement.state == "open" else statement.key for statement in statements
+        )
+        return IndexEntry(writer.add_block(statements), safe_from)
 
-    def _write_details(self, writer: FeedWriter) -> dict[str, Span]:
+    def _write_cve_details(self, writer: FeedWriter) -> dict[str, Span]:
         shards: dict[str, dict[str, CveDetails]] = defaultdict(dict)
         rows = self._database.execute("SELECT cve, body FROM details ORDER BY cve, rank, day DESC")
         for cve, of_cve in groupby(rows, itemgetter(0)):
             if cve in self._cves:
                 members = zip(*(astuple(_decode_details(body)) for _, body in of_cve), strict=True)
-                known = [
+                merged_values = [
                     next((candidate for candidate in values if candidate not in (None, "")), values[0])
                     for values in members
                 ]
-                shards[cve_shard_name(cve)][cve] = CveDetails(*known)
-        return {name: writer.add(shard) for name, shard in shards.items()}
+                shards[cve_shard_name(cve)][cve] = CveDetails(*merged_values)
+        return {name: writer.add_block(shard) for name, shard in shards.items()}
 
 
 def _format_common_examples(examples: Counter[str]) -> str:
-    """Return the most common examples."""
+    """Format the most common examples as a comma-separated list, followed by the number of the others."""
     names = [name for name, _ in examples.most_common(MAX_EXAMPLES)]
     return ", ".join(names) + (
         f" and {len(examples) - len(names)} more" if len(examples) > len(names) else ""
     )
 
 
-_version_key = lru_cache(maxsize=4096)(version_key)
+_version_key = lru_cache(maxsize=4096)(version_sort_key)
 
 
-def _add_version_key(package_format: str, statement: AdvisoryStatement) -> AdvisoryStatement:
+def _with_fixed_version_sort_key(package_format: str, statement: AdvisoryStatement) -> AdvisoryStatement:
     if statement.state != "fixed":
         return statement
     try:

@@ -24,10 +24,10 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    format_title,
     is_module_build,
     parse_day,
     parse_severity,
+    shorten_to_title_line,
 )
 
 _STATES: dict[str, AdvisoryState] = {
@@ -65,14 +65,14 @@ _Components = dict[str, tuple[_CsafPlatform, _CsafPackage]]
 
 
 def read_csaf(document: Document) -> Iterator[SourceRecord]:
-    """Yield an advisory or a VEX document as one record."""
+    """Yield one source record for a CSAF advisory or VEX document."""
     yield SourceRecord(
-        parse_day(document["document"]["tracking"]["current_release_date"]), _extract_facts(document)
+        parse_day(document["document"]["tracking"]["current_release_date"]), _extract_advisory_data(document)
     )
 
 
-def _extract_facts(document: Document) -> Iterator[Fact]:
-    components = _parse_components(document.get("product_tree", {}))
+def _extract_advisory_data(document: Document) -> Iterator[Fact]:
+    components = _map_product_ids_to_packages(document.get("product_tree", {}))
     builds = {(platform.release, package) for platform, package in components.values() if package.version}
     sources = defaultdict(set)
     for release, package in builds:
@@ -81,13 +81,13 @@ def _extract_facts(document: Document) -> Iterator[Fact]:
     for release, package in builds:
         if len(names := sources[release, package.version]) == 1 and not package.name.startswith(SOURCE_RPM):
             yield PackageOrigin(release, package.name, *names)
-    for name, helper in _iter_identification_helpers(document.get("product_tree", {})):
+    for name, helper in _iter_product_identifiers(document.get("product_tree", {})):
         if "cpe" in helper and _parse_platform(name, helper["cpe"]) is None:
             yield UnusedEntry("they are about products other than the known releases", helper["cpe"])
     for entry in document.get("vulnerabilities", ()):
         if "cve" in entry:
             yield _parse_cve_details(entry)
-            yield from _select_deciding_statements(
+            yield from _select_fixes_or_newest_statements(
                 _extract_statements(document["document"], entry, components)
             )
         else:
@@ -102,19 +102,19 @@ def _parse_cve_details(entry: Document) -> CveDetails:
         if kind in score_entry
     ]
     score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
-    title = format_title(entry.get("title", "").removeprefix(entry["cve"]))
+    title = shorten_to_title_line(entry.get("title", "").removeprefix(entry["cve"]))
     return CveDetails(entry["cve"], title, parse_day(entry.get("release_date")), score, vector)
 
 
-def _iter_identification_helpers(branch: Document) -> Iterator[tuple[str, Document]]:
+def _iter_product_identifiers(branch: Document) -> Iterator[tuple[str, Document]]:
     if product := branch.get("product"):
         yield product["product_id"], product.get("product_identification_helper", {})
     for child in branch.get("branches", ()):
-        yield from _iter_identification_helpers(child)
+        yield from _iter_product_identifiers(child)
 
 
-def _parse_components(tree: Document) -> _Components:
-    helpers = dict(_iter_identification_helpers(tree))
+def _map_product_ids_to_packages(tree: Document) -> _Components:
+    helpers = dict(_iter_product_identifiers(tree))
     platforms = {
         name: _parse_platform(name, helper["cpe"]) for name, helper in helpers.items() if "cpe" in helper
     }
@@ -124,12 +124,12 @@ def _parse_components(tree: Document) -> _Components:
     }
     components = {}
     for name, link in links.items():
-        whole, part, stream = link["relates_to_product_reference"], link["product_reference"], ""
-        if module := links.get(whole):  # older documents put a module between package and platform
-            whole = module["relates_to_product_reference"]
+        platform_id, package_id, stream = link["relates_to_product_reference"], link["product_reference"], ""
+        if module := links.get(platform_id):  # older documents put a module between package and platform
+            platform_id = module["relates_to_product_reference"]
             stream = ":".join(module["product_reference"].split(":")[:2])
-        if (platform := platforms.get(whole)) and (
-            package := _parse_package(part, helpers.get(part, {}), stream)
+        if (platform := platforms.get(platform_id)) and (
+            package := _parse_package(package_id, helpers.get(package_id, {}), stream)
         ):
             components[name] = platform, package
     return components
@@ -171,7 +171,7 @@ def _parse_package(product: str, helper: Document, stream: str) -> _CsafPackage 
     return _CsafPackage(SOURCE_RPM + name if is_source else name, version, stream)
 
 
-def _index_by_product(items: list[Document], *categories: str) -> dict[str, Document]:
+def _index_entries_by_product_id(items: list[Document], *categories: str) -> dict[str, Document]:
     return {
         name: entry
         for entry in items
@@ -181,19 +181,21 @@ def _index_by_product(items: list[Document], *categories: str) -> dict[str, Docu
 
 
 def _extract_statements(
-    head: Document, entry: Document, components: _Components
+    document_header: Document, entry: Document, components: _Components
 ) -> Iterator[tuple[int, PackageStatement]]:
-    remedies = _index_by_product(
+    remedies = _index_entries_by_product_id(
         entry.get("remediations", []), "vendor_fix", "no_fix_planned", "none_available"
     )
-    impacts = _index_by_product(entry.get("threats", []), "impact")
+    impacts = _index_entries_by_product_id(entry.get("threats", []), "impact")
     general = [
         threat
         for threat in entry.get("threats", ())
         if threat["category"] == "impact" and "product_ids" not in threat
     ]
-    impact = general[0] if general else {"details": head.get("aggregate_severity", {}).get("text", "")}
-    own_id = head["tracking"]["id"]
+    impact = (
+        general[0] if general else {"details": document_header.get("aggregate_severity", {}).get("text", "")}
+    )
+    document_id = document_header["tracking"]["id"]
     for status, state in _STATES.items():
         for name in components.keys() & entry.get("product_status", {}).get(status, ()):
             (platform, package), remedy = components[name], remedies.get(name, {})
@@ -201,23 +203,36 @@ def _extract_statements(
             statement = AdvisoryStatement(
                 entry["cve"],
                 state,
-                record=remedy.get("url", "").partition("/errata/")[2] or own_id,
+                record=remedy.get("url", "").partition("/errata/")[2] or document_id,
                 fixed=package.version if state == "fixed" else "",
                 severity=parse_severity(impacts.get(name, impact)["details"]),
                 note=notes.get(state, "").removeprefix("affected"),
                 branch=platform.branch,
                 stream=package.stream,
-                is_fallback=own_id != entry["cve"],
+                is_fallback=document_id != entry["cve"],
             )
             yield platform.minor, PackageStatement(platform.release, package.name, statement)
 
 
-def _select_deciding_statements(statements: Iterator[tuple[int, PackageStatement]]) -> Iterator[Fact]:
-    """Yield all fixes of each package. Without a fix, yield its state in the newest minor release."""
+def _select_fixes_or_newest_statements(statements: Iterator[tuple[int, PackageStatement]]) -> Iterator[Fact]:
+    """Yield the advisory statements to keep for each package.
+
+    If the package has fixes, all of them are kept. Otherwise only the statements about the newest minor release are
+    kept.
+    """
     packages = defaultdict(set)
-    for minor, fact in statements:
-        packages[fact.release, fact.package, fact.statement.branch, fact.statement.stream].add((minor, fact))
-    for facts in packages.values():
-        newest = max(minor for minor, _ in facts)
-        fixes = {fact for _, fact in facts if fact.statement.state == "fixed"}
-        yield from fixes or {fact for minor, fact in facts if minor == newest}
+    for minor, package_statement in statements:
+        packages[
+            package_statement.release,
+            package_statement.package,
+            package_statement.statement.branch,
+            package_statement.statement.stream,
+        ].add((minor, package_statement))
+    for candidates in packages.values():
+        newest = max(minor for minor, _ in candidates)
+        fixes = {
+            package_statement
+            for _, package_statement in candidates
+            if package_statement.statement.state == "fixed"
+        }
+        yield from fixes or {package_statement for minor, package_statement in candidates if minor == newest}

@@ -1,4 +1,6 @@
-"""Downloads the sources from their publishers into the folders that `sources` reads."""
+"""Downloads vulnerability advisories and scores from their publishers into the folders that the module `sources`
+reads.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +15,10 @@ import httpx2
 
 from garrison.vulnerabilities.feeds.model import FeedError
 
-SILENCE_S = 120.0
+READ_TIMEOUT_S = 120.0
 """Time without data after which a download fails."""
 MAX_DOWNLOAD_BYTES = 4 << 30
-"""One downloaded file."""
+"""Maximum size of one downloaded file."""
 
 _OSV = "https://storage.googleapis.com/osv-vulnerabilities"
 _UBUNTU = "https://security-metadata.canonical.com"
@@ -39,10 +41,13 @@ _FILES = {
 
 
 def download_source(client: httpx2.Client, source: str, folder: Path) -> None:
-    """Renew the files of a source that changed. Raises FeedError; a file is then either old or whole."""
+    """Download the changed files of one advisory source into `folder`.
+
+    Raises `FeedError`; no file is left partly written.
+    """
     try:
-        for name, url in _list_source_files(client, source):
-            _download_file(client, url, folder / name)
+        for name, url in _iter_source_file_urls(client, source):
+            _download_file_if_modified(client, url, folder / name)
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         reason = str(error).partition("\n")[0] or type(error).__name__
         raise FeedError(
@@ -50,7 +55,7 @@ def download_source(client: httpx2.Client, source: str, folder: Path) -> None:
         ) from error
 
 
-def _list_source_files(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
+def _iter_source_file_urls(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
     yield from ((name, url) for name, url in _FILES.items() if name.startswith(source + "/"))
     if source == "redhat":
         latest = client.get(f"{_REDHAT}/archive_latest.txt").raise_for_status().text.strip()
@@ -63,16 +68,18 @@ def _list_source_files(client: httpx2.Client, source: str) -> Iterator[tuple[str
                 yield f"alpine/{name}.tar.gz", f"{_ALPINE}/{name}/x86_64/APKINDEX.tar.gz"
 
 
-def _download_file(client: httpx2.Client, url: str, path: Path) -> None:
+def _download_file_if_modified(client: httpx2.Client, url: str, path: Path) -> None:
     headers = {"If-Modified-Since": formatdate(path.stat().st_mtime, usegmt=True)} if path.exists() else {}
-    with client.stream("GET", url, headers=headers, follow_redirects=True, timeout=SILENCE_S) as response:
+    with client.stream(
+        "GET", url, headers=headers, follow_redirects=True, timeout=READ_TIMEOUT_S
+    ) as response:
         if response.status_code == 304:
             return
         response.raise_for_status()
         path.parent.mkdir(parents=True, exist_ok=True)
         with (unfinished := path.with_name("unfinished")).open("wb") as file:
-            for piece in response.iter_bytes():
-                if file.tell() + file.write(piece) > MAX_DOWNLOAD_BYTES:
+            for chunk in response.iter_bytes():
+                if file.tell() + file.write(chunk) > MAX_DOWNLOAD_BYTES:
                     raise FeedError(f"{url} has more than {MAX_DOWNLOAD_BYTES >> 30} GiB")
         with suppress(ValueError):  # without the header, the time of the download is the date of the source
             changed = parsedate_to_datetime(response.headers.get("last-modified", "")).timestamp()

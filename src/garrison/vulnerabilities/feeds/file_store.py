@@ -1,4 +1,6 @@
-"""The signed feed file. A reader keeps it on the disk and unpacks only the packages that hosts have.
+"""Reads and writes the signed vulnerability feed file.
+
+A reader leaves it on disk, and unpacks only the packages that hosts have.
 
     | "GARRISON-FEED-1\\n" | blocks ... | contents | offset of contents (u64) | public key (32) | signature (64) |
 
@@ -27,18 +29,21 @@ from garrison.vulnerabilities.feeds.model import (
     CveDetails,
     FeedError,
     FeedSummary,
-    check_signer,
     release_family,
+    require_trusted_signer,
 )
 
 FEED_FORMAT = 1
-"""A change of the sort keys in `wire.package_versions` needs a new number too, because the file holds them."""
+"""The version of the feed file format.
+
+Increase it whenever the version sort keys of `wire.package_versions` change, because the feed file stores those keys.
+"""
 
 MAX_BLOCK_BYTES = 16 * 1024 * 1024
-"""The unpacked size of a block."""
+"""Maximum size of one block of the feed file after decompression."""
 
 MAX_CACHED_BYTES = 12 * 1024 * 1024
-"""Unpacked blocks in memory; as objects they take about five times as much."""
+"""Maximum total size of the decompressed blocks that are cached. As objects they take about five times as much memory."""
 
 _NAME = b"GARRISON-FEED-"
 _MAGIC = _NAME + b"%d\n" % FEED_FORMAT
@@ -48,19 +53,27 @@ T = TypeVar("T")
 Span = tuple[Annotated[int, Meta(ge=0, le=1 << 40)], Annotated[int, Meta(ge=0, le=MAX_BLOCK_BYTES)]]
 """The offset and the length of a block."""
 
-ALWAYS = b"\xff\xff"
-"""Sorts above the key of every version."""
+MAX_VERSION_KEY = b"\xff\xff"
+"""A sort key that is greater than the key of every package version."""
 
 
 class IndexEntry(Struct, frozen=True, array_like=True, gc=False):
-    """A package's block, or None if it was too large. No version from `safe_from` on is affected."""
+    """A package's entry in a release index.
+
+    `span` is the offset and length of the package's advisory statements, or None if they were too large to store.
+    Versions whose sort key is at least `safe_from` are not affected.
+    """
 
     span: Span | None
     safe_from: bytes
 
 
 class FeedContents(Struct, frozen=True):
-    """The blocks of a feed: indexes by release, origins by family, and details by `cve_shard_name`."""
+    """The table of contents of a feed file, with the position of each block.
+
+    `indexes` has each release's package index. `origins` has each release family's map from binary to source packages.
+    `details` has the CVE details by `cve_shard_name`.
+    """
 
     summary: FeedSummary
     indexes: dict[str, Span]
@@ -69,12 +82,15 @@ class FeedContents(Struct, frozen=True):
 
 
 def cve_shard_name(cve: str) -> str:
-    """Return the name of the block with a CVE's details. It holds at most 100 neighbors."""
+    """Return the name of the feed block that holds a CVE's details.
+
+    A block holds at most 100 CVEs with consecutive numbers.
+    """
     return cve[:-2]
 
 
 class FeedWriter:
-    """Writes blocks, and each distinct block once."""
+    """Writes a feed file as compressed blocks, storing identical blocks only once."""
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
@@ -86,8 +102,11 @@ class FeedWriter:
         self._digest.update(data)
         return self._file.tell(), self._file.write(data)
 
-    def add(self, value: object) -> Span:
-        """Return the place of a new block. Raises FeedError if it is too large."""
+    def add_block(self, value: object) -> Span:
+        """Write a value as a compressed block, and return its offset and length.
+
+        Raises `FeedError` if it is too large.
+        """
         packed = msgspec.msgpack.encode(value)
         if len(packed) > MAX_BLOCK_BYTES:
             raise FeedError(f"a block of {len(packed)} bytes is larger than {MAX_BLOCK_BYTES}")
@@ -96,21 +115,23 @@ class FeedWriter:
             self._written[name] = self._write(zlib.compress(packed))
         return self._written[name]
 
-    def sign(self, contents: FeedContents, key: Ed25519PrivateKey) -> None:
-        """End the file."""
-        offset, _ = self.add(contents)
+    def finish_and_sign(self, contents: FeedContents, key: Ed25519PrivateKey) -> None:
+        """Finish the feed file by writing its table of contents, the public key and the signature."""
+        offset, _ = self.add_block(contents)
         self._write(offset.to_bytes(8, "little") + key.public_key().public_bytes_raw())
         self._file.write(key.sign(_MAGIC + self._digest.digest()))
 
 
 class FeedFile:
-    """A feed whose signature fits its `key` (hex). With `signer`, no block of another key's file is unpacked.
+    """An open vulnerability feed file whose signature matches its embedded public `key` (hex).
+
+    If `signer` is given, a file with another key is refused before any block is unpacked.
 
     All methods raise FeedError for a damaged file. The file stays open as long as the object lives.
     """
 
-    def __init__(self, path: Path, shown_as: str = "", signer: str = "") -> None:
-        self._name = shown_as or str(path)
+    def __init__(self, path: Path, display_name: str = "", signer: str = "") -> None:
+        self._name = display_name or str(path)
         if path.exists() and not path.is_file():
             raise FeedError(f"{self._name} is not a feed file. Make one with: garrison feeds build")
         self._descriptor = os.open(path, os.O_RDONLY)
@@ -118,7 +139,7 @@ class FeedFile:
         self._cached: dict[tuple[Span, int], Any] = {}
         self._cached_bytes = 0
         self.key, self.digest, span = self._verify_signature()
-        check_signer(self.key, signer)
+        require_trusted_signer(self.key, signer)
         self._contents = self._read_block(span, FeedContents)
         self.summary = self._contents.summary
 
@@ -143,8 +164,8 @@ class FeedFile:
             ) from error
         return key.hex(), digest.hexdigest(), (offset, length)
 
-    def _read_block(self, span: Span, kind: Callable[..., T]) -> T:
-        value: T | None = self._cached.get((span, id(kind)))
+    def _read_block(self, span: Span, value_type: Callable[..., T]) -> T:
+        value: T | None = self._cached.get((span, id(value_type)))
         if value is None:
             try:
                 packed = zlib.decompressobj().decompress(
@@ -153,42 +174,46 @@ class FeedFile:
                 if self._cached_bytes + len(packed) > MAX_CACHED_BYTES:
                     self._cached, self._cached_bytes = {}, 0
                 self._cached_bytes += len(packed)
-                decoded: T = msgspec.msgpack.decode(packed, type=kind)
+                decoded: T = msgspec.msgpack.decode(packed, type=value_type)
             except (zlib.error, msgspec.DecodeError, ValueError, RecursionError) as error:
                 raise FeedError(f"{self._name} has a damaged block at byte {span[0]}: {error}") from error
-            value = self._cached[span, id(kind)] = decoded
+            value = self._cached[span, id(value_type)] = decoded
         return value
 
-    def check(self) -> None:
-        """Read every block once, so that an import finds damage before a verdict does."""
+    def verify_all_blocks(self) -> None:
+        """Read every block of the feed once, so that damage is found at import rather than during a later scan."""
         for release in self._contents.indexes:
-            for entry in set(self.index(release).values()):
-                self.statements(entry)
+            for entry in set(self.get_package_index(release).values()):
+                self.get_statements(entry)
         for span in self._contents.origins.values():
             self._read_block(span, _ORIGINS)
         for span in self._contents.details.values():
             self._read_block(span, _DETAILS)
 
-    def covers(self, release: str) -> bool:
-        """Return whether any record speaks of the release."""
+    def has_release(self, release: str) -> bool:
+        """Return True if the feed has advisory records for this operating system release."""
         return release in self._contents.indexes
 
-    def index(self, release: str) -> dict[str, IndexEntry]:
-        """Return the packages of a release by name."""
+    def get_package_index(self, release: str) -> dict[str, IndexEntry]:
+        """Return the index entries of a release's packages, by package name."""
         span = self._contents.indexes.get(release)
         return self._read_block(span, _INDEX) if span else {}
 
-    def statements(self, entry: IndexEntry) -> list[AdvisoryStatement]:
-        """Return all statements about a package, sorted by CVE."""
+    def get_statements(self, entry: IndexEntry) -> list[AdvisoryStatement]:
+        """Return all advisory statements about a package, sorted by CVE."""
         return self._read_block(entry.span, _STATEMENTS) if entry.span else []
 
-    def origin(self, release: str, binary: str) -> str:
-        """Return the source package of a binary package, or the package's own name."""
+    def get_source_package(self, release: str, binary_package: str) -> str:
+        """Return the source package that a binary package was built from, or the binary package's own name if none is
+        known.
+        """
         span = self._contents.origins.get(release_family(release))
-        return self._read_block(span, _ORIGINS).get(binary, binary) if span else binary
+        return (
+            self._read_block(span, _ORIGINS).get(binary_package, binary_package) if span else binary_package
+        )
 
-    def details(self, cve: str) -> CveDetails:
-        """Return title and scores of a CVE; they are empty if no source has them."""
+    def get_cve_details(self, cve: str) -> CveDetails:
+        """Return the title and scores of a CVE. They are empty if no advisory source provides them."""
         span = self._contents.details.get(cve_shard_name(cve))
         return (self._read_block(span, _DETAILS).get(cve) if span else None) or CveDetails(cve)
 

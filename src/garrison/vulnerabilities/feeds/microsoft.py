@@ -1,6 +1,6 @@
 """Reader for the CVE records (JSON 5) in which Microsoft names the fixed builds of Windows. Pure.
 
-A version is `10.0.BUILD.REVISION`. The build tells the release, and each update raises the revision.
+A version is `10.0.BUILD.REVISION`. The build identifies the release, and each update raises the revision.
 """
 
 from __future__ import annotations
@@ -17,15 +17,18 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    format_title,
     parse_day,
+    shorten_to_title_line,
 )
 
 WINDOWS = "windows"
-"""The package name under which a feed has the operating system."""
+"""The package name that the feed uses for the Windows operating system itself."""
 
 WINDOWS_VERSION = re.compile(r"([0-9]+\.[0-9])\.([0-9]{4,5})\.+([0-9]+)")
-"""Microsoft wrote `10.0.20348..2762` in the records of October 2024."""
+"""Matches a Windows version.
+
+It allows repeated dots, because Microsoft wrote `10.0.20348..2762` in the records of October 2024.
+"""
 
 _PRODUCT = re.compile(r"windows ((?:server|7|8\.1|10|11)\b.*?)(?: for .*| \(.*)?")
 _BUILDS = {
@@ -36,46 +39,51 @@ _BUILDS = {
     "server 2019": "17763", "server 2022": "20348", "server 2025": "26100",
 }  # fmt: skip
 _SAME_UPDATES = ({"19041", "19042", "19043", "19044", "19045"}, {"22621", "22631"}, {"26100", "26200"})
-"""These builds share their updates and revisions, and a record may name any of them."""
+"""Groups of Windows builds that share their updates and revisions. A record may name any build of a group."""
 
 
-def windows_release(product: str, build: str) -> str:
-    """Return the name of a release. Servers and desktops share builds, but not all vulnerabilities."""
+def format_windows_release_name(product: str, build: str) -> str:
+    """Return the feed's name for a Windows release, such as `windows:server-20348`.
+
+    Servers and desktops share builds, but not all vulnerabilities.
+    """
     return f"windows:{'server' if 'server' in product.lower() else 'desktop'}-{build}"
 
 
 def read_cve_record(document: Document) -> Iterator[SourceRecord]:
-    """Yield the record if Microsoft published it."""
+    """Yield a source record for a CVE JSON 5 document, if Microsoft published it."""
     head = document["cveMetadata"]
     if head["state"] == "PUBLISHED" and head.get("assignerShortName") == "microsoft":
         yield SourceRecord(
-            parse_day(head.get("dateUpdated")), _extract_facts(head, document["containers"]["cna"])
+            parse_day(head.get("dateUpdated")), _extract_advisory_data(head, document["containers"]["cna"])
         )
 
 
-def _extract_facts(head: Document, body: Document) -> Iterator[Fact]:
-    scores = [metric["cvssV3_1"] for metric in body.get("metrics", ()) if "cvssV3_1" in metric]
+def _extract_advisory_data(cve_metadata: Document, cna_container: Document) -> Iterator[Fact]:
+    scores = [metric["cvssV3_1"] for metric in cna_container.get("metrics", ()) if "cvssV3_1" in metric]
     score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
     yield CveDetails(
-        head["cveId"],
-        format_title(body.get("title", "")),
-        parse_day(head.get("datePublished")),
+        cve_metadata["cveId"],
+        shorten_to_title_line(cna_container.get("title", "")),
+        parse_day(cve_metadata.get("datePublished")),
         score,
         vector,
     )
-    for affected in body["affected"]:
+    for affected in cna_container["affected"]:
         if product := _PRODUCT.fullmatch(affected.get("product", "").lower()):
             for version in affected.get("versions", ()):
                 if version["status"] == "affected":
-                    yield from _extract_fix_facts(head["cveId"], product[1], version.get("lessThan", ""))
+                    yield from _extract_fix_statements(
+                        cve_metadata["cveId"], product[1], version.get("lessThan", "")
+                    )
 
 
-def _extract_fix_facts(cve: str, product: str, less_than: str) -> Iterator[Fact]:
+def _extract_fix_statements(cve: str, product: str, less_than: str) -> Iterator[Fact]:
     named = WINDOWS_VERSION.fullmatch(less_than)
     if build := _BUILDS.get(product, named[2] if named else ""):
         statement = AdvisoryStatement(cve, "unknown", cve, note="it names no build of this release")
         if named and any({build, named[2]} <= builds for builds in ({build}, *_SAME_UPDATES)):
             statement = AdvisoryStatement(cve, "fixed", cve, f"{named[1]}.{build}.{named[3]}")
-        yield PackageStatement(windows_release(product, build), WINDOWS, statement)
+        yield PackageStatement(format_windows_release_name(product, build), WINDOWS, statement)
     else:
         yield UnusedEntry(UNKNOWN_RELEASE, f"windows {product}")

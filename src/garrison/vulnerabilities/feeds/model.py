@@ -1,4 +1,4 @@
-"""The facts that a feed holds, in one form for all sources. Pure.
+"""The advisory data that a vulnerability feed holds, in one form for all sources. Pure.
 
 A release is named `debian:12`, `ubuntu:22.04`, `redhat:9`, `alpine:3.22`, `sles:15.5` or `windows:server-20348`.
 """
@@ -16,14 +16,17 @@ from msgspec import Meta, Struct
 from garrison.core.errors import Refused
 
 SOURCES = ("redhat", "microsoft", "ubuntu", "debian", "alpine", "suse", "almalinux", "rocky", "kev", "epss")
-"""The first source that has a title or a score for a CVE gives it."""
+"""The advisory sources, by priority. A CVE's title and scores come from the first source that has them."""
 
 CVE = re.compile(r"CVE-[0-9]{4}-[0-9]{4,12}")
 SOURCE_RPM = "src:"
-"""Marks the name of a source rpm. Most rpm advisories name binary packages, and all others name source packages."""
+"""The prefix that marks the name of a source rpm.
+
+Most rpm advisories name binary packages, and all other advisories name source packages.
+"""
 
 VEX_RECORD = "vex/"
-"""Begins the name of a record of Ubuntu's VEX."""
+"""The prefix of the names of records that come from Ubuntu's VEX documents."""
 
 CODENAMES = {
     "debian": {"jessie": "8", "stretch": "9", "buster": "10", "bullseye": "11", "bookworm": "12", "trixie": "13",
@@ -51,14 +54,14 @@ _SEVERITIES: dict[str, Severity] = {
 
 
 class FeedError(Refused):
-    """A source or a feed file cannot be used. The message names the place."""
+    """An advisory source or a feed file cannot be used. The message names the file or record."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, 1307)
 
 
 class AdvisoryStatement(Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):
-    """The statement of one record about one package of one release, and one CVE."""
+    """An advisory's statement about how one CVE affects one package of one release."""
 
     cve: ShortText
     state: AdvisoryState
@@ -66,24 +69,33 @@ class AdvisoryStatement(Struct, frozen=True, array_like=True, omit_defaults=True
     fixed: ShortText = ""
     severity: Severity = ""
     note: ShortText = ""
-    """The source's word for the state, such as `postponed`."""
+    """The source's own term for the state, such as `postponed`."""
     branch: ShortText = ""
     """The update channel, if it is not the main one: `pro`, `fips`, `cloud`, or a minor release such as `9.2`."""
     stream: ShortText = ""
     """The rpm module stream, such as `nodejs:20`; `?` for a module that the record does not name."""
     is_fallback: bool = False
-    """True for a notice that counts only while the distribution has no record of the CVE itself."""
+    """True if the statement comes from a security notice.
+
+    It is used only while the distribution has no record of its own for the CVE.
+    """
     key: bytes = b""
-    """The sort key of `fixed`."""
+    """The sort key of the version `fixed`."""
 
     @property
     def is_upper_bound(self) -> bool:
-        """True if `fixed` only has the fix, which may be older. Ubuntu's VEX names the newest build of a release."""
+        """True if `fixed` is a version that contains the fix, but maybe not the first such version.
+
+        This applies to Ubuntu's VEX data, which names a release's newest build instead of the first fixed build.
+        """
         return self.state == "fixed" and self.record.startswith(VEX_RECORD)
 
 
 class CveDetails(Struct, frozen=True, array_like=True, gc=False):
-    """The facts about a CVE that are equal for all packages. `kev` is the day on which CISA listed it as exploited."""
+    """The title, dates and scores of a CVE, which are the same for all packages.
+
+    `kev` is the day on which CISA listed it as exploited.
+    """
 
     cve: ShortText
     title: ShortText = ""
@@ -95,7 +107,7 @@ class CveDetails(Struct, frozen=True, array_like=True, gc=False):
 
 
 class PackageStatement(NamedTuple):
-    """A statement and its subject."""
+    """An advisory statement, with the release and package that it is about."""
 
     release: str
     package: str
@@ -111,7 +123,10 @@ class PackageOrigin(NamedTuple):
 
 
 class UnusedEntry(NamedTuple):
-    """A part of a source that gives no fact. The build counts each `reason`, and names some examples."""
+    """An entry of an advisory source that the feed cannot use.
+
+    The feed build counts each `reason`, and names some examples.
+    """
 
     reason: str
     example: str
@@ -121,7 +136,7 @@ Fact = PackageStatement | PackageOrigin | CveDetails | UnusedEntry
 
 
 class SourceRecord(NamedTuple):
-    """One record of a source. `changed` is None if the format has no date."""
+    """One record of an advisory source, with the data extracted from it. `changed` is None if the format has no date."""
 
     changed: date | None
     facts: Iterable[Fact]
@@ -143,25 +158,31 @@ class FeedSummary(Struct, frozen=True):
     sources: Annotated[tuple[SourceSummary, ...], Meta(max_length=64)]
 
 
-def check_signer(signer: str, trusted: str) -> None:
-    """Raise FeedError if another key is trusted. `trusted` is empty before the first import."""
-    if trusted not in ("", signer):
+def require_trusted_signer(signer: str, trusted_signer: str) -> None:
+    """Raise `FeedError` if the signing key of a feed is not the trusted key.
+
+    An empty `trusted_signer`, as before the first import, accepts any key.
+    """
+    if trusted_signer not in ("", signer):
         raise FeedError(
-            f"The feed is signed by {signer}, not by {trusted}. If you trust the new key, name it with --signer."
+            f"The feed is signed by {signer}, not by {trusted_signer}. If you trust the new key, name it with --signer."
         )
 
 
-def parse_severity(word: str) -> Severity:
-    """Return the severity for a distribution's own word, or an empty text."""
-    return _SEVERITIES.get(word.lower().rstrip("*"), "")
+def parse_severity(rating: str) -> Severity:
+    """Map a distribution's severity term, such as `important`, to a common severity.
+
+    Return an empty string for an unknown term.
+    """
+    return _SEVERITIES.get(rating.lower().rstrip("*"), "")
 
 
 def parse_day(text: str | None) -> date | None:
-    """Return the day of an ISO time. Raises ValueError."""
+    """Return the date of an ISO timestamp, or None for an empty value. Raises `ValueError`."""
     return date.fromisoformat(text[:10]) if text else None
 
 
-def format_title(text: str) -> str:
+def shorten_to_title_line(text: str) -> str:
     """Return a description as one line of at most 300 characters."""
     line = " ".join(text[:1000].split())
     return line if len(line) <= 300 else line[:297] + "..."
@@ -169,14 +190,17 @@ def format_title(text: str) -> str:
 
 @lru_cache(maxsize=256)
 def release_package_format(release: str) -> str:
-    """Return the package format of a release, as the inventory names it."""
+    """Return the package format of an operating system release: `deb`, `rpm`, `apk` or `win`."""
     formats = {"debian": "deb", "ubuntu": "deb", "alpine": "apk", "windows": "win"}
     return formats.get(release.partition(":")[0], "rpm")
 
 
 @lru_cache(maxsize=256)
 def release_family(release: str) -> str:
-    """Return one name for the releases that are built from the same source packages."""
+    """Return the upstream release from whose source packages `release` is built.
+
+    For example, `rocky:9` and `almalinux:9` give `redhat:9`. Any other release is returned unchanged.
+    """
     return re.sub(r"^(almalinux|rocky):", "redhat:", release)
 
 

@@ -1,4 +1,7 @@
-"""Reader for Ubuntu's OpenVEX documents, which alone say "not affected" and "under investigation". Pure."""
+"""Reader for Ubuntu's OpenVEX documents, its only source for the states "not affected" and "under investigation".
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +33,16 @@ _STATES: dict[str, AdvisoryState] = {
 
 
 def read_openvex(document: Document) -> Iterator[SourceRecord]:
-    """Yield the document as one record. Canonical puts the head into `metadata`, unlike the specification."""
+    """Yield one source record for an OpenVEX document.
+
+    Canonical puts the header fields into `metadata`, unlike the specification.
+    """
     head = document.get("metadata", document)
-    facts = (fact for statement in document["statements"] for fact in _extract_facts(statement))
+    facts = (fact for statement in document["statements"] for fact in _extract_advisory_data(statement))
     yield SourceRecord(parse_day(head.get("last_updated") or head.get("timestamp")), facts)
 
 
-def _extract_facts(statement: Document) -> Iterator[Fact]:
+def _extract_advisory_data(statement: Document) -> Iterator[Fact]:
     cve, state = statement["vulnerability"]["name"], _STATES[statement["status"]]
     note = (
         "under investigation" if state == "unknown" else statement.get("justification", "").replace("_", " ")
@@ -56,7 +62,9 @@ def _extract_facts(statement: Document) -> Iterator[Fact]:
         advisory_statement = AdvisoryStatement(
             cve, state, VEX_RECORD + cve, fixed, "", note, branch, is_fallback=is_fallback
         )
-        numbers = [CODENAMES["ubuntu"][word] for word in pocket.split("/") if word in CODENAMES["ubuntu"]]
+        numbers = [
+            CODENAMES["ubuntu"][codename] for codename in pocket.split("/") if codename in CODENAMES["ubuntu"]
+        ]
         if numbers:
             yield PackageStatement(f"ubuntu:{numbers[0]}", package["name"], advisory_statement)
         else:

@@ -9,34 +9,45 @@ from functools import lru_cache
 from cvss import CVSS2, CVSS3, CVSS4, CVSSError
 
 from garrison.core.rpc import Document
-from garrison.vulnerabilities.feeds.model import CveDetails, Fact, SourceRecord, format_title, parse_day
+from garrison.vulnerabilities.feeds.model import (
+    CveDetails,
+    Fact,
+    SourceRecord,
+    parse_day,
+    shorten_to_title_line,
+)
 
 
 def read_kev(document: Document) -> Iterator[SourceRecord]:
-    """Yield one record for each exploited CVE."""
+    """Yield one source record for each CVE in CISA's catalog of known exploited vulnerabilities."""
     for entry in document["vulnerabilities"]:
         details = CveDetails(
-            entry["cveID"], format_title(entry["vulnerabilityName"]), kev=parse_day(entry["dateAdded"])
+            entry["cveID"],
+            shorten_to_title_line(entry["vulnerabilityName"]),
+            kev=parse_day(entry["dateAdded"]),
         )
         yield SourceRecord(parse_day(document["dateReleased"]), [details])
 
 
 def read_epss(text: str) -> Iterator[SourceRecord]:
-    """Yield one record for each line `cve,epss,percentile`. The comment in the first line has the date."""
+    """Yield one source record for each line `cve,epss,percentile` of an EPSS file.
+
+    The records' date comes from the comment in the file's first line.
+    """
     dated = re.match(r"#.*score_date:([0-9-]{10})", text)
     day = parse_day(dated[1]) if dated else None
     for line in text.splitlines():
         if line.startswith("CVE-"):
-            yield SourceRecord(day, _epss_facts(line))
+            yield SourceRecord(day, _parse_epss_line(line))
 
 
-def _epss_facts(line: str) -> Iterator[Fact]:
+def _parse_epss_line(line: str) -> Iterator[Fact]:
     cve, score, _ = line.split(",")
     yield CveDetails(cve, epss=float(score))
 
 
 @lru_cache(maxsize=4096)
-def base_score(vector: str) -> float | None:
+def cvss_base_score(vector: str) -> float | None:
     """Return the base score of a CVSS 2, 3 or 4 vector, from 0 to 10; None for any other text."""
     try:
         if vector.startswith("CVSS:4"):

@@ -1,4 +1,4 @@
-"""Finds the records in a folder of downloaded sources.
+"""Finds the advisory records in a folder of downloaded vulnerability sources.
 
 Each source has a folder with its name. Files may be compressed, and may lie in zip or tar archives. A JSON document
 is recognized by its members, not by its file name.
@@ -30,7 +30,7 @@ else:
     from backports import zstd
 
 MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
-"""One unpacked document of a source. Those about the kernel are the largest."""
+"""Maximum size of one unpacked document of an advisory source. The documents about the kernel are the largest."""
 
 _OPENERS: dict[str, Callable[[IO[bytes]], Any]] = {
     "xz": lzma.open,
@@ -51,11 +51,14 @@ _DAMAGE = (
 _Documents = Iterator[tuple[str, Iterable[SourceRecord]]]
 
 
-def read_file(source: str, path: Path) -> _Documents:
-    """Yield the place and the records of each document. Raises FeedError for a file that is damaged or cut."""
+def read_advisory_file(source_name: str, path: Path) -> _Documents:
+    """Yield the location and the records of each document in a downloaded file or archive.
+
+    Raises `FeedError` for a damaged or truncated file.
+    """
     try:
         with path.open("rb") as stream:
-            yield from _unpack_documents(source, str(path), stream)
+            yield from _unpack_documents(source_name, str(path), stream)
     except _DAMAGE as error:
         raise FeedError(f"{path} cannot be read: {error}. Download it again.") from error
 
@@ -73,13 +76,13 @@ def _unpack_documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
             for entry in tar:
                 if entry.isfile() and (content := tar.extractfile(entry)):
                     yield from _read_documents(source, f"{name}/{entry.name}", content)
-        _drain(stream)
+        _read_to_end_for_checksum(stream)
     else:
         yield from _read_documents(source, name, stream)
 
 
-def _drain(stream: IO[bytes]) -> None:
-    """Read to the end, because the checksum of a compressed file comes last."""
+def _read_to_end_for_checksum(stream: IO[bytes]) -> None:
+    """Read a stream to its end, so that the checksum at the end of a compressed file is verified."""
     while stream.read(1 << 20):
         pass
 
@@ -98,11 +101,11 @@ def _read_documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
         yield name, trackers.read_apk_index(f"alpine:{match[1]}", text)
 
 
-def _parse_records(source: str, place: str, text: bytes) -> Iterable[SourceRecord]:
+def _parse_records(source: str, location: str, text: bytes) -> Iterable[SourceRecord]:
     try:
         document: Any = orjson.loads(text)
     except orjson.JSONDecodeError as error:
-        raise FeedError(f"{place} is not complete JSON: {error}") from error
+        raise FeedError(f"{location} is not complete JSON: {error}") from error
     reader: Callable[[Any], Iterable[SourceRecord]]
     match source, document:
         case "ubuntu" | "almalinux" | "rocky" | "debian" | "alpine", {"id": str()}:
@@ -112,13 +115,13 @@ def _parse_records(source: str, place: str, text: bytes) -> Iterable[SourceRecor
         case "redhat" | "suse", {"document": _}:
             reader = csaf.read_csaf
         case "alpine", {"distroversion": _}:
-            reader = trackers.read_secdb
+            reader = trackers.read_alpine_secdb
         case "microsoft", {"cveMetadata": _}:
             reader = microsoft.read_cve_record
         case "kev", {"catalogVersion": _}:
             reader = scores.read_kev
         case "debian", {}:
-            reader = trackers.read_debian
+            reader = trackers.read_debian_tracker
         case _:
-            return [SourceRecord(None, [UnusedEntry("their format is unknown", place)])]
+            return [SourceRecord(None, [UnusedEntry("their format is unknown", location)])]
     return reader(document)

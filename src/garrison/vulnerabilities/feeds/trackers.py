@@ -19,53 +19,53 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    format_title,
     parse_severity,
+    shorten_to_title_line,
 )
 
 
-def read_debian(document: Document) -> Iterator[SourceRecord]:
-    """Yield one record for each pair of source package and CVE."""
+def read_debian_tracker(document: Document) -> Iterator[SourceRecord]:
+    """Yield one source record for each pair of source package and CVE in the JSON of Debian's security tracker."""
     for package, entries in document.items():
         for cve, entry in entries.items():
             if CVE.fullmatch(cve):
-                yield SourceRecord(None, _debian_facts(package, cve, entry))
+                yield SourceRecord(None, _extract_debian_advisory_data(package, cve, entry))
             else:
                 yield SourceRecord(None, [UnusedEntry("they name no CVE", cve)])
 
 
-def _debian_facts(package: str, cve: str, entry: Document) -> Iterator[Fact]:
+def _extract_debian_advisory_data(package: str, cve: str, entry: Document) -> Iterator[Fact]:
     if description := entry.get("description"):
-        yield CveDetails(cve, format_title(description))
+        yield CveDetails(cve, shorten_to_title_line(description))
     for codename, state in entry["releases"].items():
         if number := CODENAMES["debian"].get(codename):
-            statement = _debian_statement(cve, f"{package}/{cve}/{codename}", state)
+            statement = _build_debian_advisory_statement(cve, f"{package}/{cve}/{codename}", state)
             yield PackageStatement(f"debian:{number}", package, statement)
         elif codename != "sid":  # it has no number, so no host reports it
             yield UnusedEntry(UNKNOWN_RELEASE, codename)
 
 
-def _debian_statement(cve: str, record: str, state: Document) -> AdvisoryStatement:
-    urgency = state.get("urgency", "")
-    match state:
+def _build_debian_advisory_statement(cve: str, record_id: str, release_entry: Document) -> AdvisoryStatement:
+    urgency = release_entry.get("urgency", "")
+    match release_entry:
         case {"status": "resolved", "fixed_version": "0"}:
-            return AdvisoryStatement(cve, "not affected", record)
+            return AdvisoryStatement(cve, "not affected", record_id)
         case {"status": "resolved", "fixed_version": fixed}:
-            return AdvisoryStatement(cve, "fixed", record, fixed, parse_severity(urgency))
+            return AdvisoryStatement(cve, "fixed", record_id, fixed, parse_severity(urgency))
         case {"status": "open"}:
-            note = state.get("nodsa_reason") or ("no-dsa" if "nodsa" in state else "")
+            note = release_entry.get("nodsa_reason") or ("no-dsa" if "nodsa" in release_entry else "")
             note = urgency if urgency in ("unimportant", "end-of-life") else note
-            return AdvisoryStatement(cve, "open", record, "", parse_severity(urgency), note)
-    return AdvisoryStatement(cve, "unknown", record, note=state["status"])
+            return AdvisoryStatement(cve, "open", record_id, "", parse_severity(urgency), note)
+    return AdvisoryStatement(cve, "unknown", record_id, note=release_entry["status"])
 
 
-def read_secdb(document: Document) -> Iterator[SourceRecord]:
+def read_alpine_secdb(document: Document) -> Iterator[SourceRecord]:
     """Yield one record for each package of an Alpine repository."""
     for entry in document["packages"]:
-        yield SourceRecord(None, _secfixes_facts(document["distroversion"], entry["pkg"]))
+        yield SourceRecord(None, _extract_alpine_statements(document["distroversion"], entry["pkg"]))
 
 
-def _secfixes_facts(branch: str, package: Document) -> Iterator[Fact]:
+def _extract_alpine_statements(branch: str, package: Document) -> Iterator[Fact]:
     for version, lines in package["secfixes"].items():
         record = f"{branch}/{package['name']}/{version}"
         for cve in CVE.findall(" ".join(lines or ())):  # a line may hold several ids
@@ -77,7 +77,7 @@ def _secfixes_facts(branch: str, package: Document) -> Iterator[Fact]:
 
 
 def read_apk_index(release: str, text: str) -> Iterator[SourceRecord]:
-    """Yield one record with the origins (`o:`) of all packages (`P:`) in an APKINDEX."""
+    """Yield one source record that maps each package (`P:`) in an Alpine APKINDEX to its source package (`o:`)."""
     entries = ({line[:1]: line[2:] for line in entry.splitlines()} for entry in text.split("\n\n"))
     yield SourceRecord(
         None,

@@ -1,1 +1,4 @@
-"""The join of verdicts and hosts. It runs in a child process, which starts on demand."""
+"""Computes vulnerability findings by matching the hosts' packages against the feed.
+
+It runs in a child process, which starts on demand.
+"""

@@ -1,6 +1,8 @@
-"""Finds new, worse and solved findings by comparing two positions.
+"""Finds new, worsened and solved vulnerability findings by comparing two positions.
 
-The history has both, so any node can continue the work.
+A position is a feed together with a moment in the history of the host states.
+
+The history has both positions, so any node can continue the work.
 """
 
 from __future__ import annotations
@@ -10,185 +12,224 @@ from collections.abc import Callable, Sequence
 from typing import Literal, NamedTuple
 
 from garrison.hosts.schema import format_agent_id
-from garrison.hosts.tables import JUDGED_TABLES
+from garrison.hosts.tables import VULNERABILITY_INPUT_TABLES
 from garrison.vulnerabilities.exports import to_alert_event
-from garrison.vulnerabilities.findings.fleet import DecisionBook
-from garrison.vulnerabilities.findings.host import HostDossier
-from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
+from garrison.vulnerabilities.findings.fleet import DecisionIndex
+from garrison.vulnerabilities.findings.host import HostFindings
+from garrison.vulnerabilities.findings.judged import HostScanner, JudgedHost, JudgedPackage, PackageFlaw
 from garrison.vulnerabilities.findings.messages import AlertCursor, FindingEvents
 
 MAX_BATCH = 1000
-"""Hosts or events of one step."""
+"""One batch of the findings comparison ends once it has compared this many hosts or produced this many events."""
 MAX_HOST_ALERTS = 500
-"""New or worse, and solved, findings of one host and change, the worst first. The last alert counts the others in
-`omitted`, and the node logs and counts them."""
-MAX_FIRST_ALERTS = 20
-"""Alerts for the findings that a host had before anybody looked, the worst first. The last alert counts the others in
-`omitted`."""
+"""Maximum number of vulnerability alerts for one change of one host. Active and solved findings each have this limit.
+
+The worst findings come first. The last alert gives the number of suppressed findings in `omitted`, and the node logs
+that number.
+"""
+MAX_FIRST_SCAN_ALERTS = 20
+"""Maximum number of alerts for the findings of a host's first scan, the worst first.
+
+The last alert gives the number of suppressed findings in `omitted`.
+"""
 
 
-class _Change(NamedTuple):
-    """One CVE of one source package, with its installed binary packages. `reason` is empty unless it got worse."""
+class _FindingChange(NamedTuple):
+    """A changed finding: one CVE of one source package, with its installed binary packages.
+
+    `reason` is empty unless the finding got worse.
+    """
 
     cve: str
     packages: list[JudgedPackage]
     reason: str
 
     @property
-    def package(self) -> JudgedPackage:
-        """The package that the alert names."""
-        return min(self.packages, key=lambda each: (each.name != each.source, each.name, each.version))
+    def main_package(self) -> JudgedPackage:
+        """The binary package that the alert names.
+
+        A binary package with the same name as its source package is preferred.
+        """
+        return min(
+            self.packages,
+            key=lambda candidate: (candidate.name != candidate.source, candidate.name, candidate.version),
+        )
 
 
-def _escalation_reason(flaw: PackageFlaw, former: Sequence[PackageFlaw]) -> str:
-    if flaw.details.kev and not any(former_flaw.details.kev for former_flaw in former):
+def _escalation_reason(vulnerability: PackageFlaw, previous: Sequence[PackageFlaw]) -> str:
+    if vulnerability.details.kev and not any(earlier.details.kev for earlier in previous):
         return "exploited"
     return (
         "critical"
-        if flaw.severity == "Critical" and all(former_flaw.severity != "Critical" for former_flaw in former)
+        if vulnerability.severity == "Critical"
+        and all(earlier.severity != "Critical" for earlier in previous)
         else ""
     )
 
 
-def _find_changes(
-    host: JudgedHost | None, other: JudgedHost | None, is_wanted: Callable[[JudgedPackage, str], bool]
-) -> list[_Change]:
-    """Return the findings that `other` lacks or has in a milder form, the worst first.
+def _find_new_or_worsened_findings(
+    host: JudgedHost | None, baseline: JudgedHost | None, is_wanted: Callable[[JudgedPackage, str], bool]
+) -> list[_FindingChange]:
+    """Return the findings of `host` that `baseline` lacks or has in a milder form, the worst first.
 
-    An update that keeps a CVE keeps its finding, and so does another binary package of the same source.
+    A CVE that survives a package update is not a new finding. Neither is the same CVE in another binary package of the
+    same source.
     """
-    others = other.packages if other else ()
-    unchanged = {judged_package.digest for judged_package in others}
+    baseline_packages = baseline.packages if baseline else ()
+    unchanged = {judged_package.findings_digest for judged_package in baseline_packages}
     changed = [
         judged_package
         for judged_package in (host.packages if host else ())
-        if judged_package.digest not in unchanged
+        if judged_package.findings_digest not in unchanged
     ]
     relatives = defaultdict(list)
-    for package in others if changed else ():
-        for name in package.lineages:
+    for package in baseline_packages if changed else ():
+        for name in package.stable_names:
             relatives[name].append(package.flaws)
-    changes: dict[tuple[str, str], _Change] = {}
+    changes: dict[tuple[str, str], _FindingChange] = {}
     for package in changed:
-        related = [flaws for name in package.lineages for flaws in relatives[name]]
-        for cve, flaw in package.flaws.items():
+        related = [flaws for name in package.stable_names for flaws in relatives[name]]
+        for cve, vulnerability in package.flaws.items():
             former = [flaws[cve] for flaws in related if cve in flaws]
-            reason = _escalation_reason(flaw, former) if former else ""
+            reason = _escalation_reason(vulnerability, former) if former else ""
             if (reason or not former) and is_wanted(package, cve):
-                changes.setdefault((package.lineages[0], cve), _Change(cve, [], reason)).packages.append(
-                    package
-                )
-    return sorted(changes.values(), key=lambda change: change.package.flaws[change.cve].risk, reverse=True)
+                changes.setdefault(
+                    (package.stable_names[0], cve), _FindingChange(cve, [], reason)
+                ).packages.append(package)
+    return sorted(
+        changes.values(), key=lambda change: change.main_package.flaws[change.cve].risk_sort_key, reverse=True
+    )
 
 
 def _make_alert_events(
-    dossier: HostDossier, changes: Sequence[_Change], status: Literal["Active", "Solved"], total: int
+    host_findings: HostFindings,
+    changes: Sequence[_FindingChange],
+    status: Literal["Active", "Solved"],
+    total_changes: int,
 ) -> list[str]:
-    """Return the events of the first changes of `total` ones."""
+    """Return one JSON alert event for each changed vulnerability finding.
+
+    `total_changes` includes the changes that get no alert; the last event reports their number.
+    """
     return [
         to_alert_event(
-            dossier.finding(change.package, change.cve),
+            host_findings.build_finding(change.main_package, change.cve),
             status,
             binaries=sorted({package.name for package in change.packages}),
             escalation=change.reason,
-            omitted=total - len(changes) if change is changes[-1] else 0,
+            omitted=total_changes - len(changes) if change is changes[-1] else 0,
         )
         for change in changes
     ]
 
 
 class FindingComparison:
-    """Compares the hosts between the two positions of a cursor. `before` is None for the first feed.
+    """Compares the hosts' findings between the two positions of an alert cursor, and creates events for the
+    differences.
 
-    During a synchronization, a host counts with the rows that it had before.
+    `before` scans with the earlier feed, and is None if there was none.
+
+    While a host resends its inventory, its previous inventory is used.
     """
 
     def __init__(
-        self, before: HostScan | None, after: HostScan, book: DecisionBook, cursor: AlertCursor
+        self, before: HostScanner | None, after: HostScanner, decisions: DecisionIndex, cursor: AlertCursor
     ) -> None:
         assert cursor.target
         self._before = before
         self._after = after
-        self._book = book
+        self._decisions = decisions
         self._done, self._target, self._last_agent = cursor.done, cursor.target, cursor.last_agent
         self._omitted: dict[str, int] = defaultdict(int)
 
-    def step(self) -> FindingEvents:
-        """Return the events of the next hosts."""
+    def compare_next_batch(self) -> FindingEvents:
+        """Compare the next batch of changed hosts, and return their alert events with the advanced cursor."""
         hosts, done, target = self._after.hosts, self._done, self._target
         is_same_feed = done.feed == target.feed
-        changed = hosts.changed_tables(JUDGED_TABLES, done.moment if is_same_feed else 0)
-        synchronized = hosts.synchronized(done.moment)
+        changed = hosts.list_changed_tables(VULNERABILITY_INPUT_TABLES, done.moment if is_same_feed else 0)
+        synchronized = hosts.find_agents_syncing_after(done.moment)
         agents = sorted(
             agent
-            for agent in synchronized.union(table_facts.agent for table_facts in changed)
+            for agent in synchronized.union(table_info.agent for table_info in changed)
             if agent > self._last_agent
         )
-        updated = {table_facts.agent for table_facts in changed if table_facts.changed > done.moment}
+        updated = {table_info.agent for table_info in changed if table_info.changed > done.moment}
         events: list[tuple[str, str]] = []
         count = 0
         for agent in agents:
             start, end = done.moment, target.moment
             if agent in synchronized:
-                start, end = hosts.settled(agent, start), hosts.settled(agent, end)
+                start, end = (
+                    hosts.find_last_time_without_sync(agent, start),
+                    hosts.find_last_time_without_sync(agent, end),
+                )
                 if start == end and is_same_feed:
                     continue
             is_updated = start != end if agent in synchronized else agent in updated
             events += [
                 (format_agent_id(agent), text)
-                for text in self._make_host_events(agent, start, end, is_updated)
+                for text in self._make_host_alert_events(agent, start, end, is_updated)
             ]
             count += 1
             if max(count, len(events)) >= MAX_BATCH:
                 return FindingEvents(events, AlertCursor(done, target, agent), count, self._omitted)
         return FindingEvents(events, AlertCursor(target), count, self._omitted)
 
-    def _make_host_events(self, agent: int, start: int, end: int, is_updated: bool) -> list[str]:
+    def _make_host_alert_events(
+        self, agent: int, start_moment: int, end_moment: int, is_inventory_updated: bool
+    ) -> list[str]:
         before, after = self._before, self._after
-        if before and not is_updated and not after.differs(before, agent, end):
+        if before and not is_inventory_updated and not after.may_alert_differently(before, agent, end_moment):
             return []
-        old, new = before.host(agent, start) if before else None, after.host(agent, end)
+        old, new = (
+            before.scan_host(agent, start_moment) if before else None,
+            after.scan_host(agent, end_moment),
+        )
         if new is None:
             return []
         events = []
-        if added := _find_changes(
-            new, old, lambda package, cve: not self._book.find_decision(agent, package, cve)
+        if added := _find_new_or_worsened_findings(
+            new, old, lambda package, cve: not self._decisions.find_decision(agent, package, cve)
         ):
-            dossier = HostDossier(after, self._book, agent, end)
-            was_judged = bool(old and before and before.judge.feed.covers(old.platform.release))
+            host_findings = HostFindings(after, self._decisions, agent, end_moment)
+            was_judged = bool(old and before and before.evaluator.feed.has_release(old.platform.release))
             chosen = (
-                self._limit_first_scan_changes(dossier, added, start)
+                self._cap_first_scan_alerts(host_findings, added, start_moment)
                 if was_judged
-                else added[:MAX_FIRST_ALERTS]
+                else added[:MAX_FIRST_SCAN_ALERTS]
             )
             events += _make_alert_events(
-                dossier, self._limit_host_changes(agent, chosen), "Active", len(added)
+                host_findings, self._cap_alerts_per_host(agent, chosen), "Active", len(added)
             )
         unjudged = {
             judged_package.name for judged_package in new.packages if judged_package.obstacle
         }  # no verdict is not a fix
-        gone = _find_changes(old, new, lambda package, _: unjudged.isdisjoint(("", package.name)))
+        gone = _find_new_or_worsened_findings(
+            old, new, lambda package, _: unjudged.isdisjoint(("", package.name))
+        )
         if before and (solved := [change for change in gone if not change.reason]):
-            dossier = HostDossier(before, self._book, agent, start)
+            host_findings = HostFindings(before, self._decisions, agent, start_moment)
             events += _make_alert_events(
-                dossier, self._limit_host_changes(agent, solved), "Solved", len(solved)
+                host_findings, self._cap_alerts_per_host(agent, solved), "Solved", len(solved)
             )
         return events
 
-    def _limit_first_scan_changes(
-        self, dossier: HostDossier, changes: list[_Change], start: int
-    ) -> list[_Change]:
-        """Return the changes with at most MAX_FIRST_ALERTS of those that the host's first scan brought."""
+    def _cap_first_scan_alerts(
+        self, host_findings: HostFindings, changes: list[_FindingChange], start: int
+    ) -> list[_FindingChange]:
+        """Return the changed findings, keeping at most `MAX_FIRST_SCAN_ALERTS` of those that come from the host's first
+        scan.
+        """
         chosen, first = [], 0
         for change in changes:
-            since, is_first_scan = dossier.since(change.package, change.cve)
+            since, is_first_scan = host_findings.find_affected_since(change.main_package, change.cve)
             is_first = is_first_scan and since > start
             first += is_first
-            if not is_first or first <= MAX_FIRST_ALERTS:
+            if not is_first or first <= MAX_FIRST_SCAN_ALERTS:
                 chosen.append(change)
         return chosen
 
-    def _limit_host_changes(self, agent: int, changes: list[_Change]) -> list[_Change]:
+    def _cap_alerts_per_host(self, agent: int, changes: list[_FindingChange]) -> list[_FindingChange]:
         if len(changes) > MAX_HOST_ALERTS:
             self._omitted[format_agent_id(agent)] += len(changes) - MAX_HOST_ALERTS
         return changes[:MAX_HOST_ALERTS]

@@ -1,4 +1,6 @@
-"""The findings of one host in full: since when the host is affected, and the chain behind a verdict."""
+"""The full details of one host's findings: since when the host is affected, and the advisory records behind each
+verdict.
+"""
 
 from __future__ import annotations
 
@@ -10,38 +12,44 @@ from garrison.hosts.schema import END_OF_TIME, SECOND, format_agent_id, from_tim
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.exports import advisory_url
 from garrison.vulnerabilities.feeds.model import release_package_format
-from garrison.vulnerabilities.findings.fleet import DecisionBook
+from garrison.vulnerabilities.findings.fleet import DecisionIndex
 from garrison.vulnerabilities.findings.judged import (
     Cells,
-    HostScan,
+    HostScanner,
     JudgedPackage,
+    build_windows_os_package_row,
     make_rating_fields,
     severity_by_score,
     to_host_platform,
     to_installed_package,
-    windows_package,
 )
 from garrison.vulnerabilities.reports import CitedRecord, CveExplanation, ExplainedPackage, HostFinding
-from garrison.vulnerabilities.verdicts.matcher import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageMatcher
 
 MAX_GAP_S = 600
-"""An update deletes one row and inserts another."""
+"""Maximum time between two inventory rows of a package during which the package still counts as continuously installed.
+
+An update leaves such a gap, because it deletes one row and inserts another.
+"""
 MAX_FORMER_VERSIONS = 100
-"""Versions of a package that `since` follows back. `since_first_scan` then says that the finding may be older."""
+"""Maximum number of earlier package versions that are searched for the start of a finding.
+
+If the search reaches this limit, the finding gets `since_first_scan`, which means that it may be older.
+"""
 
 _WORST_FIRST = ("affected", "no data", "fixed", "not affected")
 _Versions = list[tuple[HostRow, list[JudgedPackage]]]
 
 
-class HostDossier:
-    """One host at one moment. Raises `Refused` if it had no inventory then."""
+class HostFindings:
+    """Builds the detailed findings of one host at one moment. Raises `Refused` if the host had no inventory then."""
 
-    def __init__(self, scan: HostScan, book: DecisionBook, agent: int, as_of: int | None) -> None:
+    def __init__(self, scan: HostScanner, decisions: DecisionIndex, agent: int, as_of: int | None) -> None:
         self._scan = scan
-        self._book = book
+        self._decisions = decisions
         self._agent = agent
         self._as_of = END_OF_TIME - 1 if as_of is None else as_of
-        if (system := scan.os_row(agent, as_of)) is None:
+        if (system := scan.get_os_inventory_row(agent, as_of)) is None:
             raise Refused(
                 f"Agent {format_agent_id(agent)} has not reported its operating system for that time.", 1307
             )
@@ -49,47 +57,54 @@ class HostDossier:
         self._platform = to_host_platform(system)
         self._packages: dict[str, _Versions] = {}
 
-    def _sort_newest_first(self, rows: list[HostRow]) -> list[HostRow]:
-        """Return the rows that began by the moment, the one that lasted longest first."""
+    def _select_recent_row_versions(self, rows: list[HostRow]) -> list[HostRow]:
+        """Return up to `MAX_FORMER_VERSIONS` of the inventory rows, newest first.
+
+        Rows that appeared after the queried moment are left out.
+        """
         begun = (row for row in rows if row.since <= self._as_of)
         return sorted(begun, key=lambda row: -(row.until or END_OF_TIME))[:MAX_FORMER_VERSIONS]
 
     @cached_property
-    def _system_versions(self) -> _Versions:
+    def _os_version_history(self) -> _Versions:
         versions = []
-        for row in self._sort_newest_first(self._scan.hosts.versions(OSINFO, self._agent)):
-            host = self._scan.host(self._agent, min(self._as_of, (row.until or END_OF_TIME) - 1))
+        for row in self._select_recent_row_versions(self._scan.hosts.list_row_versions(OSINFO, self._agent)):
+            host = self._scan.scan_host(self._agent, min(self._as_of, (row.until or END_OF_TIME) - 1))
             versions.append(
                 (row, [package for package in (host.packages if host else ()) if package.is_system])
             )
         return versions
 
-    def _package_versions(self, package: JudgedPackage) -> _Versions:
+    def _package_version_history(self, package: JudgedPackage) -> _Versions:
         if package.is_system:
-            return self._system_versions
+            return self._os_version_history
         if package.name not in self._packages:
-            rows = self._sort_newest_first(
-                self._scan.hosts.versions(PACKAGES, self._agent, name=package.name)
+            rows = self._select_recent_row_versions(
+                self._scan.hosts.list_row_versions(PACKAGES, self._agent, name=package.name)
             )
-            judged = ((row, self._scan.judge.package(self._platform, row.cells)) for row in rows)
+            judged = ((row, self._scan.evaluator.evaluate_package(self._platform, row.cells)) for row in rows)
             self._packages[package.name] = [
                 (row, [judged_package]) for row, judged_package in judged if judged_package
             ]
         return self._packages[package.name]
 
-    def since(self, package: JudgedPackage, cve: str) -> tuple[int, bool]:
-        """Return the start of the unbroken line of affected versions, and True if it may have begun earlier."""
+    def find_affected_since(self, package: JudgedPackage, cve: str) -> tuple[int, bool]:
+        """Return the time since which the CVE has affected the package without interruption, and whether the true start
+        may be earlier.
+
+        The second value is True if the known history does not reach back any further.
+        """
         start = min(self._as_of, self._scan.hosts.moment), False
-        for number, (row, packages) in enumerate(self._package_versions(package), 1):
+        for number, (row, packages) in enumerate(self._package_version_history(package), 1):
             is_adjacent = (row.until or END_OF_TIME) + MAX_GAP_S * SECOND >= start[0] >= row.since
             if is_adjacent and any(cve in judged_package.flaws for judged_package in packages):
                 start = row.since, row.is_initial or number == MAX_FORMER_VERSIONS
         return start
 
-    def finding(self, package: JudgedPackage, cve: str) -> HostFinding:
-        """Return a flaw of one of the host's packages as a finding."""
+    def build_finding(self, package: JudgedPackage, cve: str) -> HostFinding:
+        """Return the full finding for one CVE in one of the host's packages."""
         details, severity, statement, reason = package.flaws[cve]
-        since, is_first_scan = self.since(package, cve)
+        since, is_first_scan = self.find_affected_since(package, cve)
         return HostFinding(
             **make_rating_fields(details, severity),
             agent=format_agent_id(self._agent),
@@ -107,27 +122,35 @@ class HostDossier:
             reason=reason,
             since=from_timestamp_us(since).replace(microsecond=0),
             since_first_scan=is_first_scan,
-            decision=self._book.find_decision(self._agent, package, cve),
+            decision=self._decisions.find_decision(self._agent, package, cve),
         )
 
-    def explain(self, cve: str) -> CveExplanation:
-        """Return the verdict about a CVE, also if it is no finding."""
-        feed, release, windows = self._scan.judge.feed, self._platform.release, windows_package(self._system)
+    def explain_cve(self, cve: str) -> CveExplanation:
+        """Explain whether the host is affected by a CVE, with the packages and advisory records behind that verdict."""
+        feed, release, windows = (
+            self._scan.evaluator.feed,
+            self._platform.release,
+            build_windows_os_package_row(self._system),
+        )
         rows = (
             [windows]
             if windows
-            else [row.cells for row in self._scan.hosts.rows(PACKAGES, [self._agent], self._as_of)]
+            else [row.cells for row in self._scan.hosts.iter_rows(PACKAGES, [self._agent], self._as_of)]
         )
         explained = (
-            self._explain_package(cells, cve)
+            self._explain_package_verdict(cells, cve)
             for cells in rows
             if cells["format"] == release_package_format(release)
         )
         packages = sorted(
-            filter(None, explained), key=lambda each: (_WORST_FIRST.index(each.verdict), each.package)
+            filter(None, explained),
+            key=lambda explained_package: (
+                _WORST_FIRST.index(explained_package.verdict),
+                explained_package.package,
+            ),
         )
         unknown = f"No record of {release} names {cve} for an installed package."
-        details, worst = feed.details(cve), packages[0] if packages else None
+        details, worst = feed.get_cve_details(cve), packages[0] if packages else None
         return CveExplanation(
             **make_rating_fields(
                 details,
@@ -142,12 +165,15 @@ class HostDossier:
             packages=packages,
         )
 
-    def _explain_package(self, cells: Cells, cve: str) -> ExplainedPackage | None:
-        package = to_installed_package(cells)
-        case = PackageCase(self._scan.judge.feed, self._platform, package)
-        if not (statements := case.statements(cve)) and not case.is_left_out:
+    def _explain_package_verdict(self, package_row: Cells, cve: str) -> ExplainedPackage | None:
+        package = to_installed_package(package_row)
+        case = PackageMatcher(self._scan.evaluator.feed, self._platform, package)
+        if not (statements := case.get_statements(cve)) and not case.is_omitted_from_feed:
             return None
-        verdict, judged = case.verdict(cve), self._scan.judge.package(self._platform, cells)
+        verdict, judged = (
+            case.evaluate_cve(cve),
+            self._scan.evaluator.evaluate_package(self._platform, package_row),
+        )
         records = [
             CitedRecord(
                 record=statement.record,
@@ -168,5 +194,5 @@ class HostDossier:
             records=records,
             verdict=verdict.verdict,
             reason=verdict.reason,
-            finding=self.finding(judged, cve) if judged and cve in judged.flaws else None,
+            finding=self.build_finding(judged, cve) if judged and cve in judged.flaws else None,
         )

@@ -1,4 +1,6 @@
-"""Judges the packages of hosts: each distinct package once for the whole fleet."""
+"""Matches the hosts' packages against the vulnerability feed, evaluating each distinct package once for the whole
+fleet.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from garrison.hosts.tables import OSINFO, PACKAGES, Cell
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import AdvisoryStatement, CveDetails, release_package_format
 from garrison.vulnerabilities.reports import ShownSeverity
-from garrison.vulnerabilities.verdicts.matcher import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageMatcher
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
@@ -26,19 +28,25 @@ from garrison.vulnerabilities.verdicts.subject import (
     windows_platform,
 )
 
-MAX_REMEMBERED = 400_000
-"""Distinct packages and flaws that stay in memory."""
+MAX_CACHE_ENTRIES = 400_000
+"""Maximum number of distinct packages and vulnerabilities that are cached in memory."""
 MAX_HOST_FINDINGS = 50_000
-"""Further packages of a host are not judged."""
+"""Maximum number of vulnerability findings of one host.
+
+Once it is reached, the host's remaining packages are not evaluated.
+"""
 
 _RATINGS: tuple[ShownSeverity, ...] = ("Low", "Medium", "High", "Critical")
 _RANKS = ("Low", "Untriaged", "Medium", "High", "Critical")
-"""A CVE without a rating may be severe, so it ranks above one that is known to be minor."""
+"""The severities from lowest to highest.
+
+A CVE without a rating may be severe, so it ranks above one that is known to be minor.
+"""
 Cells = Mapping[str, Cell]
 
 
 class PackageFlaw(NamedTuple):
-    """One CVE of one distinct package."""
+    """One vulnerability (CVE) of one distinct package, with the advisory statement and the reason behind it."""
 
     details: CveDetails
     severity: ShownSeverity
@@ -46,8 +54,10 @@ class PackageFlaw(NamedTuple):
     reason: str
 
     @property
-    def risk(self) -> tuple[bool, float, int, bool, float, str]:
-        """The sort key: known exploitation first, then its probability, then severity, then an available fix."""
+    def risk_sort_key(self) -> tuple[bool, float, int, bool, float, str]:
+        """The sort key by risk: known exploitation first, then the probability of exploitation, then severity, then an
+        available fix.
+        """
         details = self.details
         return (
             bool(details.kev),
@@ -59,19 +69,19 @@ class PackageFlaw(NamedTuple):
         )
 
     @property
-    def counters(self) -> list[str]:
-        """The members of `FindingCounts` that count this flaw."""
+    def counter_names(self) -> list[str]:
+        """The names of the `FindingCounts` fields that this vulnerability adds to."""
         flags = {"exploited": self.details.kev, "fixable": self.statement.fixed}
         return ["findings", self.severity.lower(), *(name for name, is_set in flags.items() if is_set)]
 
 
 def severity_by_score(cvss: float | None) -> ShownSeverity:
-    """Return the rating of a score. Source: CVSS 3.1, section 5."""
+    """Return the severity for a CVSS score, or `Untriaged` without a score. Source: CVSS 3.1, section 5."""
     return "Untriaged" if cvss is None else _RATINGS[sum(cvss >= bound for bound in (4, 7, 9))]
 
 
 def make_rating_fields(details: CveDetails, severity: ShownSeverity) -> Document:
-    """Return the members of `RatedCve`."""
+    """Return a CVE's id, title, date, severity and scores as keyword arguments for `RatedCve`."""
     scores = {"cvss": details.cvss, "vector": details.vector, "epss": details.epss, "kev": details.kev}
     return {
         "cve": details.cve,
@@ -84,7 +94,10 @@ def make_rating_fields(details: CveDetails, severity: ShownSeverity) -> Document
 
 @dataclass(frozen=True, eq=False)
 class JudgedPackage:
-    """A distinct package with flaws, or with an obstacle to its verdict. `is_system` marks a kernel or Windows."""
+    """A distinct package that has vulnerabilities, or that could not be evaluated for the reason in `obstacle`.
+
+    `is_system` marks a kernel or Windows.
+    """
 
     release: str
     name: str
@@ -97,21 +110,23 @@ class JudgedPackage:
     source_version: str = ""
 
     @property
-    def lineages(self) -> tuple[str, ...]:
-        """The names that stay equal through updates, the source first. Each kernel image has names of its own.
+    def stable_names(self) -> tuple[str, ...]:
+        """The names that identify this package across updates: its source package name, then its binary package name.
 
-        The binary's name counts too, because a newer feed may learn the source of an rpm.
+        All kernel and Windows packages share a single name, because each kernel image is named differently.
+
+        The binary name is included because a newer feed may assign an rpm to a source package that was unknown before.
         """
         return ("",) if self.is_system else (self.source or self.name, f"={self.name}")
 
     @cached_property
-    def counts(self) -> Counter[str]:
-        """The members of `FindingCounts`."""
-        return Counter(name for flaw in self.flaws.values() for name in flaw.counters)
+    def finding_counts(self) -> Counter[str]:
+        """The numbers of this package's vulnerabilities, keyed by the field names of `FindingCounts`."""
+        return Counter(name for flaw in self.flaws.values() for name in flaw.counter_names)
 
     @cached_property
-    def digest(self) -> bytes:
-        """Equal for packages with equal findings. It leaves out EPSS, which changes daily."""
+    def findings_digest(self) -> bytes:
+        """A hash of the package and its findings, for detecting changes. It leaves out EPSS, which changes daily."""
         flaws = [
             (cve, flaw.severity, flaw.details.cvss, flaw.statement.fixed, bool(flaw.details.kev))
             for cve, flaw in self.flaws.items()
@@ -120,7 +135,7 @@ class JudgedPackage:
 
 
 class JudgedHost(NamedTuple):
-    """A host's platform, and its packages with flaws or obstacles."""
+    """A host's platform, and those of its packages that are vulnerable or could not be evaluated."""
 
     platform: HostPlatform
     packages: tuple[JudgedPackage, ...]
@@ -130,35 +145,35 @@ def _get_cell_text(cells: Cells, name: str) -> str:
     return str(cells.get(name) or "").strip()[:300]
 
 
-def windows_package(system: Cells) -> Cells | None:
-    """Return Windows itself as a package row; None for other systems."""
-    if "windows" not in (_get_cell_text(system, "os_platform") or _get_cell_text(system, "os_name")).lower():
+def build_windows_os_package_row(os_row: Cells) -> Cells | None:
+    """Return a package row that stands for the Windows operating system itself; None for other systems."""
+    if "windows" not in (_get_cell_text(os_row, "os_platform") or _get_cell_text(os_row, "os_name")).lower():
         return None
-    joined = ".".join(_get_cell_text(system, name) or "0" for name in ("os_major", "os_minor", "os_build"))
-    version = max(_get_cell_text(system, "os_version"), joined, key=lambda text: text.count("."))
+    joined = ".".join(_get_cell_text(os_row, name) or "0" for name in ("os_major", "os_minor", "os_build"))
+    version = max(_get_cell_text(os_row, "os_version"), joined, key=lambda text: text.count("."))
     return {
-        "name": system["os_name"],
+        "name": os_row["os_name"],
         "version": version,
-        "architecture": system["architecture"],
+        "architecture": os_row["architecture"],
         "format": "win",
     }
 
 
-def to_host_platform(system: Cells) -> HostPlatform:
-    """Return the platform of a row of `osinfo`."""
-    if windows := windows_package(system):
+def to_host_platform(os_row: Cells) -> HostPlatform:
+    """Return a host's release and running kernel from its `osinfo` inventory row."""
+    if windows := build_windows_os_package_row(os_row):
         return windows_platform(_get_cell_text(windows, "name"), _get_cell_text(windows, "version"))
     version = (
-        _get_cell_text(system, "os_version")
-        or f"{_get_cell_text(system, 'os_major')}.{_get_cell_text(system, 'os_minor')}"
+        _get_cell_text(os_row, "os_version")
+        or f"{_get_cell_text(os_row, 'os_major')}.{_get_cell_text(os_row, 'os_minor')}"
     )
     return HostPlatform(
-        feed_release_name(_get_cell_text(system, "os_platform"), version), _get_cell_text(system, "release")
+        feed_release_name(_get_cell_text(os_row, "os_platform"), version), _get_cell_text(os_row, "release")
     )
 
 
 def to_installed_package(cells: Cells) -> InstalledPackage:
-    """Return the package of a row."""
+    """Convert a row of the package inventory into an `InstalledPackage`."""
     return InstalledPackage(
         _get_cell_text(cells, "name"),
         _get_cell_text(cells, "version"),
@@ -167,55 +182,59 @@ def to_installed_package(cells: Cells) -> InstalledPackage:
     )
 
 
-def _package_key(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
+def _package_cache_key(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
     return platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
 
 
-def _alert_relevant_facts(package: JudgedPackage | None) -> set[tuple[str, bool, bool]]:
-    """Return the facts about a package's flaws whose change raises an alert."""
+def _get_alert_triggering_fields(package: JudgedPackage | None) -> set[tuple[str, bool, bool]]:
+    """Return (CVE, is critical, is exploited) for each vulnerability of a package. A change in these raises an alert."""
     flaws = package.flaws if package else {}
     return {(cve, flaw.severity == "Critical", bool(flaw.details.kev)) for cve, flaw in flaws.items()}
 
 
-class FleetJudge:
-    """The verdicts of one feed."""
+class PackageEvaluator:
+    """Matches installed packages against one vulnerability feed, and caches the result for each distinct package."""
 
     def __init__(self, feed: FeedFile) -> None:
         self.feed = feed
-        self._judged: dict[tuple[object, ...], JudgedPackage | None] = {}
+        self._evaluated: dict[tuple[object, ...], JudgedPackage | None] = {}
         self._flaws: dict[tuple[object, ...], dict[str, PackageFlaw]] = {}
         self._flaw_count = 0
 
-    def package(self, platform: HostPlatform, cells: Cells) -> JudgedPackage | None:
-        """Return the verdicts about a package row; None if it has neither a flaw nor an obstacle."""
-        if cells["format"] != release_package_format(platform.release):
+    def evaluate_package(self, platform: HostPlatform, package_row: Cells) -> JudgedPackage | None:
+        """Match an installed package against the feed, and return a `JudgedPackage` with its vulnerabilities.
+
+        If the package cannot be evaluated, the result holds the reason instead. Return None if there is nothing to
+        report.
+        """
+        if package_row["format"] != release_package_format(platform.release):
             return None
-        key = _package_key(platform, cells)
-        for known in (key, (*key, platform.kernel)):
-            if known in self._judged:
-                return self._judged[known]
-        if len(self._judged) + self._flaw_count >= MAX_REMEMBERED:
-            self._judged, self._flaws, self._flaw_count = {}, {}, 0
-        package, judged = to_installed_package(cells), None
-        case = PackageCase(self.feed, platform, package)
-        flaws, obstacle = self._find_flaws(case), case.obstacle()
+        key = _package_cache_key(platform, package_row)
+        for cache_key in (key, (*key, platform.kernel)):
+            if cache_key in self._evaluated:
+                return self._evaluated[cache_key]
+        if len(self._evaluated) + self._flaw_count >= MAX_CACHE_ENTRIES:
+            self._evaluated, self._flaws, self._flaw_count = {}, {}, 0
+        package, judged = to_installed_package(package_row), None
+        case = PackageMatcher(self.feed, platform, package)
+        flaws, obstacle = self._find_vulnerabilities(case), case.no_verdict_reason()
         if flaws or obstacle:
-            is_system = cells["format"] == "win" or (case.depends_on_kernel and bool(platform.kernel))
-            names = package.name, package.version, _get_cell_text(cells, "architecture"), case.source
+            is_system = package_row["format"] == "win" or (case.depends_on_kernel and bool(platform.kernel))
+            names = package.name, package.version, _get_cell_text(package_row, "architecture"), case.source
             judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle, case.subject.version)
-        self._judged[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
+        self._evaluated[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
         return judged
 
-    def depends_on_kernel(self, platform: HostPlatform, cells: Cells) -> bool:
-        """Return whether the row that was just judged can get other verdicts with another running kernel."""
-        return (*_package_key(platform, cells), platform.kernel) in self._judged
+    def depends_on_kernel(self, platform: HostPlatform, package_row: Cells) -> bool:
+        """Return True if the result for a package that was just evaluated depends on the host's running kernel."""
+        return (*_package_cache_key(platform, package_row), platform.kernel) in self._evaluated
 
-    def _find_flaws(self, case: PackageCase) -> dict[str, PackageFlaw]:
-        if (flaws := self._flaws.get(key := case.comparison)) is None:
+    def _find_vulnerabilities(self, matcher: PackageMatcher) -> dict[str, PackageFlaw]:
+        if (flaws := self._flaws.get(key := matcher.verdict_cache_key)) is None:
             flaws = {}
-            for _, reason, statement in case.affected():
+            for _, reason, statement in matcher.list_affected_verdicts():
                 assert statement
-                details = self.feed.details(statement.cve)
+                details = self.feed.get_cve_details(statement.cve)
                 severity = statement.severity or severity_by_score(details.cvss)
                 flaws[statement.cve] = PackageFlaw(details, severity, statement, reason)
             self._flaws[key] = flaws
@@ -223,84 +242,91 @@ class FleetJudge:
         return flaws
 
 
-class HostScan:
-    """Judges hosts within one reader, whose ids of contents it remembers."""
+class HostScanner:
+    """Finds the vulnerable packages of hosts. It caches package rows by content id, so it is tied to one `HostReader`."""
 
-    def __init__(self, judge: FleetJudge, hosts: HostReader) -> None:
-        self.judge = judge
+    def __init__(self, evaluator: PackageEvaluator, hosts: HostReader) -> None:
+        self.evaluator = evaluator
         self.hosts = hosts
         self._rows: dict[int, Cells] = {}
         self._releases: dict[str, tuple[set[int], dict[int, JudgedPackage]]] = {}
         self._equal: dict[str, set[int]] = {}
 
-    def os_row(self, agent: int, as_of: int | None) -> Cells | None:
-        """Return the host's row of `osinfo`."""
-        row = max(self.hosts.rows(OSINFO, [agent], as_of), key=lambda each: each.since, default=None)
+    def get_os_inventory_row(self, agent: int, as_of: int | None) -> Cells | None:
+        """Return the host's `osinfo` inventory row at the moment `as_of`, or None if it has none."""
+        row = max(
+            self.hosts.iter_rows(OSINFO, [agent], as_of), key=lambda candidate: candidate.since, default=None
+        )
         return row.cells if row else None
 
-    def host(self, agent: int, as_of: int | None) -> JudgedHost | None:
-        """Return the verdicts about a host at a moment; None if it had not reported its operating system."""
-        if (system := self.os_row(agent, as_of)) is None:
+    def scan_host(self, agent: int, as_of: int | None) -> JudgedHost | None:
+        """Return a host's vulnerable packages at the moment `as_of`; None if it had not reported its operating system."""
+        if (system := self.get_os_inventory_row(agent, as_of)) is None:
             return None
         platform = to_host_platform(system)
-        if not self.judge.feed.covers(platform.release):
+        if not self.evaluator.feed.has_release(platform.release):
             obstacle = f"The host cannot be judged: the feed has no records of {platform.release}."
             return JudgedHost(platform, (JudgedPackage(platform.release, "", obstacle=obstacle),))
-        if windows := windows_package(system):
-            return JudgedHost(platform, tuple(filter(None, [self.judge.package(platform, windows)])))
+        if windows := build_windows_os_package_row(system):
+            return JudgedHost(
+                platform, tuple(filter(None, [self.evaluator.evaluate_package(platform, windows)]))
+            )
         return JudgedHost(
-            platform, self._judge_packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
+            platform,
+            self._evaluate_packages(platform, set(self.hosts.list_host_content_ids(PACKAGES, agent, as_of))),
         )
 
-    def differs(self, former: HostScan, agent: int, as_of: int) -> bool:
-        """Return False when the former feed and this one give a host the same alerts. This is faster than `host`.
+    def may_alert_differently(self, former: HostScanner, agent: int, as_of: int) -> bool:
+        """Return True if this scanner's feed may give the host different alerts than the feed of the scanner `former`.
 
-        `former` must have the same reader, and must be the same object in all calls.
+        This check is faster than `scan_host`.
+
+        `former` must use the same `HostReader`, and must be the same object in all calls.
         """
-        if (system := self.os_row(agent, as_of)) is None:
+        if (system := self.get_os_inventory_row(agent, as_of)) is None:
             return False
         platform, scans = to_host_platform(system), (former, self)
-        if windows_package(system) or not all(
-            host_scan.judge.feed.covers(platform.release) for host_scan in scans
+        if build_windows_os_package_row(system) or not all(
+            host_scan.evaluator.feed.has_release(platform.release) for host_scan in scans
         ):
             return True
         equal = self._equal.setdefault(platform.release, set())
-        ids = set(filterfalse(equal.__contains__, self.hosts.content_ids(PACKAGES, agent, as_of)))
+        ids = set(filterfalse(equal.__contains__, self.hosts.list_host_content_ids(PACKAGES, agent, as_of)))
         former._rows = self._rows
         for scan in scans:
-            scan._judge_packages(platform, ids)
+            scan._evaluate_packages(platform, ids)
         (old_seen, old_flawed), (new_seen, new_flawed) = (
             host_scan._releases[platform.release] for host_scan in scans
         )
         same = {
             content
             for content in ids
-            if _alert_relevant_facts(old_flawed.get(content))
-            == _alert_relevant_facts(new_flawed.get(content))
+            if _get_alert_triggering_fields(old_flawed.get(content))
+            == _get_alert_triggering_fields(new_flawed.get(content))
         }
         equal |= same & old_seen & new_seen
         return same != ids
 
-    def _judge_packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
+    def _evaluate_packages(self, platform: HostPlatform, content_ids: set[int]) -> tuple[JudgedPackage, ...]:
         seen, flawed = self._releases.setdefault(platform.release, (set(), {}))
-        if len(self._rows) > MAX_REMEMBERED:
+        if len(self._rows) > MAX_CACHE_ENTRIES:
             self._rows = {}
-        new, room = ids - seen, MAX_HOST_FINDINGS
+        new, room = content_ids - seen, MAX_HOST_FINDINGS
         if unread := new.difference(self._rows):
             self._rows.update(
                 (package_entry.id, package_entry.cells)
-                for package_entry in self.hosts.contents(PACKAGES, unread)
+                for package_entry in self.hosts.iter_shared_row_contents(PACKAGES, unread)
             )
         for content in sorted(new):
             flawed.pop(content, None)  # a kernel package has the verdicts of the former host
             if room < 0:
                 continue
-            if judged := self.judge.package(platform, self._rows[content]):
+            if judged := self.evaluator.evaluate_package(platform, self._rows[content]):
                 flawed[content] = judged
                 room -= len(judged.flaws)
-            if not self.judge.depends_on_kernel(platform, self._rows[content]):
+            if not self.evaluator.depends_on_kernel(platform, self._rows[content]):
                 seen.add(content)
-        flawed_packages = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & ids))))
+        flawed_packages = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & content_ids))))
         if room >= 0 and sum(map(len, map(attrgetter("flaws"), flawed_packages))) <= MAX_HOST_FINDINGS:
             return flawed_packages
         fitting = bisect_right(

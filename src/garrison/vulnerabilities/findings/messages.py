@@ -1,4 +1,4 @@
-"""The requests of a node to its findings process, and the answers that only the node reads. Pure."""
+"""The requests of a node to its findings process, and the responses that only the node reads. Pure."""
 
 from __future__ import annotations
 
@@ -10,14 +10,21 @@ from garrison.vulnerabilities.rpc import FindingFilter
 
 
 class AlertPosition(Struct, frozen=True):
-    """A moment of the host states, and the file name of a feed. Both are equal on all nodes."""
+    """A position for vulnerability alerts: a moment in the history of the host states, and the file name of a feed.
+
+    Both are equal on all nodes.
+    """
 
     moment: int = 0
     feed: str = ""
 
 
 class AlertCursor(Struct, frozen=True):
-    """Alerts were raised up to `done`. Agents up to `last_agent` have them up to `target`, if that is set."""
+    """The progress of vulnerability alerts.
+
+    Alerts are complete for all agents up to the position `done`. If `target` is set, a comparison with that position is
+    under way, and has finished the agent numbers up to `last_agent`.
+    """
 
     done: AlertPosition = AlertPosition()
     target: AlertPosition | None = None
@@ -25,9 +32,10 @@ class AlertCursor(Struct, frozen=True):
 
 
 class FindingEvents(Struct, frozen=True):
-    """Events as pairs of agent and JSON text, the cursor after them, and the number of compared hosts.
+    """A batch of alert events as (agent id, JSON text) pairs, with the advanced cursor and the number of compared
+    hosts.
 
-    `omitted` has the number of alerts beyond MAX_HOST_ALERTS by agent.
+    `omitted` maps agent ids to the number of alerts that were suppressed because of MAX_HOST_ALERTS.
     """
 
     events: list[tuple[str, str]]
@@ -37,7 +45,9 @@ class FindingEvents(Struct, frozen=True):
 
 
 class FindingContext(Struct, frozen=True):
-    """The node's time, the file name of its feed, and the members of each group that a decision names."""
+    """The data that the findings process needs from the node: its time, the file name of its feed, and the members of
+    each group that a decision names.
+    """
 
     at: datetime
     feed: str
@@ -45,7 +55,7 @@ class FindingContext(Struct, frozen=True):
 
 
 class ReportRequest(Struct, frozen=True, tag=True):
-    """Answer the `FindingQuery` with this name."""
+    """Asks the findings process for the result of the `FindingQuery` with this name."""
 
     context: FindingContext
     name: str
@@ -53,14 +63,19 @@ class ReportRequest(Struct, frozen=True, tag=True):
 
 
 class EventRequest(Struct, frozen=True, tag=True):
-    """Return the next `FindingEvents`."""
+    """Asks the findings process for the next batch of alert events after `cursor`."""
 
     context: FindingContext
     cursor: AlertCursor
 
 
 class FeedCheckRequest(Struct, frozen=True, tag=True):
-    """Read a whole upload, and return it as a `PublishedFeed` without parts. An empty `signer` allows any key."""
+    """Asks the findings process to verify an uploaded feed file.
+
+    The response is a `PublishedFeed` whose `parts` are empty.
+
+    An empty `signer` allows any key.
+    """
 
     upload: str
     at: datetime
@@ -71,7 +86,7 @@ FindingRequest = ReportRequest | EventRequest | FeedCheckRequest
 
 
 class FindingReply(Struct, frozen=True):
-    """The answer as JSON, or the reason why there is none."""
+    """The reply of the findings process: the result as JSON, or an error message."""
 
     answer: Raw = Raw(b"null")
     error: str = ""

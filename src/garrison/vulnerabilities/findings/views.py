@@ -1,4 +1,4 @@
-"""Lists and counts over the fleet's findings."""
+"""Builds the lists and totals that report on the vulnerability findings of all hosts."""
 
 from __future__ import annotations
 
@@ -14,82 +14,99 @@ from msgspec.structs import replace
 
 from garrison.hosts.schema import format_agent_id, from_timestamp_us
 from garrison.vulnerabilities import reports
-from garrison.vulnerabilities.findings.fleet import DecisionBook, FleetIndex, SharedFlaw
-from garrison.vulnerabilities.findings.host import HostDossier
-from garrison.vulnerabilities.findings.judged import HostScan, make_rating_fields
+from garrison.vulnerabilities.findings.fleet import DecisionIndex, FleetIndex, SharedFlaw
+from garrison.vulnerabilities.findings.host import HostFindings
+from garrison.vulnerabilities.findings.judged import HostScanner, make_rating_fields
 from garrison.vulnerabilities.reports import ReportPage
 from garrison.vulnerabilities.rpc import FindingFilter
 
 T = TypeVar("T")
 
-MAX_OBSTACLES = 20
-"""Sentences in `not_judged` of a host. The last one then counts the others."""
+MAX_NO_VERDICT_REASONS = 20
+"""Maximum number of reasons listed for why a host's packages could not be evaluated.
+
+If there are more, the last entry gives their number.
+"""
 
 _COUNTERS = ("untriaged", "fixable", "low", "medium", "findings", "high", "critical", "exploited")
 _WIDTH = 40
 
 
-def pack_counts(counts: Mapping[str, int]) -> int:
-    """Return counts as one integer. Such integers add up member by member, and the worse counts are the larger."""
-    return sum(counts.get(name, 0) << at * _WIDTH for at, name in enumerate(_COUNTERS))
+def pack_finding_counts(counts: Mapping[str, int]) -> int:
+    """Pack finding counts into one integer, 40 bits each.
+
+    Adding such integers adds each count, and a larger integer means worse findings.
+    """
+    return sum(counts.get(name, 0) << position * _WIDTH for position, name in enumerate(_COUNTERS))
 
 
-def unpack_counts(number: int) -> dict[str, int]:
-    """Return the members of `FindingCounts` in a result of `packed`."""
-    return {name: (number >> at * _WIDTH) % (1 << _WIDTH) for at, name in enumerate(_COUNTERS)}
+def unpack_finding_counts(packed: int) -> dict[str, int]:
+    """Unpack an integer from `pack_finding_counts` into a dict of finding counts, keyed by the field names of
+    `FindingCounts`.
+    """
+    return {name: (packed >> position * _WIDTH) % (1 << _WIDTH) for position, name in enumerate(_COUNTERS)}
 
 
-def _host_count(flaws: Iterable[SharedFlaw]) -> int:
-    return reduce(or_, (shared_flaw.hosts for shared_flaw in flaws), 0).bit_count()
+def _count_affected_hosts(vulnerabilities: Iterable[SharedFlaw]) -> int:
+    return reduce(or_, (shared_flaw.hosts for shared_flaw in vulnerabilities), 0).bit_count()
 
 
-def _finding_count(flaws: Iterable[SharedFlaw]) -> int:
-    return sum(shared_flaw.hosts.bit_count() for shared_flaw in flaws)
+def _count_findings(vulnerabilities: Iterable[SharedFlaw]) -> int:
+    return sum(shared_flaw.hosts.bit_count() for shared_flaw in vulnerabilities)
 
 
-class FleetViews:
-    """The answers for one filter."""
+class FleetReports:
+    """Builds the reports about the fleet's vulnerability findings for one filter."""
 
-    def __init__(self, scan: HostScan, index: FleetIndex, book: DecisionBook, wanted: FindingFilter) -> None:
+    def __init__(
+        self, scan: HostScanner, index: FleetIndex, decisions: DecisionIndex, finding_filter: FindingFilter
+    ) -> None:
         self._scan = scan
         self._index = index
-        self._book = book
-        self._wanted = wanted
-        self._built = scan.judge.feed.summary.built
+        self._decisions = decisions
+        self._filter = finding_filter
+        self._built = scan.evaluator.feed.summary.built
 
-    def _selected_flaws(self) -> Iterable[SharedFlaw]:
-        return self._index.flaws(self._wanted, self._book)
+    def _matching_vulnerabilities(self) -> Iterable[SharedFlaw]:
+        return self._index.iter_vulnerabilities(self._filter, self._decisions)
 
-    def _decided_flaws(self) -> Iterable[SharedFlaw]:
+    def _vulnerabilities_with_decision(self) -> Iterable[SharedFlaw]:
         return (
-            self._index.flaws(replace(self._wanted, state="decided"), self._book) if self._book.by_cve else ()
+            self._index.iter_vulnerabilities(replace(self._filter, state="decided"), self._decisions)
+            if self._decisions.by_cve
+            else ()
         )
 
     def _paginate(self, items: list[T]) -> list[T]:
-        return items[self._wanted.offset :][: self._wanted.limit]
+        return items[self._filter.offset :][: self._filter.limit]
 
-    def cves(self) -> ReportPage[reports.FleetCve]:
-        """Return the CVEs by risk, and by hosts among equals; or by hosts first."""
+    def list_cves(self) -> ReportPage[reports.FleetCve]:
+        """Return a page of the CVEs that affect the fleet.
+
+        They are sorted by risk, then by the number of affected hosts. If the filter's `sort` is `hosts`, the number of
+        hosts comes first.
+        """
         by_cve = defaultdict(list)
-        for shared_flaw in self._selected_flaws():
+        for shared_flaw in self._matching_vulnerabilities():
             by_cve[shared_flaw.flaw.details.cve].append(shared_flaw)
         rows = [
             (
-                max((shared_flaw.flaw for shared_flaw in flaws), key=lambda flaw: flaw.risk),
-                _host_count(flaws),
+                max((shared_flaw.flaw for shared_flaw in flaws), key=lambda flaw: flaw.risk_sort_key),
+                _count_affected_hosts(flaws),
                 flaws,
             )
             for flaws in by_cve.values()
         ]
-        is_by_hosts = self._wanted.sort == "hosts"
+        is_by_hosts = self._filter.sort == "hosts"
         rows.sort(
-            key=lambda row: (is_by_hosts and row[1], row[0].risk[:4], row[1], row[0].risk), reverse=True
+            key=lambda row: (is_by_hosts and row[1], row[0].risk_sort_key[:4], row[1], row[0].risk_sort_key),
+            reverse=True,
         )
         items = [
             reports.FleetCve(
                 **make_rating_fields(worst.details, worst.severity),
                 hosts=hosts,
-                hosts_with_fix=_host_count(
+                hosts_with_fix=_count_affected_hosts(
                     shared_flaw for shared_flaw in flaws if shared_flaw.flaw.statement.fixed
                 ),
                 packages=sorted({shared_flaw.package.source for shared_flaw in flaws})[:10],
@@ -99,42 +116,55 @@ class FleetViews:
         ]
         return ReportPage(items, len(rows), self._built)
 
-    def findings(self) -> ReportPage[reports.HostFinding]:
-        """Return the findings by risk, package and agent."""
+    def list_findings(self) -> ReportPage[reports.HostFinding]:
+        """Return a page of the findings, sorted by risk, package and agent."""
         flaws = sorted(
-            self._selected_flaws(),
-            key=lambda each: (each.package.name, each.package.digest, each.package.release),
+            self._matching_vulnerabilities(),
+            key=lambda shared_flaw: (
+                shared_flaw.package.name,
+                shared_flaw.package.findings_digest,
+                shared_flaw.package.release,
+            ),
         )
-        flaws.sort(key=lambda each: each.flaw.risk, reverse=True)
-        dossier = cache(lambda agent: HostDossier(self._scan, self._book, agent, self._index.as_of))
+        flaws.sort(key=lambda shared_flaw: shared_flaw.flaw.risk_sort_key, reverse=True)
+        get_host_findings = cache(
+            lambda agent: HostFindings(self._scan, self._decisions, agent, self._index.as_of)
+        )
         items: list[reports.HostFinding] = []
         total = 0
         for package, flaw, hosts in flaws:
-            skip, room = max(0, self._wanted.offset - total), self._wanted.limit - len(items)
+            skip, room = max(0, self._filter.offset - total), self._filter.limit - len(items)
             total += hosts.bit_count()
-            if room and total > self._wanted.offset:
-                agents = sorted(self._index.agents_in(hosts))[skip:][:room]
-                items += [dossier(agent).finding(package, flaw.details.cve) for agent in agents]
+            if room and total > self._filter.offset:
+                agents = sorted(self._index.iter_agents_in_bitset(hosts))[skip:][:room]
+                items += [
+                    get_host_findings(agent).build_finding(package, flaw.details.cve) for agent in agents
+                ]
         return ReportPage(items, total, self._built)
 
-    def _counts_by_set(self) -> Counter[int]:
-        """Return the packed counts that each host of a set has."""
+    def _count_findings_by_host_set(self) -> Counter[int]:
+        """Group the matching findings by the bitset of hosts that have them, and return each group's counts.
+
+        The counts are packed into one integer by `pack_finding_counts`.
+        """
         counts: Counter[int] = Counter()
-        for hosts, flaws in groupby(self._selected_flaws(), lambda shared_flaw: shared_flaw.hosts):
-            counts[hosts] += pack_counts(
-                Counter(name for shared_flaw in flaws for name in shared_flaw.flaw.counters)
+        for hosts, flaws in groupby(self._matching_vulnerabilities(), lambda shared_flaw: shared_flaw.hosts):
+            counts[hosts] += pack_finding_counts(
+                Counter(name for shared_flaw in flaws for name in shared_flaw.flaw.counter_names)
             )
         return counts
 
-    def hosts(self) -> ReportPage[reports.HostExposure]:
-        """Return all chosen hosts by their exploited, critical and high findings."""
-        counts = dict.fromkeys(self._index.chosen(self._wanted.agents), 0)
-        for hosts, number in self._counts_by_set().items():
-            for agent in self._index.agents_in(hosts):
+    def list_hosts(self) -> ReportPage[reports.HostExposure]:
+        """Return a page of the selected hosts with their finding counts, sorted by exploited, critical and high
+        findings.
+        """
+        counts = dict.fromkeys(self._index.filter_indexed_agents(self._filter.agents), 0)
+        for hosts, number in self._count_findings_by_host_set().items():
+            for agent in self._index.iter_agents_in_bitset(hosts):
                 counts[agent] += number
         items = [
             reports.HostExposure(
-                **unpack_counts(counts[agent]),
+                **unpack_finding_counts(counts[agent]),
                 agent=format_agent_id(agent),
                 release=self._index.hosts[agent].platform.release,
                 not_judged=self._list_no_verdict_reasons(agent),
@@ -147,32 +177,38 @@ class FleetViews:
     def _list_no_verdict_reasons(self, agent: int) -> list[str]:
         sentences = sorted({package.obstacle for package in self._index.hosts[agent].packages} - {""})
         hosts, as_of = self._scan.hosts, self._index.as_of
-        if hosts.settled(agent, moment := min(hosts.moment, as_of or hosts.moment)) != moment:
+        if (
+            hosts.find_last_time_without_sync(agent, moment := min(hosts.moment, as_of or hosts.moment))
+            != moment
+        ):
             sentences.insert(0, "The host has not sent all of its packages yet.")
-        if len(sentences) > MAX_OBSTACLES:
-            sentences[MAX_OBSTACLES - 1 :] = [
-                f"{len(sentences) - MAX_OBSTACLES + 1} more packages cannot be judged."
+        if len(sentences) > MAX_NO_VERDICT_REASONS:
+            sentences[MAX_NO_VERDICT_REASONS - 1 :] = [
+                f"{len(sentences) - MAX_NO_VERDICT_REASONS + 1} more packages cannot be judged."
             ]
         return sentences
 
-    def summary(self) -> reports.FleetExposure:
-        """Return the numbers of findings and hosts."""
-        counts, covers = self._counts_by_set(), self._scan.judge.feed.covers
-        chosen = self._index.chosen(self._wanted.agents)
+    def summarize(self) -> reports.FleetExposure:
+        """Return the total numbers of findings, CVEs and hosts for the filter."""
+        counts, covers = self._count_findings_by_host_set(), self._scan.evaluator.feed.has_release
+        chosen = self._index.filter_indexed_agents(self._filter.agents)
         return reports.FleetExposure(
-            **unpack_counts(sum(hosts.bit_count() * number for hosts, number in counts.items())),
+            **unpack_finding_counts(sum(hosts.bit_count() * number for hosts, number in counts.items())),
             hosts=len(chosen),
             hosts_affected=reduce(or_, counts, 0).bit_count(),
             hosts_not_judged=sum(not covers(self._index.hosts[agent].platform.release) for agent in chosen),
-            cves=len({shared_flaw.flaw.details.cve for shared_flaw in self._selected_flaws()}),
-            decided=_finding_count(self._decided_flaws()),
+            cves=len({shared_flaw.flaw.details.cve for shared_flaw in self._matching_vulnerabilities()}),
+            decided=_count_findings(self._vulnerabilities_with_decision()),
             feed_built=self._built,
         )
 
-    def updates(self) -> ReportPage[reports.PackageUpdate]:
-        """Return the updates by the findings that they close. Each stream and update channel has its own."""
+    def list_package_updates(self) -> ReportPage[reports.PackageUpdate]:
+        """Return a page of package updates, sorted by the number of findings that each fixes.
+
+        Module streams and update channels are listed separately.
+        """
         sources = defaultdict(list)
-        for shared_flaw in self._selected_flaws():
+        for shared_flaw in self._matching_vulnerabilities():
             if (fix := shared_flaw.flaw.statement).fixed:
                 is_backport = "~bpo" in shared_flaw.package.version
                 sources[
@@ -191,13 +227,13 @@ class FleetViews:
                 ).fixed,
                 packages=sorted({shared_flaw.package.name for shared_flaw in flaws})[:500],
                 package_count=len({shared_flaw.package.name for shared_flaw in flaws}),
-                hosts=_host_count(flaws),
-                findings=_finding_count(flaws),
-                exploited=_finding_count(
+                hosts=_count_affected_hosts(flaws),
+                findings=_count_findings(flaws),
+                exploited=_count_findings(
                     shared_flaw for shared_flaw in flaws if shared_flaw.flaw.details.kev
                 ),
                 cves=len({shared_flaw.flaw.details.cve for shared_flaw in flaws}),
-                worst_cve=max(shared_flaw.flaw.risk for shared_flaw in flaws)[-1],
+                worst_cve=max(shared_flaw.flaw.risk_sort_key for shared_flaw in flaws)[-1],
             )
             for (release, source, *_), flaws in sources.items()
         ]
@@ -211,17 +247,17 @@ class FleetViews:
         )
         return ReportPage(self._paginate(items), len(items), self._built)
 
-    def revisions(self) -> dict[str, str]:
-        """Return a digest of the findings and decisions of each host with findings."""
+    def compute_host_digests(self) -> dict[str, str]:
+        """Return, by agent id, a digest of the findings and decisions of each host that has findings."""
         decided = defaultdict(list)
-        for package, flaw, hosts in self._decided_flaws():
-            mark = package.digest + flaw.details.cve.encode()
-            for agent in self._index.agents_in(hosts):
+        for package, flaw, hosts in self._vulnerabilities_with_decision():
+            mark = package.findings_digest + flaw.details.cve.encode()
+            for agent in self._index.iter_agents_in_bitset(hosts):
                 decided[agent].append(mark)
         revisions = {}
-        for agent in self._index.chosen(self._wanted.agents):
+        for agent in self._index.filter_indexed_agents(self._filter.agents):
             if marks := [
-                judged_package.digest
+                judged_package.findings_digest
                 for judged_package in self._index.hosts[agent].packages
                 if judged_package.flaws
             ]:

@@ -1,1 +1,1 @@
-"""The verdict about one package and one CVE, with its reason. Pure."""
+"""Decides whether one package is affected by one CVE, and gives the reason. Pure."""

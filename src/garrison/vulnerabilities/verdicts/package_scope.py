@@ -1,4 +1,5 @@
-"""The packages that a purl names: those of one type, and of one vendor, release and architecture if it gives them. Pure.
+"""Parses a package URL (purl) into the packages that it matches: by name and type, and by vendor, release and
+architecture if it gives them. Pure.
 
     pkg:deb/debian/curl?arch=amd64&distro=debian-12
 
@@ -20,7 +21,10 @@ _RHEL_REPOSITORY = re.compile(r"rhel-[0-9]+")
 
 
 class PackageScope(NamedTuple):
-    """Empty members mean all. `vendor` and `release` have the names of the feed, such as `redhat` and `redhat:9`."""
+    """The packages that a decision applies to.
+
+    An empty field matches all. `vendor` and `release` use the feed's names, such as `redhat` and `redhat:9`.
+    """
 
     name: str
     format: str = ""
@@ -28,8 +32,8 @@ class PackageScope(NamedTuple):
     release: str = ""
     architecture: str = ""
 
-    def covers(self, release: str, architecture: str) -> bool:
-        """Return True if a package of this name on such a host is meant."""
+    def matches_platform(self, release: str, architecture: str) -> bool:
+        """Return True if the scope includes packages of this operating system release and architecture."""
         return (
             self.format in ("", release_package_format(release))
             and self.vendor in ("", release.partition(":")[0])
@@ -40,7 +44,10 @@ class PackageScope(NamedTuple):
 
 @lru_cache(maxsize=16_384)
 def parse_package_scope(package: str) -> PackageScope:
-    """Return the scope of a plain name, or of the purl of a deb, rpm or apk package. Raises ValueError."""
+    """Parse a plain package name, or the purl of a deb, rpm or apk package, into a `PackageScope`.
+
+    Raises `ValueError`.
+    """
     if not package.startswith("pkg:"):
         return PackageScope(package)
     from packageurl import PackageURL
@@ -55,7 +62,7 @@ def parse_package_scope(package: str) -> PackageScope:
     if namespace == "opensuse" and "tumbleweed" in distro:
         namespace, distro = "opensuse-tumbleweed", ""
     vendor = feed_release_name(_VENDORS.get(namespace, namespace), "").partition(":")[0]
-    release = _resolve_release(vendor, distro) if distro else ""
+    release = _distro_qualifier_to_release(vendor, distro) if distro else ""
     return PackageScope(
         purl["name"],
         purl["type"],
@@ -66,7 +73,10 @@ def parse_package_scope(package: str) -> PackageScope:
 
 
 def get_distro_qualifier(qualifiers: Mapping[str, str]) -> str:
-    """Return the release that the qualifiers of a purl name, or an empty text. Publishers use several names for it."""
+    """Return the operating system release named in the qualifiers of a package URL (purl), or "" if there is none.
+
+    Several qualifier names are tried, because publishers differ.
+    """
     if repository := _RHEL_REPOSITORY.match(qualifiers.get("repository_id", "")):
         qualifiers = {"os_version": repository[0], **qualifiers}
     distro = qualifiers.get("distro", "")
@@ -76,9 +86,9 @@ def get_distro_qualifier(qualifiers: Mapping[str, str]) -> str:
     return distro
 
 
-def _resolve_release(vendor: str, distro: str) -> str:
+def _distro_qualifier_to_release(vendor: str, distro: str) -> str:
     codenames = CODENAMES.get(vendor, {})
-    number = next((codenames[word] for word in re.split(r"[/-]", distro) if word in codenames), distro)
+    number = next((codenames[part] for part in re.split(r"[/-]", distro) if part in codenames), distro)
     if not vendor or (release := feed_release_name(vendor, number.removeprefix(f"{vendor}-"))).endswith(":"):
         raise ValueError(f"the release {distro[:40]!r} is unknown")
     return release

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import ShortText, release_package_format
-from garrison.vulnerabilities.verdicts.matcher import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageMatcher
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
@@ -16,7 +16,10 @@ from garrison.vulnerabilities.verdicts.subject import (
 
 
 class PackageQuery(Struct, frozen=True):
-    """One row. `agent_source` is the inventory's raw field; without it, `source_package` and `source_version` count."""
+    """One input row: a package and a CVE to evaluate.
+
+    `agent_source` is the inventory's raw source field; without it, `source_package` and `source_version` are used.
+    """
 
     distribution: ShortText
     release: ShortText
@@ -31,18 +34,30 @@ class PackageQuery(Struct, frozen=True):
     module: ShortText | None = None
 
 
-def make_package_case(feed: FeedFile, row: PackageQuery) -> PackageCase:
-    """Return the case that a host with this package would have."""
-    if row.distribution.lower() == "windows":
-        platform = windows_platform(row.release, row.installed_version)
+def make_package_matcher(feed: FeedFile, package_query: PackageQuery) -> PackageMatcher:
+    """Return a matcher for the package that a `PackageQuery` describes, as if a host had it installed."""
+    if package_query.distribution.lower() == "windows":
+        platform = windows_platform(package_query.release, package_query.installed_version)
     else:
-        platform = HostPlatform(feed_release_name(row.distribution, row.release), row.running_kernel or "")
-    name, source = row.binary_package or row.source_package or row.release, row.source_package or ""
-    if row.source_version and release_package_format(platform.release) == "deb":
-        source += f" ({row.source_version})"
-    source = (row.agent_source or "").strip() or ("" if source == name else source)
-    return PackageCase(
+        platform = HostPlatform(
+            feed_release_name(package_query.distribution, package_query.release),
+            package_query.running_kernel or "",
+        )
+    name, source = (
+        package_query.binary_package or package_query.source_package or package_query.release,
+        package_query.source_package or "",
+    )
+    if package_query.source_version and release_package_format(platform.release) == "deb":
+        source += f" ({package_query.source_version})"
+    source = (package_query.agent_source or "").strip() or ("" if source == name else source)
+    return PackageMatcher(
         feed,
         platform,
-        InstalledPackage(name, row.installed_version, source, row.vendor or "", row.module or ""),
+        InstalledPackage(
+            name,
+            package_query.installed_version,
+            source,
+            package_query.vendor or "",
+            package_query.module or "",
+        ),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from garrison.vulnerabilities.feeds.microsoft import WINDOWS, windows_release
+from garrison.vulnerabilities.feeds.microsoft import WINDOWS, format_windows_release_name
 from garrison.vulnerabilities.feeds.model import release_package_format
 
 
@@ -17,7 +17,7 @@ class InstalledPackage(NamedTuple):
     source: str = ""
     vendor: str = ""
     stream: str = ""
-    """The rpm module stream, if somebody knows it."""
+    """The rpm module stream, if it is known."""
 
 
 class HostPlatform(NamedTuple):
@@ -28,7 +28,10 @@ class HostPlatform(NamedTuple):
 
 
 class JudgedSubject(NamedTuple):
-    """The release, source package and version to look up. `source` is empty if the agent does not tell it."""
+    """The release, source package and version under which an installed package is looked up in the feed.
+
+    `source` is empty if the agent does not report it.
+    """
 
     release: str
     source: str
@@ -40,7 +43,7 @@ _SOURCE = re.compile(r"\s*([^\s(]*)\s*(?:\((.*)\))?")
 _KERNEL_WRAPPER = re.compile(r"linux-(?:signed|meta|latest)(.*?)(?:-(?:amd64|arm64|i386))?")
 _BACKPORT = re.compile(r"(.+)~bpo(\d\d?)\+\d+")
 _RPM_KERNEL = re.compile(r"kernel(?!-s?rpm-macros|-firmware)(-.+)?|(python3?-|lib)?perf|bpftool|rtla|rv")
-_OWN_WORDS = re.compile(
+_DISTRO_REVISION_WORDS = re.compile(
     "(deb|bpo|nmu|exp|experimental|dfsg|ds|really|git|svn|cvs|rc|cross|wheezy|squeeze|lenny|etch"
     "|u?buntu|build|esm|fips|gke|fakesync|willsync)+"
 )
@@ -52,7 +55,10 @@ _RPM_VENDORS = {"redhat": "red hat", "almalinux": "almalinux|cloudlinux", "rocky
 
 
 def feed_release_name(distribution: str, version: str) -> str:
-    """Return the feed's name for `ID` and `VERSION_ID` of os-release, such as `redhat:9` for `rhel` and `9.4`."""
+    """Convert the `ID` and `VERSION_ID` of `/etc/os-release` to the release name that the vulnerability feed uses.
+
+    For example, `rhel` and `9.4` give `redhat:9`.
+    """
     name = _ALIASES.get(distribution.lower(), distribution.lower())
     numbers = re.findall(r"[0-9]+", version)
     if name == "opensuse-tumbleweed" or not numbers:
@@ -62,12 +68,15 @@ def feed_release_name(distribution: str, version: str) -> str:
 
 
 def windows_platform(product: str, version: str) -> HostPlatform:
-    """Return the platform for a product name and a version such as `10.0.20348.2700`."""
-    return HostPlatform(windows_release(product, "".join(version.split(".")[2:3])))
+    """Return the `HostPlatform` of a Windows host from its product name and a version such as `10.0.20348.2700`."""
+    return HostPlatform(format_windows_release_name(product, "".join(version.split(".")[2:3])))
 
 
-def make_subject(release: str, package: InstalledPackage) -> JudgedSubject:
-    """Return the subject of a package. A Debian backport belongs to the release that it was rebuilt from."""
+def make_feed_lookup_key(release: str, package: InstalledPackage) -> JudgedSubject:
+    """Return the release, source package and version under which the feed lists an installed package.
+
+    A Debian backport belongs to the release that it was rebuilt from.
+    """
     package_format = release_package_format(release)
     if package_format == "win":
         return JudgedSubject(release, WINDOWS, package.version)
@@ -86,22 +95,29 @@ def make_subject(release: str, package: InstalledPackage) -> JudgedSubject:
 
 
 def find_third_party_marker(subject: JudgedSubject, vendor: str) -> str:
-    """Return the vendor or the word in the version that shows another vendor's build, or an empty text.
+    """Return the vendor name or version part which shows that a third party built the package; an empty string for a
+    distribution's own build.
 
-    The vendor of a deb is its maintainer, who may have any address, so it tells nothing.
+    The vendor field is ignored for deb packages, because it only names the maintainer.
     """
     if match := _FOREIGN_MARK.search(subject.version):
         return match[0]
     package_format = release_package_format(subject.release)
     if package_format == "deb" and "-" in subject.version:
         words = re.findall(r"[a-z]{2,}", subject.version.rpartition("-")[2].lower())
-        return next((word for word in words if not _OWN_WORDS.fullmatch(word)), "")
-    own = _RPM_VENDORS.get(subject.release.partition(":")[0], r"(open)?suse")
-    return vendor.strip() if package_format == "rpm" and not re.match(own, vendor.lower()) else ""
+        return next((word for word in words if not _DISTRO_REVISION_WORDS.fullmatch(word)), "")
+    distro_vendor_pattern = _RPM_VENDORS.get(subject.release.partition(":")[0], r"(open)?suse")
+    return (
+        vendor.strip()
+        if package_format == "rpm" and not re.match(distro_vendor_pattern, vendor.lower())
+        else ""
+    )
 
 
 def is_kernel_package(subject: JudgedSubject, name: str) -> bool:
-    """Return whether the package is built from a kernel's source, so that it shares the kernel's records."""
+    """Return True if the package is built from a kernel source package, so that the kernel's advisory records apply to
+    it.
+    """
     if release_package_format(subject.release) == "rpm":
         return bool(_RPM_KERNEL.fullmatch(name))
     if release_package_format(subject.release) != "deb" or "firmware" in subject.source:
@@ -110,8 +126,11 @@ def is_kernel_package(subject: JudgedSubject, name: str) -> bool:
     return subject.source == "linux" or bool(is_flavor)
 
 
-def idle_kernel_reason(platform: HostPlatform, package: InstalledPackage) -> str:
-    """Return why a kernel package is not the running kernel. Return an empty text if it is, or if none is known."""
+def reason_not_running_kernel(platform: HostPlatform, package: InstalledPackage) -> str:
+    """Return why a kernel package is not the host's running kernel.
+
+    Return an empty string if it is, or if the running kernel is unknown.
+    """
     if not platform.kernel:
         return ""
     if release_package_format(platform.release) == "deb":

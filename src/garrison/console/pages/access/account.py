@@ -9,12 +9,12 @@ from garrison.console.visit import Visit
 
 
 def routes() -> list[PageRoute]:
-    """`/account`."""
+    """Return the routes of `/account`."""
     return [page_route("GET /account", show_account), page_route("POST /account/password", change_password)]
 
 
 async def show_account(visit: Visit) -> Page:
-    """Show the user with roles and rights."""
+    """Show the logged-in user's account page, with the user's roles and permissions."""
     me = await visit.get("/security/users/me")
     return Page(
         "access/account.html",
@@ -23,14 +23,16 @@ async def show_account(visit: Visit) -> Page:
 
 
 async def change_password(visit: Visit) -> Redirect:
-    """Change the password. This ends all tokens of the user, also that of this session."""
-    new, again = visit.form.raw("new"), visit.form.raw("again")
+    """Change the logged-in user's password. This revokes all of the user's tokens, including this session's."""
+    new, again = visit.form.get_raw("new"), visit.form.get_raw("again")
     if new != again:
         visit.notify(error_message("The new passwords are different."))
         return Redirect("/account")
     try:
-        await visit.do("PUT", "/x/v1/password", {"current": visit.form.raw("current"), "password": new})
-    except ApiFault as fault:
-        visit.notify(error_message("Refused: %(reason)s", reason=fault.detail))
+        await visit.call_api(
+            "PUT", "/x/v1/password", {"current": visit.form.get_raw("current"), "password": new}
+        )
+    except ApiFault as error:
+        visit.notify(error_message("Refused: %(reason)s", reason=error.detail))
         return Redirect("/account")
     return Redirect("/login")

@@ -1,4 +1,6 @@
-"""Roles and their rights. The user chooses actions, and the console writes the policies.
+"""Console pages for RBAC roles and their permissions.
+
+An administrator selects API actions, and the console creates the matching policies.
 
 Source: docs/protocol/http-api.md 1.4.
 """
@@ -10,11 +12,11 @@ from typing import Any
 
 import orjson
 
-from garrison.console.choices import fetch_names
+from garrison.console.choices import fetch_names_for_dropdown
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
-from garrison.console.visit import WHOLE_LIST, Visit, content_digest
+from garrison.console.visit import MAX_API_LIMIT, Visit, content_sha256_hex
 
 FIRST_CUSTOM_ID = 100
 """Users, roles and policies with smaller ids are built in."""
@@ -26,20 +28,23 @@ def routes() -> list[PageRoute]:
         page_route("GET /roles", list_roles),
         page_route("POST /roles", create_role),
         page_route("GET /roles/{id}", show_role),
-        page_route("POST /roles/{id}/grant", grant_actions),
+        page_route("POST /roles/{id}/grant", add_permissions_to_role),
         page_route("POST /roles/{id}/revoke", revoke_policy),
         page_route("POST /roles/{id}/delete", delete_role),
     ]
 
 
-async def fetch_by_id(visit: Visit, kind: str) -> dict[int, Any]:
-    """Return the `users`, `roles` or `policies` that the user may see."""
-    response = await visit.get(f"/security/{kind}", limit=WHOLE_LIST)
+async def fetch_rbac_entities_by_id(visit: Visit, entity_type: str) -> dict[int, Any]:
+    """Return the `users`, `roles` or `policies` that the logged-in user may see, keyed by ID."""
+    response = await visit.get(f"/security/{entity_type}", limit=MAX_API_LIMIT)
     return {entry["id"]: entry for entry in response["affected_items"]}
 
 
-def parse_path_id(visit: Visit) -> int:
-    """Return the id in the page's path. Other texts raise `ApiFault` 404, because the API also takes `all`."""
+def parse_user_or_role_id_from_url(visit: Visit) -> int:
+    """Return the numeric user or role ID in the page's path.
+
+    Raises `ApiFault` 404 for other text, because the API would also accept `all`.
+    """
     text = visit.parts["id"]
     if not (text.isascii() and text.isdigit() and len(text) < 10):
         raise ApiFault(404, "users and roles have numbers")
@@ -48,16 +53,16 @@ def parse_path_id(visit: Visit) -> int:
 
 async def list_roles(visit: Visit) -> Page:
     """Show the roles with their users."""
-    entries_by_kind = {kind: await fetch_by_id(visit, kind) for kind in ("users", "roles")}
+    entries_by_kind = {kind: await fetch_rbac_entities_by_id(visit, kind) for kind in ("users", "roles")}
     return Page("access/roles.html", {**entries_by_kind, "first_custom": FIRST_CUSTOM_ID})
 
 
 async def show_role(visit: Visit) -> Page:
     """Show the policies of a role in the order in which they apply."""
-    role_entry = (await fetch_by_id(visit, "roles")).get(parse_path_id(visit))
+    role_entry = (await fetch_rbac_entities_by_id(visit, "roles")).get(parse_user_or_role_id_from_url(visit))
     if role_entry is None:
         raise ApiFault(404, "the role does not exist")
-    policies = await fetch_by_id(visit, "policies")
+    policies = await fetch_rbac_entities_by_id(visit, "policies")
     return Page(
         "access/role.html",
         {
@@ -67,55 +72,67 @@ async def show_role(visit: Visit) -> Page:
                 policies[policy_id] for policy_id in role_entry["policies"] if policy_id in policies
             ],
             "actions": await visit.get("/security/actions"),
-            "groups": await fetch_names(visit, "/groups"),
+            "groups": await fetch_names_for_dropdown(visit, "/groups"),
         },
     )
 
 
 async def create_role(visit: Visit) -> Redirect:
-    """Create a role without rights, and open its page."""
-    answer = await visit.do("POST", "/security/roles", {"name": visit.form["name"]})
-    return Redirect(f"/roles/{answer['data']['affected_items'][0]['id']}")
+    """Create an RBAC role without permissions, and redirect to its page."""
+    response = await visit.call_api("POST", "/security/roles", {"name": visit.form["name"]})
+    return Redirect(f"/roles/{response['data']['affected_items'][0]['id']}")
 
 
-async def grant_actions(visit: Visit) -> Redirect:
-    """Allow or deny the chosen actions. An existing policy with the same content is used again."""
-    number, form = parse_path_id(visit), visit.form
-    wanted = build_policies(
-        form.all("action"), await visit.get("/security/actions"), form["group"], form["effect"]
+async def add_permissions_to_role(visit: Visit) -> Redirect:
+    """Add policies to the role that allow or deny the chosen actions.
+
+    An existing policy with the same content is reused.
+    """
+    role_id, form = parse_user_or_role_id_from_url(visit), visit.form
+    new_policies = build_policies(
+        form.get_all("action"), await visit.get("/security/actions"), form["group"], form["effect"]
     )
-    if not wanted:
+    if not new_policies:
         raise ApiFault(400, "choose at least one action")
-    known = {
+    policies_by_content = {
         _policy_content_key(existing_policy["policy"]): existing_policy
-        for existing_policy in (await fetch_by_id(visit, "policies")).values()
+        for existing_policy in (await fetch_rbac_entities_by_id(visit, "policies")).values()
     }
-    for policy in wanted:
-        stored_policy = known.get(_policy_content_key(policy))
+    for policy in new_policies:
+        stored_policy = policies_by_content.get(_policy_content_key(policy))
         if stored_policy is None:
-            body = {"name": f"console_{content_digest(_policy_content_key(policy))[:12]}", "policy": policy}
-            stored_policy = (await visit.do("POST", "/security/policies", body))["data"]["affected_items"][0]
-        path = f"/security/roles/{number}/policies"
-        if number in stored_policy["roles"]:  # move it to the end, because the last policy wins
-            await visit.do("DELETE", path, policy_ids=stored_policy["id"])
-        await visit.do("POST", path, policy_ids=stored_policy["id"])
+            body = {
+                "name": f"console_{content_sha256_hex(_policy_content_key(policy))[:12]}",
+                "policy": policy,
+            }
+            stored_policy = (await visit.call_api("POST", "/security/policies", body))["data"][
+                "affected_items"
+            ][0]
+        path = f"/security/roles/{role_id}/policies"
+        if role_id in stored_policy["roles"]:  # move it to the end, because the last policy wins
+            await visit.call_api("DELETE", path, policy_ids=stored_policy["id"])
+        await visit.call_api("POST", path, policy_ids=stored_policy["id"])
     visit.notify(message("The rights of the role were changed."))
-    return Redirect(f"/roles/{number}")
+    return Redirect(f"/roles/{role_id}")
 
 
 def build_policies(
-    chosen: Iterable[str], actions: Mapping[str, Any], group: str, effect: str
+    chosen_actions: Iterable[str], action_catalog: Mapping[str, Any], agent_group: str, effect: str
 ) -> list[dict[str, Any]]:
-    """Return one policy for each set of resources. A `group` limits the actions on agents and on groups.
+    """Build RBAC policies for the chosen actions, one per set of resources.
 
-    `actions` is the answer to `/security/actions`. Any other action with a group raises `ApiFault` 400, because it
-    would apply to the whole cluster.
+    If `agent_group` is set, the policies apply only to that group and its agents.
+
+    `action_catalog` is the response of `/security/actions`. Raises `ApiFault` 400 if `agent_group` is set but cannot
+    restrict a chosen action, because that action would apply to the whole cluster.
     """
     by_resources: dict[tuple[str, ...], list[str]] = {}
-    for action in sorted(actions.keys() & chosen):
-        kinds = actions[action]["resources"]
-        limited = tuple(f"{kind}:{group}" for kind in kinds if group and kind in ("agent:group", "group:id"))
-        if group and not limited:
+    for action in sorted(action_catalog.keys() & chosen_actions):
+        kinds = action_catalog[action]["resources"]
+        limited = tuple(
+            f"{kind}:{agent_group}" for kind in kinds if agent_group and kind in ("agent:group", "group:id")
+        )
+        if agent_group and not limited:
             raise ApiFault(400, f"a group cannot limit {action}: add this action without a group")
         by_resources.setdefault(limited or tuple(f"{kind}:*" for kind in kinds), []).append(action)
     return [
@@ -129,17 +146,17 @@ def _policy_content_key(policy: Mapping[str, Any]) -> bytes:
 
 
 async def revoke_policy(visit: Visit) -> Redirect:
-    """Take one policy from the role."""
-    number = parse_path_id(visit)
-    await visit.do(
-        "DELETE", f"/security/roles/{number}/policies", policy_ids=visit.form.whole("policy", 0, 10**9)
+    """Detach the policy chosen in the form from the RBAC role in the URL, and redirect to the role's page."""
+    role_id = parse_user_or_role_id_from_url(visit)
+    await visit.call_api(
+        "DELETE", f"/security/roles/{role_id}/policies", policy_ids=visit.form.get_int("policy", 0, 10**9)
     )
     visit.notify(message("The rights of the role were changed."))
-    return Redirect(f"/roles/{number}")
+    return Redirect(f"/roles/{role_id}")
 
 
 async def delete_role(visit: Visit) -> Redirect:
-    """Delete the role."""
-    await visit.do("DELETE", "/security/roles", role_ids=parse_path_id(visit))
+    """Delete the RBAC role whose ID is in the URL, and redirect to the list of roles."""
+    await visit.call_api("DELETE", "/security/roles", role_ids=parse_user_or_role_id_from_url(visit))
     visit.notify(message("The role was deleted."))
     return Redirect("/roles")

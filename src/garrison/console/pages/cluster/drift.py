@@ -1,4 +1,6 @@
-"""Differences between nodes, and the versions of the pushed configuration."""
+"""Console pages that show configuration drift between nodes, and the version history of the centrally pushed
+configuration.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +13,18 @@ def routes() -> list[PageRoute]:
     return [
         page_route("GET /drift", show_drift),
         page_route("GET /drift/file", show_file_diff),
-        page_route("GET /drift/version/{number}", show_version_diff),
+        page_route("GET /drift/version/{number}", show_config_version_diff),
     ]
 
 
 async def show_drift(visit: Visit) -> Page:
-    """Show unwanted differences, and allowed ones on request."""
+    """Show the unexpected configuration and file differences between nodes.
+
+    With `all=yes`, show the allowed differences too.
+    """
     shows_all = visit.query["all"] == "yes"
     report = await visit.get("/x/v1/drift", all=shows_all)
-    both = [*report["settings"], *report["files"]]
+    differences = [*report["settings"], *report["files"]]
     return Page(
         "cluster/drift.html",
         {
@@ -27,14 +32,14 @@ async def show_drift(visit: Visit) -> Page:
             "shows_all": shows_all,
             "settings": [difference for difference in report["settings"] if not difference["may"]],
             "files": [difference for difference in report["files"] if not difference["may"]],
-            "may": [difference for difference in both if difference["may"]],
+            "may": [difference for difference in differences if difference["may"]],
             "versions": await visit.try_get("/x/v1/config/versions", limit=20),
         },
     )
 
 
 async def show_file_diff(visit: Visit) -> Page:
-    """Show the difference of one file on a node."""
+    """Show the diff of one file that has drifted on a node."""
     file_diff = await visit.get("/x/v1/drift/diff", node=visit.query["node"], file=visit.query["file"])
     return Page(
         "cluster/drift_file.html",
@@ -42,8 +47,8 @@ async def show_file_diff(visit: Visit) -> Page:
     )
 
 
-async def show_version_diff(visit: Visit) -> Page:
-    """Show the changes of one version of the pushed configuration."""
+async def show_config_version_diff(visit: Visit) -> Page:
+    """Show the diff of the pushed configuration version whose number is in the URL."""
     version_diff = await visit.get(f"/x/v1/config/versions/{quote_path_segment(visit.parts['number'])}/diff")
     return Page(
         "cluster/drift_file.html", {"title": f"#{version_diff['version']}", "diff": version_diff["diff"]}

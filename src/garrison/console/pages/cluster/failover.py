@@ -1,10 +1,10 @@
-"""Terms of the masters, drained nodes, and agents by node."""
+"""The failover page: the history of master terms, drained nodes, and agents per node."""
 
 from __future__ import annotations
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.session import message
-from garrison.console.terms import build_term_spans
+from garrison.console.terms import build_master_timeline_bars
 from garrison.console.visit import Visit
 
 HOURS = {"1": 1, "24": 24, "168": 168}
@@ -20,7 +20,7 @@ def routes() -> list[PageRoute]:
 
 
 async def show_failover(visit: Visit) -> Page:
-    """Show the masters over time, and the balance of the nodes."""
+    """Show which node was master over time, and how agents are distributed over the nodes."""
     hours = HOURS.get(visit.query["hours"], 1)
     report = await visit.get("/x/v1/failover")
     end = visit.at.timestamp()
@@ -33,7 +33,7 @@ async def show_failover(visit: Visit) -> Page:
             "choices": HOURS.values(),
             "begin": end - hours * 3600,
             "end": end,
-            "rows": build_term_spans(report["terms"] or [], end - hours * 3600, end),
+            "rows": build_master_timeline_bars(report["terms"] or [], end - hours * 3600, end),
             "history": history,
             "agents": {name: values["agents"] for name, values in sorted(history.value["nodes"].items())}
             if history.value
@@ -44,16 +44,16 @@ async def show_failover(visit: Visit) -> Page:
 
 
 async def step_down(visit: Visit) -> Redirect:
-    """Let another candidate become the master."""
-    answer = await visit.do("PUT", "/x/v1/step-down")
-    visit.notify(message("%(node)s is now the master.", node=answer["data"]["master"]))
+    """Make the current master step down, so that another candidate node becomes master."""
+    response = await visit.call_api("PUT", "/x/v1/step-down")
+    visit.notify(message("%(node)s is now the master.", node=response["data"]["master"]))
     return Redirect("/failover")
 
 
 async def rebalance(visit: Visit) -> Redirect:
-    """Start moving agents until the nodes are balanced."""
-    answer = await visit.do("PUT", "/x/v1/rebalance")
-    if answer["data"].get("running"):
+    """Start moving agents between nodes until their load is balanced, and redirect to the failover page."""
+    response = await visit.call_api("PUT", "/x/v1/rebalance")
+    if response["data"].get("running"):
         visit.notify(message("Agents move in small batches until the nodes are balanced."))
     else:
         visit.notify(message("No move is necessary. The nodes are balanced."))

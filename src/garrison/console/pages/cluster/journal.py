@@ -1,4 +1,4 @@
-"""The journal of changes."""
+"""The console page of the audit journal, which lists the changes made to the cluster."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.visit import Visit
 
 ROWS = 50
-MAX_KEPT = 1_000
-"""The changes that the cluster keeps; the page names this number."""
+MAX_RETAINED_ENTRIES = 1_000
+"""The number of journal entries that the cluster retains. The page displays this number."""
 
 
 def routes() -> list[PageRoute]:
@@ -16,8 +16,8 @@ def routes() -> list[PageRoute]:
 
 
 async def show_journal(visit: Visit) -> Page:
-    """Show the changes, the newest first, filtered by a text."""
-    offset, search = visit.query.whole("offset", 0, 10**6), visit.query["search"]
+    """Show the cluster's change journal, newest entries first, filtered by the search text."""
+    offset, search = visit.query.get_int("offset", 0, 10**6), visit.query["search"]
     response = await visit.get("/x/v1/journal", limit=ROWS, offset=offset, search=search)
     return Page(
         "cluster/journal.html",
@@ -28,6 +28,6 @@ async def show_journal(visit: Visit) -> Page:
             "offset": offset,
             "limit": ROWS,
             "search": search,
-            "max_kept": MAX_KEPT,
+            "max_kept": MAX_RETAINED_ENTRIES,
         },
     )

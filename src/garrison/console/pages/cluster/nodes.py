@@ -1,4 +1,4 @@
-"""All nodes, and one node with its state, log and actions."""
+"""Console pages for the cluster's nodes: the node list, and each node's page with its status, log and actions."""
 
 from __future__ import annotations
 
@@ -23,12 +23,15 @@ def routes() -> list[PageRoute]:
 
 
 async def list_nodes(visit: Visit) -> Page:
-    """Show all nodes with their load, and the engine's members."""
+    """Show all nodes with their load, and the members of the cluster engine."""
     return Page("cluster/nodes.html", {"cluster": await visit.get("/x/v1/topology")})
 
 
 async def show_node(visit: Visit) -> Page:
-    """Show one node, also if it is down. An engine member that never joined has only an address."""
+    """Show the page of one node, even if it is down.
+
+    A configured cluster member that has never joined has no node name, so its page is found by its address.
+    """
     name, level, search = visit.parts["name"], visit.query["level"], visit.query["search"]
     cluster = await visit.get("/x/v1/topology")
     node_view = next(
@@ -45,7 +48,7 @@ async def show_node(visit: Visit) -> Page:
     if node_view is None and member is None:
         raise ApiFault(404, f"no node '{name}' belongs to this cluster")
     history = await visit.try_get("/x/v1/history", minutes=60)
-    own = history.value["nodes"].get(name) if history.value else None
+    node_history = history.value["nodes"].get(name) if history.value else None
     logs = await visit.try_get(
         f"/cluster/{quote_path_segment(name)}/logs",
         limit=LINES,
@@ -62,12 +65,13 @@ async def show_node(visit: Visit) -> Page:
             "member": member,
             "history": history,
             "rates": {
-                key: _to_rate_per_second(own, key, history.value["step_s"]) for key in ("events", "alerts")
+                key: _to_rate_per_second(node_history, key, history.value["step_s"])
+                for key in ("events", "alerts")
             }
-            if own
+            if node_history
             else None,
-            "agents": own["agents"] if own else None,
-            "delays": own["latency_ms"] if own else None,
+            "agents": node_history["agents"] if node_history else None,
+            "delays": node_history["latency_ms"] if node_history else None,
             "logs": logs,
             "level": level,
             "levels": LEVELS,
@@ -76,40 +80,40 @@ async def show_node(visit: Visit) -> Page:
     )
 
 
-def _to_rate_per_second(own: dict[str, Any], key: str, step_s: float) -> list[float | None]:
-    return [None if value is None else value / step_s for value in own[key]]
+def _to_rate_per_second(node_history: dict[str, Any], metric: str, step_s: float) -> list[float | None]:
+    return [None if value is None else value / step_s for value in node_history[metric]]
 
 
 async def run_node_action(visit: Visit) -> Redirect:
-    """Carry out an action: drain, undrain, promote, restart, reload or test-output."""
-    name, what = visit.parts["name"], visit.parts["act"]
+    """Run the action in the URL on one node: drain, undrain, promote, restart, reload or test-output."""
+    name, action = visit.parts["name"], visit.parts["act"]
     back = (
         visit.form["back"]
         if visit.form["back"] in ("/nodes", "/failover")
         else f"/nodes/{quote_path_segment(name)}"
     )
-    if what == "drain":
-        await visit.do(
+    if action == "drain":
+        await visit.call_api(
             "PUT", f"/x/v1/nodes/{quote_path_segment(name)}/drain", force=bool(visit.form["force"])
         )
         visit.notify(message("%(node)s moves its agents to other nodes in small batches.", node=name))
-    elif what == "undrain":
-        await visit.do("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/undrain")
+    elif action == "undrain":
+        await visit.call_api("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/undrain")
         visit.notify(message("%(node)s accepts agents again.", node=name))
-    elif what == "promote":
-        answer = await visit.do("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/promote")
-        visit.notify(message("%(node)s is now the master.", node=answer["data"]["master"]))
-    elif what == "restart":
-        await visit.do("PUT", "/cluster/restart", nodes_list=name)
+    elif action == "promote":
+        response = await visit.call_api("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/promote")
+        visit.notify(message("%(node)s is now the master.", node=response["data"]["master"]))
+    elif action == "restart":
+        await visit.call_api("PUT", "/cluster/restart", nodes_list=name)
         visit.notify(message("%(node)s is restarting. Its agents connect to other nodes.", node=name))
-    elif what == "test-output":
-        await visit.do(
+    elif action == "test-output":
+        await visit.call_api(
             "PUT", f"/x/v1/nodes/{quote_path_segment(name)}/test-output", output=visit.form["output"]
         )
         visit.notify(message("%(output)s delivered the test alert.", output=visit.form["output"]))
-    elif what == "reload":
-        await visit.do("PUT", "/cluster/analysisd/reload", nodes_list=name)
+    elif action == "reload":
+        await visit.call_api("PUT", "/cluster/analysisd/reload", nodes_list=name)
         visit.notify(message("%(node)s has reloaded its rules.", node=name))
     else:
-        raise ApiFault(404, f"a node has no action '{what}'")
+        raise ApiFault(404, f"a node has no action '{action}'")
     return Redirect(back)

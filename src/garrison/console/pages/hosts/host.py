@@ -1,4 +1,5 @@
-"""One host, now or at an earlier moment: summary, items, timeline, and comparisons.
+"""Console pages for one host's inventory, now or at an earlier time: summary, inventory lists, timeline of changes, and
+comparisons.
 
 A new tab needs a route whose handler returns `render_host_page`, and a line in `templates/hosts/host.html`.
 """
@@ -12,56 +13,64 @@ from typing import Any
 from garrison.console.choices import find_agent_by_id_or_name
 from garrison.console.languages import to_datetime, to_utc_text
 from garrison.console.page import Handler, Outcome, Page, PageRoute, Redirect, page_route
-from garrison.console.pages.agent import fetch_agent
+from garrison.console.pages.agent import fetch_agent_from_url_id
 from garrison.console.pages.hosts.kinds import KINDS
 from garrison.console.ports import ApiFault
 from garrison.console.visit import PageData, Visit
 
 HOSTS = "/x/v1/hosts"
 ROWS, RECENT_CHANGES = 50, 8
-DEEPEST = 100_000
-"""The API returns no later rows of a list."""
+MAX_RESULT_WINDOW = 100_000
+"""The API returns only this many rows of one list, over all pages."""
 RESULTS = ("failed", "passed", "not applicable")
 AFTER_ALERT_S = 2
-"""The change that raised an alert is stored a moment after it."""
+"""Seconds added to an alert's time when the console shows the host's state at that alert.
+
+The change that raised the alert is stored slightly after the alert's timestamp.
+"""
 
 
 def routes() -> list[PageRoute]:
     """Return the routes of `/hosts/{id}`."""
     tabs: dict[str, Handler] = {
-        f"/{kind.tab}": partial(show_items, kind.tab) for kind in KINDS.values() if kind.tab
+        f"/{kind.tab}": partial(show_host_inventory_tab, kind.tab) for kind in KINDS.values() if kind.tab
     }
     tabs |= {
         "": show_summary,
         "/timeline": show_timeline,
-        "/compare": show_comparison,
-        "/moment": show_point_in_time,
+        "/compare": show_host_state_diff,
+        "/moment": show_host_state_at_time,
     }
-    return [page_route(f"GET /hosts/{{id}}{tab}", with_utc_times(handler)) for tab, handler in tabs.items()]
+    return [
+        page_route(f"GET /hosts/{{id}}{tab}", with_utc_redirect(handler)) for tab, handler in tabs.items()
+    ]
 
 
-def with_utc_times(handler: Handler) -> Handler:
-    """Return a handler that first redirects times of the reader's zone to UTC, so that others can use the address."""
+def with_utc_redirect(handler: Handler) -> Handler:
+    """Wrap a page handler so that local times in the URL are first converted to UTC by a redirect.
 
-    async def handle(visit: Visit) -> Outcome:
+    The resulting URL can be shared across time zones.
+    """
+
+    async def redirect_to_utc_or_call_handler(visit: Visit) -> Outcome:
         times = {name: to_utc_text(visit.query[name], visit.reader_locale.zone) for name in ("as_of", "from")}
         changed = {name: text for name, text in times.items() if text and text != visit.query[name]}
         if changed:
             return Redirect(f"{visit.path}?{visit.query.with_changes(**changed)}")
         return await handler(visit)
 
-    return handle
+    return redirect_to_utc_or_call_handler
 
 
 def parse_paging(visit: Visit) -> dict[str, int]:
-    """Return `offset` and `limit` of the shown part of a list."""
-    return {"offset": visit.query.whole("offset", 0, DEEPEST - ROWS), "limit": ROWS}
+    """Return the `offset` and `limit` for the requested page of a list."""
+    return {"offset": visit.query.get_int("offset", 0, MAX_RESULT_WINDOW - ROWS), "limit": ROWS}
 
 
 async def render_host_page(visit: Visit, template: str, **values: Any) -> Page:
-    """Return a tab of the host in the page's path. The template extends `hosts/host.html`."""
+    """Render one tab of the host that the URL names. `template` must extend `hosts/host.html`."""
     shared = {
-        "agent": await fetch_agent(visit),
+        "agent": await fetch_agent_from_url_id(visit),
         "query": visit.query,
         "as_of": visit.query["as_of"],
         "kinds": KINDS,
@@ -69,20 +78,22 @@ async def render_host_page(visit: Visit, template: str, **values: Any) -> Page:
     return Page(template, {**shared, **parse_paging(visit), **values})
 
 
-async def _fetch_host_data(visit: Visit, path: str, **query: Any) -> PageData:
-    return await visit.try_get(f"{HOSTS}/{(await fetch_agent(visit))['id']}{path}", **query)
+async def _fetch_host_data(visit: Visit, api_path_suffix: str, **query: Any) -> PageData:
+    return await visit.try_get(
+        f"{HOSTS}/{(await fetch_agent_from_url_id(visit))['id']}{api_path_suffix}", **query
+    )
 
 
 async def show_summary(visit: Visit) -> Page:
-    """Show system, hardware, the number of items, scores, and the latest changes."""
+    """Show a host's operating system, hardware, inventory counts, SCA scores, and latest changes."""
     as_of = visit.query["as_of"]
     host_summary = await _fetch_host_data(visit, "", as_of=as_of)
     changes = await _fetch_host_data(visit, "/changes", to=as_of, limit=RECENT_CHANGES)
     return await render_host_page(visit, "hosts/summary.html", found=host_summary, changes=changes)
 
 
-async def show_items(tab: str, visit: Visit) -> Page:
-    """Show the items of one kind of the tab. Failed checks come first."""
+async def show_host_inventory_tab(tab: str, visit: Visit) -> Page:
+    """Show a host's inventory items of one kind, such as packages, on the given tab. Failed SCA checks come first."""
     query = visit.query
     choices = [name for name, kind in KINDS.items() if kind.tab == tab]
     kind = query["kind"] if query["kind"] in choices else choices[0]
@@ -106,7 +117,7 @@ async def show_items(tab: str, visit: Visit) -> Page:
 
 
 async def show_timeline(visit: Visit) -> Page:
-    """Show the changes, the newest first."""
+    """Show the changes of a host's state, newest first."""
     period = {"from": visit.query["from"], "to": visit.query["as_of"]}
     changes = await _fetch_host_data(
         visit, "/changes", **period, kinds=visit.query["kind"], **parse_paging(visit)
@@ -114,17 +125,17 @@ async def show_timeline(visit: Visit) -> Page:
     return await render_host_page(visit, "hosts/timeline.html", found=changes)
 
 
-async def show_comparison(visit: Visit) -> Page:
-    """Show the differences to an earlier moment, or to the host `other`."""
+async def show_host_state_diff(visit: Visit) -> Page:
+    """Compare a host's state with its state at an earlier time, or with the host in the `other` parameter."""
     query, other = visit.query, None
     day_before = (to_datetime(query["as_of"]) or visit.at) - timedelta(days=1)
     period = {"from": query["from"] or to_utc_text(day_before.isoformat()), "to": query["as_of"]}
     try:
         other = await find_agent_by_id_or_name(visit, query["other"]) if query["other"] else None
-    except ApiFault as fault:
-        if fault.status != 404:
+    except ApiFault as error:
+        if error.status != 404:
             raise
-        comparison = PageData(fault=fault)
+        comparison = PageData(fault=error)
     else:
         sides = {"other": other["id"], "to": period["to"]} if other else period
         comparison = await _fetch_host_data(
@@ -135,8 +146,11 @@ async def show_comparison(visit: Visit) -> Page:
     )
 
 
-async def show_point_in_time(visit: Visit) -> Outcome:
-    """Show processes, listening ports, logins and recently changed files. `after` is the time of an alert or a change."""
+async def show_host_state_at_time(visit: Visit) -> Outcome:
+    """Show a host's processes, listening ports, logins and recently changed files at one point in time.
+
+    If the `after` parameter gives the time of an alert or change, redirect to the host's state just after that time.
+    """
     if alert_at := to_datetime(visit.query["after"]):
         as_of = (alert_at + timedelta(seconds=AFTER_ALERT_S)).isoformat()
         return Redirect(f"{visit.path}?{visit.query.with_changes(after=None, as_of=to_utc_text(as_of))}")

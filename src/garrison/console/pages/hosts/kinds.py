@@ -1,4 +1,7 @@
-"""The kinds of items on a host, with the columns of their tables. Pure. Source: docs/protocol/host-states.md 4."""
+"""Defines how the console displays each type of host inventory, such as packages or ports, including the table columns.
+
+Pure. Source: docs/protocol/host-states.md 4.
+"""
 
 from __future__ import annotations
 
@@ -10,19 +13,22 @@ from garrison.console.languages import N_
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ShownKind:
-    """One kind. `columns` has titles by field; the first field names an item, and the fleet's search matches it."""
+    """The display settings for one kind of host inventory, such as packages.
+
+    `columns` maps fields to column titles; the first field identifies an item and is matched by the fleet search.
+    """
 
     title: str
     tab: str
     columns: Mapping[str, str]
     example: str = ""
-    """A search in the fleet. Kinds without an example are shown for single hosts only."""
+    """An example search term for the fleet search. Kinds without an example are shown for single hosts only."""
     variant: str = ""
-    """The field that splits the results of such a search, such as the version of a package."""
+    """The field by which fleet search results are broken down, such as the version of a package."""
 
     @property
     def key(self) -> str:
-        """The field that names an item."""
+        """The field that identifies an inventory item, which is the first column."""
         return next(iter(self.columns))
 
 
@@ -148,4 +154,7 @@ KINDS: Mapping[str, ShownKind] = {
         columns={"os.name": NAME, "os.version": VERSION, "release": N_("Kernel")},
     ),
 }
-"""The kinds by their name in the API. The first kind of a tab is its default; the summary is the tab without a name."""
+"""The inventory kinds by their API name.
+
+If several kinds share a tab, the first one is shown by default. An empty tab name means the host's summary page.
+"""

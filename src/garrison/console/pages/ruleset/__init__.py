@@ -1,1 +1,1 @@
-"""The pages about rules, decoders and lists, with their tests and rehearsals."""
+"""The pages about rules, decoders and lists, with the log test and rehearsals (rule backtests)."""

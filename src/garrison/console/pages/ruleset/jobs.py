@@ -1,4 +1,4 @@
-"""Rehearsals of unsaved rule files, and the check for silence. Both are jobs that run on all nodes."""
+"""Pages for two jobs that run on all nodes: rehearsals (rule backtests) of unsaved rule files, and the silence check."""
 
 from __future__ import annotations
 
@@ -7,66 +7,72 @@ from typing import Any
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
-from garrison.console.texts.drafts import draft_of_form
+from garrison.console.texts.drafts import draft_from_form
 from garrison.console.visit import Visit, quote_path_segment
 
 JOBS = "/x/v1/jobs"
 ROWS = 200
-"""Rows of each table."""
+"""The maximum number of rows in each result table."""
 
 
 def routes() -> list[PageRoute]:
-    """Return the routes. They must precede `/rules/{id}`."""
+    """Return the routes of the rehearsal and silence check pages. They must be registered before `/rules/{id}`."""
     return [
-        page_route("POST /rules/files/{kind}/{name}/rehearse", start_rehearsal),
-        page_route("GET /rules/rehearsals", list_rehearsals),
-        page_route("GET /rules/rehearsals/{job}", show_rehearsal),
+        page_route("POST /rules/files/{kind}/{name}/rehearse", start_rule_backtest),
+        page_route("GET /rules/rehearsals", list_rule_backtests),
+        page_route("GET /rules/rehearsals/{job}", show_rule_backtest),
         page_route("GET /quiet", show_silence_check),
         page_route("POST /quiet", start_silence_check),
         page_route("POST /jobs/{job}/stop", stop_job),
     ]
 
 
-async def start_rehearsal(visit: Visit) -> Redirect:
-    """Start a rehearsal with the editor's text."""
+async def start_rule_backtest(visit: Visit) -> Redirect:
+    """Start a rehearsal (rule backtest) of the unsaved file in the editor, and redirect to its page."""
     folder = visit.query["folder"] or f"etc/{visit.parts['kind']}"
-    files = {f"{folder}/{visit.parts['name']}": draft_of_form(visit.form).text}
+    files = {f"{folder}/{visit.parts['name']}": draft_from_form(visit.form).text}
     choices = {name: visit.form[name] for name in ("since", "group") if visit.form[name]}
-    answer = await visit.do("POST", "/x/v1/rehearsals", {"files": files, **choices})
-    return Redirect(f"/rules/rehearsals/{answer['data']['id']}")
+    response = await visit.call_api("POST", "/x/v1/rehearsals", {"files": files, **choices})
+    return Redirect(f"/rules/rehearsals/{response['data']['id']}")
 
 
-async def list_rehearsals(visit: Visit) -> Page:
-    """List the rehearsals that the node keeps."""
+async def list_rule_backtests(visit: Visit) -> Page:
+    """Show the list of rehearsals (rule backtests) that this node has stored."""
     jobs = [job for job in (await visit.get(JOBS))["jobs"] if job["kind"] == "rehearsal"]
     return Page("jobs/rehearsals.html", {"jobs": jobs})
 
 
-async def show_rehearsal(visit: Visit) -> Page:
-    """Show the progress of a rehearsal, and then its result."""
-    status = await fetch_rehearsal_status(visit, visit.parts["job"])
+async def show_rule_backtest(visit: Visit) -> Page:
+    """Show the progress of a rehearsal (rule backtest), or its result once it has finished."""
+    status = await fetch_rule_backtest_status(visit, visit.parts["job"])
     return Page("jobs/rehearsal.html", {"status": status, "rows": ROWS, "bars": format_daily_bars})
 
 
-async def fetch_rehearsal_status(visit: Visit, job: str) -> Any:
-    """Return progress and result of a rehearsal. Raises `ApiFault` 404 for other jobs."""
-    status = await visit.get(f"{JOBS}/{quote_path_segment(job)}", wait_for_complete=True)
+async def fetch_rule_backtest_status(visit: Visit, job_id: str) -> Any:
+    """Return the progress and result of a rehearsal (rule backtest). Raises `ApiFault` 404 for other kinds of jobs."""
+    status = await visit.get(f"{JOBS}/{quote_path_segment(job_id)}", wait_for_complete=True)
     if status["job"]["kind"] != "rehearsal":
         raise ApiFault(404, "this job is not a rehearsal")
     return status
 
 
-def format_daily_bars(days: Sequence[int], top: int, side: int) -> str:
-    """Return an SVG path with one bar a day, on the left (0) or right (1) side. A day is 10 wide; `top` is 20 high."""
+def format_daily_bars(daily_counts: Sequence[int], max_count: int, slot_in_day: int) -> str:
+    """Return an SVG path that draws the daily counts as a bar chart.
+
+    Each day is 10 units wide, and `slot_in_day` selects its left (0) or right (1) half. A bar with the value
+    `max_count` is 20 units high.
+    """
     return "".join(
-        f"M{10 * day + 4 * side + 1},20v-{max(1, 20 * count / top):.1f}h4V20z"
-        for day, count in enumerate(days)
+        f"M{10 * day + 4 * slot_in_day + 1},20v-{max(1, 20 * count / max_count):.1f}h4V20z"
+        for day, count in enumerate(daily_counts)
         if count
     )
 
 
 async def show_silence_check(visit: Visit) -> Page:
-    """Show the newest check for silence."""
+    """Show the progress or result of the most recent silence check, a job that finds log sources that stopped sending
+    events.
+    """
     newest = next(
         (listed_job for listed_job in (await visit.get(JOBS))["jobs"] if listed_job["kind"] == "quiet"), None
     )
@@ -75,12 +81,16 @@ async def show_silence_check(visit: Visit) -> Page:
 
 
 async def start_silence_check(visit: Visit) -> Redirect:
-    """Start a check for silence."""
-    await visit.do("POST", "/x/v1/silence-checks", {"since": visit.form["since"] or "30d"})
+    """Start a silence check job over the chosen period (30 days by default), and redirect to its page."""
+    await visit.call_api("POST", "/x/v1/silence-checks", {"since": visit.form["since"] or "30d"})
     return Redirect("/quiet")
 
 
 async def stop_job(visit: Visit) -> Redirect:
-    """Stop a job on all nodes, and return to its page."""
-    job = (await visit.do("PUT", f"{JOBS}/{quote_path_segment(visit.parts['job'])}/stop"))["data"]["job"]
+    """Stop the background job in the URL (a rule backtest or a silence check) on all nodes, and redirect to the job's
+    page.
+    """
+    job = (await visit.call_api("PUT", f"{JOBS}/{quote_path_segment(visit.parts['job'])}/stop"))["data"][
+        "job"
+    ]
     return Redirect("/quiet" if job["kind"] == "quiet" else f"/rules/rehearsals/{job['id']}")

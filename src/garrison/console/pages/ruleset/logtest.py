@@ -1,4 +1,4 @@
-"""The log test."""
+"""The log test page, which runs sample logs through the decoders and rules."""
 
 from __future__ import annotations
 
@@ -12,87 +12,100 @@ from garrison.console.texts.logtest_results import LogTestResult, make_failed_re
 from garrison.console.visit import FormFields, Visit
 
 MAX_LOGS = 100
-"""Lines of one test."""
+"""The maximum number of log lines in one test."""
 FORMATS = ("syslog", "json", "eventchannel", "audit", "command", "full_command", "multi-line")
-USUAL_LOCATION = "stdin"
+DEFAULT_LOCATION = "stdin"
 
 
 def routes() -> list[PageRoute]:
     """Return the routes of `/logtest`."""
-    return [page_route("GET /logtest", show_form), page_route("POST /logtest", run)]
+    return [page_route("GET /logtest", show_form), page_route("POST /logtest", run_logtest)]
 
 
 async def show_form(visit: Visit) -> Page:
-    """Show the empty form."""
+    """Show the logtest page with an empty form for entering sample log lines."""
     return _render_page(visit, [], "")
 
 
-async def run(visit: Visit) -> Page:
-    """Test each line as one event. All lines share one session, which the next run continues."""
+async def run_logtest(visit: Visit) -> Page:
+    """Run each log line of the form through the ruleset as one event.
+
+    All lines share one logtest session, which the next run continues.
+    """
     token = "" if visit.form["fresh"] else visit.form["token"]
     logs = parse_log_lines(visit.form)
-    trials: list[LogTestResult] = []
+    results: list[LogTestResult] = []
     for log in logs[:MAX_LOGS]:
         try:
             body = {
                 "log": log,
-                **await resolve_log_origin(visit),
+                **await resolve_logtest_location_and_format(visit),
                 "explain": True,
                 **({"token": token} if token else {}),
             }
             # A new session reads the whole ruleset, which may take longer than a call usually has.
-            done = await visit.do("POST", "/x/v1/logtest", body, wait_for_complete=True)
-        except ApiFault as fault:
-            if fault.status in (401, 403):
+            response = await visit.call_api("POST", "/x/v1/logtest", body, wait_for_complete=True)
+        except ApiFault as error:
+            if error.status in (401, 403):
                 raise
-            trials.append(make_failed_result(log, fault.detail))
+            results.append(make_failed_result(log, error.detail))
             break
-        answer: dict[str, Any] = done["data"]
-        token = answer["token"]
-        trials.append(parse_logtest_result(log, answer))
-    return _render_page(visit, trials, token, left_out=max(0, len(logs) - MAX_LOGS))
+        result: dict[str, Any] = response["data"]
+        token = result["token"]
+        results.append(parse_logtest_result(log, result))
+    return _render_page(visit, results, token, skipped_count=max(0, len(logs) - MAX_LOGS))
 
 
-def _render_page(visit: Visit, trials: list[LogTestResult], token: str, left_out: int = 0) -> Page:
-    return Page("rules/logtest.html", {**build_logtest_values(visit.form, trials, left_out), "token": token})
+def _render_page(
+    visit: Visit, results: list[LogTestResult], session_token: str, skipped_count: int = 0
+) -> Page:
+    return Page(
+        "rules/logtest.html",
+        {**build_logtest_template_values(visit.form, results, skipped_count), "token": session_token},
+    )
 
 
-# -- what the editor of rules tries too ---------------------------------------------------------------------------------
+# -- helpers shared with the rule file editor
+# ---------------------------------------------------------------------------------
 
 
 def parse_log_lines(form: FormFields) -> list[str]:
-    """Return the lines of the form that contain a log. The API refuses one that is too long."""
-    lines = form.raw("logs").replace("\r\n", "\n").split("\n")
+    """Return the non-blank lines of the form's `logs` field. Their length is not checked, because the API does that."""
+    lines = form.get_raw("logs").replace("\r\n", "\n").split("\n")
     return [line for line in lines if line.strip()]
 
 
 def parse_location_and_format(form: FormFields) -> dict[str, str]:
-    """Return location and format of the form's logs."""
+    """Return the `location` and `log_format` fields of the logtest form. They default to `stdin` and `syslog`."""
     return {
-        "location": form["location"] or USUAL_LOCATION,
+        "location": form["location"] or DEFAULT_LOCATION,
         "log_format": form["log_format"] or FORMATS[0],
     }
 
 
-async def resolve_log_origin(visit: Visit) -> dict[str, str]:
-    """Return location and format for the API. Logs of a named agent get the location that a node would give them."""
-    about = parse_location_and_format(visit.form)
+async def resolve_logtest_location_and_format(visit: Visit) -> dict[str, str]:
+    """Return the `location` and `log_format` for a log test.
+
+    If the form names an agent, the location gets the prefix `[id] (name) ip->`, as it would for a real event from that
+    agent.
+    """
+    origin = parse_location_and_format(visit.form)
     if visit.form["agent"] not in ("", "000"):
         agent = await find_agent_by_id_or_name(visit, visit.form["agent"])
-        about["location"] = f"[{agent['id']}] ({agent['name']}) {agent['registerIP']}->{about['location']}"
-    return about
+        origin["location"] = f"[{agent['id']}] ({agent['name']}) {agent['registerIP']}->{origin['location']}"
+    return origin
 
 
-def build_logtest_values(
-    form: FormFields, trials: Sequence[LogTestResult], left_out: int = 0
+def build_logtest_template_values(
+    form: FormFields, results: Sequence[LogTestResult], skipped_count: int = 0
 ) -> dict[str, Any]:
-    """Return the values that a page with test logs needs."""
+    """Return the template values for the log test form and its results."""
     return {
         **parse_location_and_format(form),
-        "logs": form.raw("logs"),
+        "logs": form.get_raw("logs"),
         "agent": form["agent"],
         "formats": FORMATS,
-        "trials": trials,
-        "left_out": left_out,
+        "trials": results,
+        "left_out": skipped_count,
         "most": MAX_LOGS,
     }

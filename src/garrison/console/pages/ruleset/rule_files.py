@@ -1,4 +1,4 @@
-"""Files of rules, decoders and lists, with an editor.
+"""Console pages that list and edit the files of rules, decoders and CDB lists.
 
     /rules/files/rules/local_rules.xml?folder=etc/rules&copy=5710&of=0095-sshd_rules.xml&in=ruleset/rules
 
@@ -16,17 +16,17 @@ from garrison.console.pages.ruleset import logtest
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
 from garrison.console.texts.differences import diff_texts
-from garrison.console.texts.drafts import TextDraft, draft_of_file, draft_of_form, merge_drafts
+from garrison.console.texts.drafts import TextDraft, draft_from_content, draft_from_form, merge_drafts
 from garrison.console.texts.logtest_results import parse_logtest_result
-from garrison.console.texts.rule_items import OWN_FOLDERS, is_custom_rule
-from garrison.console.texts.rule_texts import find_rule_source, make_overwriting_copy, with_copy
-from garrison.console.visit import CHANGED, WHOLE_LIST, Visit, encode_query, quote_path_segment
+from garrison.console.texts.rule_items import CUSTOM_FOLDER_PREFIX, is_custom_rule
+from garrison.console.texts.rule_texts import append_rule_text, build_overwrite_rule_xml, find_rule_source
+from garrison.console.visit import MAX_API_LIMIT, PRECONDITION_FAILED, Visit, encode_query, quote_path_segment
 
 KINDS = {"rules": "rules", "decoders": "decoders", "lists": "list"}
 """Kinds of files, with their names in `/x/v1/validate`."""
-MAX_EDITED = 1 << 20
-PATIENT = {"wait_for_complete": True}
-"""Lifts the time limit of a call, because each check reads the whole ruleset."""
+MAX_EDITABLE_BYTES = 1 << 20
+NO_TIMEOUT_QUERY = {"wait_for_complete": True}
+"""Query parameters that disable the API's request timeout, because each validation loads the whole ruleset."""
 
 
 def routes() -> list[PageRoute]:
@@ -37,25 +37,25 @@ def routes() -> list[PageRoute]:
         page_route("GET /rules/files/new", open_new_file),
         page_route(f"GET {one}", show_file),
         page_route(f"POST {one}", save_file),
-        page_route(f"POST {one}/check", check_draft),
+        page_route(f"POST {one}/check", validate_edited_ruleset_file),
         page_route(f"POST {one}/delete", delete_file),
     ]
 
 
 async def list_files(visit: Visit) -> Page:
-    """Show all files of rules and decoders, custom ones first."""
+    """Show all rule and decoder files, with the custom files first."""
     responses_by_kind = {
-        kind: await visit.try_get(f"/{kind}/files", limit=WHOLE_LIST) for kind in ("rules", "decoders")
+        kind: await visit.try_get(f"/{kind}/files", limit=MAX_API_LIMIT) for kind in ("rules", "decoders")
     }
     rows = [
         {**item, "kind": kind}
-        for kind, part in responses_by_kind.items()
-        if part.value
-        for item in part.value["affected_items"]
+        for kind, result in responses_by_kind.items()
+        if result.value
+        for item in result.value["affected_items"]
     ]
     rows.sort(key=lambda item: (not is_custom_rule(item), item["kind"] != "rules", item["filename"]))
-    faults = [part.fault for part in responses_by_kind.values() if part.fault]
-    return Page("rules/files.html", {"items": rows, "faults": faults, "is_own": is_custom_rule})
+    errors = [result.fault for result in responses_by_kind.values() if result.fault]
+    return Page("rules/files.html", {"items": rows, "faults": errors, "is_own": is_custom_rule})
 
 
 async def open_new_file(visit: Visit) -> Redirect:
@@ -68,8 +68,8 @@ async def open_new_file(visit: Visit) -> Redirect:
     return Redirect(f"/rules/files/{kind}/{quote_path_segment(name)}?{urlencode({'folder': f'etc/{kind}'})}")
 
 
-class _File:
-    """The file of one request."""
+class _RulesetFile:
+    """The rule, decoder or list file that an editor request refers to."""
 
     def __init__(self, visit: Visit) -> None:
         self.visit = visit
@@ -78,61 +78,81 @@ class _File:
             raise ApiFault(404, "there are files of rules, decoders and lists")
         self.folder = visit.query["folder"] or f"etc/{self.kind}"
         self.api_path = f"/{self.kind}/files/{quote_path_segment(self.name)}"
-        self.here = f"/rules/files/{self.kind}/{quote_path_segment(self.name)}"
-        self.is_own = self.folder.startswith(OWN_FOLDERS)
+        self.page_path = f"/rules/files/{self.kind}/{quote_path_segment(self.name)}"
+        self.is_own = self.folder.startswith(CUSTOM_FOLDER_PREFIX)
 
     @property
-    def place(self) -> dict[str, str]:
-        """The folder as a parameter of API calls. Lists need none."""
+    def folder_parameters(self) -> dict[str, str]:
+        """The API query parameter that names the file's folder; empty for CDB lists."""
         return {} if self.kind == "lists" else {"relative_dirname": self.folder}
 
-    async def content(self) -> bytes | None:
+    async def fetch_saved_content(self) -> bytes | None:
         """Return the saved content, or None if there is no such file."""
-        answer = await self.visit.send("GET", self.api_path, encode_query({"raw": True, **self.place}))
-        return None if "json" in answer.content_type else answer.content
+        response = await self.visit.send_request(
+            "GET", self.api_path, encode_query({"raw": True, **self.folder_parameters})
+        )
+        return None if "json" in response.content_type else response.content
 
-    async def checked(self, text: str) -> dict[str, Any]:
-        """Return the faults in a text and the results for test logs, as values of the page."""
+    async def validate_and_test_edited_text(self, text: str) -> dict[str, Any]:
+        """Validate the edited text and run the form's test logs against it.
+
+        Return the diagnostics and test results as template values.
+        """
         logs = logtest.parse_log_lines(self.visit.form) if self.kind != "lists" else []
         try:
             data = await (
                 self._validate_and_test_logs(text, logs[: logtest.MAX_LOGS]) if logs else self._validate(text)
             )
-        except ApiFault as fault:
-            if fault.status == 401:
+        except ApiFault as error:
+            if error.status == 401:
                 raise
-            return {"fault": fault}
+            return {"fault": error}
         trials = [
             parse_logtest_result(log, trial_response)
             for log, trial_response in zip(logs, data.get("trials", ()), strict=False)
         ]
         return {
-            "faults": [self._add_file_location(diagnostic) for diagnostic in data["faults"]],
+            "faults": [self._label_diagnostic_from_other_file(diagnostic) for diagnostic in data["faults"]],
             "trials": trials,
             "left_out": len(logs) - len(trials) if trials else 0,
         }
 
     async def _validate(self, text: str) -> dict[str, Any]:
         kind = KINDS[self.kind]
-        answer = await self.visit.do(
-            "POST", "/x/v1/validate", text.encode(), kind=kind, file=self.name, **PATIENT
+        response = await self.visit.call_api(
+            "POST", "/x/v1/validate", text.encode(), kind=kind, file=self.name, **NO_TIMEOUT_QUERY
         )
-        return dict(answer["data"])
+        return dict(response["data"])
 
     async def _validate_and_test_logs(self, text: str, logs: list[str]) -> dict[str, Any]:
-        """Check the text and test the logs in one call, so that the ruleset is read only once."""
-        about = await logtest.resolve_log_origin(self.visit)
-        body = {"kind": self.kind, "file": self.name, "text": text, "logs": logs, **about}
-        return dict((await self.visit.do("POST", "/x/v1/logtest/draft", body, **PATIENT))["data"])
+        """Validate the edited text and run the test logs against it in one API call, so that the ruleset is read only
+        once.
+        """
+        origin = await logtest.resolve_logtest_location_and_format(self.visit)
+        body = {"kind": self.kind, "file": self.name, "text": text, "logs": logs, **origin}
+        return dict(
+            (await self.visit.call_api("POST", "/x/v1/logtest/draft", body, **NO_TIMEOUT_QUERY))["data"]
+        )
 
-    def _add_file_location(self, fault: dict[str, Any]) -> dict[str, Any]:
-        """Return the fault. If it is in another file, the text names that file and its line."""
-        if fault["file"] in (self.name, f"{self.folder}/{self.name}"):
-            return fault
-        return {**fault, "line": 0, "what": f"{fault['file']}:{fault['line']}: {fault['what']}"}
+    def _label_diagnostic_from_other_file(self, diagnostic: dict[str, Any]) -> dict[str, Any]:
+        """Return the diagnostic for display in the editor.
 
-    def page(self, draft: TextDraft | None, **more: Any) -> Page:
-        """Return the editor's page. `draft` is None for a text that cannot be edited here."""
+        If it concerns a file other than the edited one, that file's name and line are put in front of the message.
+        """
+        if diagnostic["file"] in (self.name, f"{self.folder}/{self.name}"):
+            return diagnostic
+        return {
+            **diagnostic,
+            "line": 0,
+            "what": f"{diagnostic['file']}:{diagnostic['line']}: {diagnostic['what']}",
+        }
+
+    def render_editor(self, draft: TextDraft | None, **overrides: Any) -> Page:
+        """Build the editor page for this ruleset file.
+
+        `draft` is the text being edited, or None if the file is too large or not UTF-8. `overrides` replace the default
+        template values.
+        """
         values = {
             "file": self,
             "query": urlencode({"folder": self.folder}),
@@ -145,85 +165,109 @@ class _File:
             "other": None,
             "goes_to": 0,
             "copied": "",
-            **logtest.build_logtest_values(self.visit.form, ()),
+            **logtest.build_logtest_template_values(self.visit.form, ()),
         }
-        return Page("rules/editor.html", {**values, **more})
+        return Page("rules/editor.html", {**values, **overrides})
 
 
-def _make_diagnostic(what: str, expected: str = "") -> dict[str, Any]:
-    return {"line": 0, "column": 0, "severity": "error", "what": what, "expected": expected}
+def _make_diagnostic(problem: str, expected: str = "") -> dict[str, Any]:
+    return {"line": 0, "column": 0, "severity": "error", "what": problem, "expected": expected}
 
 
 async def show_file(visit: Visit) -> Page:
-    """Show the saved file, or the file with a copy of another rule."""
-    file = _File(visit)
-    content = await file.content()
+    """Open a ruleset file in the editor.
+
+    If the `copy` query parameter holds a rule ID, a copy of that rule is appended to the text. Once saved, the copy
+    overrides the original rule.
+    """
+    file = _RulesetFile(visit)
+    content = await file.fetch_saved_content()
     if content is None and not file.is_own:
         raise ApiFault(404, "there is no such file")
-    draft = draft_of_file(content or b"") if len(content or b"") <= MAX_EDITED else None
+    draft = draft_from_content(content or b"") if len(content or b"") <= MAX_EDITABLE_BYTES else None
     if draft is None:
-        return file.page(None)
-    if visit.query["copy"].isdigit():
-        text, line = await _append_rule_copy(visit, draft.text)
-        return file.page(
+        return file.render_editor(None)
+    if visit.query["copy"].isdecimal():
+        text, line = await _append_overriding_copy_of_rule(visit, draft.text)
+        return file.render_editor(
             replace(draft, text=text), exists=content is not None, goes_to=line, copied=visit.query["copy"]
         )
     rule = visit.query["rule"]
-    rule_source = find_rule_source(draft.text, int(rule)) if rule.isdigit() and len(rule) < 10 else None
-    return file.page(
+    rule_source = find_rule_source(draft.text, int(rule)) if rule.isdecimal() and len(rule) < 10 else None
+    return file.render_editor(
         draft, is_saved=True, exists=content is not None, goes_to=rule_source.line if rule_source else 0
     )
 
 
-async def _append_rule_copy(visit: Visit, text: str) -> tuple[str, int]:
-    number = int(visit.query["copy"][:9])
-    rule_source = find_rule_source(text, number)
+async def _append_overriding_copy_of_rule(visit: Visit, text: str) -> tuple[str, int]:
+    rule_id = int(visit.query["copy"][:9])
+    rule_source = find_rule_source(text, rule_id)
     if rule_source is not None:
         return text, rule_source.line
-    of = quote_path_segment(visit.query["of"])
-    shipped = await visit.raw(f"/rules/files/{of}", raw=True, relative_dirname=visit.query["in"])
-    source = find_rule_source(shipped.decode("utf-8", "replace"), number)
+    source_file = quote_path_segment(visit.query["of"])
+    shipped = await visit.get_bytes(
+        f"/rules/files/{source_file}", raw=True, relative_dirname=visit.query["in"]
+    )
+    source = find_rule_source(shipped.decode("utf-8", "replace"), rule_id)
     if source is None:
-        raise ApiFault(404, f"there is no rule {number} in {visit.query['of']}")
-    return with_copy(text, make_overwriting_copy(source))
+        raise ApiFault(404, f"there is no rule {rule_id} in {visit.query['of']}")
+    return append_rule_text(text, build_overwrite_rule_xml(source))
 
 
-async def check_draft(visit: Visit) -> Page:
-    """Show the editor with the faults and changes of the text."""
-    file, draft = _File(visit), draft_of_form(visit.form)
-    return file.page(draft, exists=await file.content() is not None, **await file.checked(draft.text))
+async def validate_edited_ruleset_file(visit: Visit) -> Page:
+    """Validate the edited file without saving it, and show the diagnostics and the diff in the editor."""
+    file, draft = _RulesetFile(visit), draft_from_form(visit.form)
+    return file.render_editor(
+        draft,
+        exists=await file.fetch_saved_content() is not None,
+        **await file.validate_and_test_edited_text(draft.text),
+    )
 
 
-async def save_file(visit: Visit, *, is_first: bool = True) -> Outcome:
-    """Save the file on all nodes. If another person has saved in the meantime, show both changes merged instead."""
-    file, draft = _File(visit), draft_of_form(visit.form)
-    content = await file.content()
-    saved = draft_of_file(content or b"")
+async def save_file(visit: Visit, *, is_first_attempt: bool = True) -> Outcome:
+    """Save the edited ruleset file on all nodes.
+
+    If another user has saved the file in the meantime, save nothing and show the editor with both sets of changes
+    merged.
+    """
+    file, draft = _RulesetFile(visit), draft_from_form(visit.form)
+    content = await file.fetch_saved_content()
+    saved = draft_from_content(content or b"")
     if saved is None:
-        destroyed = _make_diagnostic("the saved file is not UTF-8, so this editor would damage it")
-        return file.page(draft, faults=[destroyed])
+        encoding_error = _make_diagnostic("the saved file is not UTF-8, so this editor would damage it")
+        return file.render_editor(draft, faults=[encoding_error])
     if saved.started != draft.started:
-        both, other = merge_drafts(draft, saved)
-        return file.page(both, other=other, **await file.checked(both.text))
-    query: dict[str, Any] = {"overwrite": True if content is not None else None, **file.place, **PATIENT}
+        merged, concurrent_edit = merge_drafts(draft, saved)
+        return file.render_editor(
+            merged, other=concurrent_edit, **await file.validate_and_test_edited_text(merged.text)
+        )
+    query: dict[str, Any] = {
+        "overwrite": True if content is not None else None,
+        **file.folder_parameters,
+        **NO_TIMEOUT_QUERY,
+    }
     try:
-        await visit.replace(file.api_path, content, draft.text.encode("utf-8", "replace"), **query)
-    except ApiFault as fault:
-        if fault.status == 401:
+        await visit.upload_if_unchanged(
+            file.api_path, content, draft.text.encode("utf-8", "replace"), **query
+        )
+    except ApiFault as error:
+        if error.status == 401:
             raise
-        if fault.status == CHANGED and is_first:  # between our look and the writing: look again
-            return await save_file(visit, is_first=False)
+        if (
+            error.status == PRECONDITION_FAILED and is_first_attempt
+        ):  # the file changed between our read and our write: read it again
+            return await save_file(visit, is_first_attempt=False)
         # The text must not be lost: it comes back with the reason.
-        return file.page(
-            draft, faults=[_make_diagnostic(fault.detail, fault.remedy)], exists=content is not None
+        return file.render_editor(
+            draft, faults=[_make_diagnostic(error.detail, error.remedy)], exists=content is not None
         )
     visit.notify(message("%(file)s was saved. Each node applies it as soon as it arrives.", file=file.name))
-    return Redirect(f"{file.here}?{urlencode({'folder': file.folder})}")
+    return Redirect(f"{file.page_path}?{urlencode({'folder': file.folder})}")
 
 
 async def delete_file(visit: Visit) -> Redirect:
-    """Delete the file on all nodes."""
-    file = _File(visit)
-    await visit.do("DELETE", file.api_path, **file.place, **PATIENT)
+    """Delete the rule, decoder or CDB list file named in the URL on all nodes, and redirect to the file list."""
+    file = _RulesetFile(visit)
+    await visit.call_api("DELETE", file.api_path, **file.folder_parameters, **NO_TIMEOUT_QUERY)
     visit.notify(message("%(file)s was deleted on all nodes.", file=file.name))
     return Redirect("/rules/lists" if file.kind == "lists" else "/rules/files")

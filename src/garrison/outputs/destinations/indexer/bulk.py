@@ -1,4 +1,4 @@
-"""Bulk requests, their answers, and the index template. Pure.
+"""Encodes OpenSearch bulk requests and the index template, and parses bulk responses. Pure.
 
     {"create":{"_index":"wazuh-alerts-4.x-2026.11.25","_id":"node01-20261125-0-4096-9f31c0aa"}}
     {"@timestamp":"2026-11-25T01:51:24Z","timestamp":...}
@@ -24,17 +24,20 @@ BULK_PATH = (
 
 _STORED = (201, 409)  # 409: an earlier try stored this id
 _DELETED = (200, 404)
-_DOCUMENT_FAULTS = (
+_DOCUMENT_ERROR_PREFIXES = (
     "mapper_",
     "document_parsing_",
     "strict_dynamic_mapping_",
     "illegal_argument_",
     "illegal_state_",
 )
-"""Beginnings of error types. The status 400 alone does not tell: a closed index and a lack of shards have it too."""
+"""Prefixes of the error types that a single bad document causes.
 
-_SITE_FAULTS = ("Validation Failed", "pipeline with id", "no write index")
-"""Beginnings of reasons that have such a type, but hit every document."""
+Status 400 alone is not enough: a closed index and a lack of shards also return it.
+"""
+
+_INDEX_ERROR_PREFIXES = ("Validation Failed", "pipeline with id", "no write index")
+"""Prefixes of error reasons that have the type of a document error, but affect every document."""
 
 _TYPES = {
     "wazuh": {
@@ -46,7 +49,10 @@ _TYPES = {
     "ecs": {"ip": "source.ip destination.ip", "text": "message garrison.full_log garrison.data_text"},
     "ocsf": {"date": "time", "text": "message raw_data unmapped.data_text"},
 }
-"""Fields whose type does not follow from their JSON value. All other texts are keywords."""
+"""Explicit index mapping types for each alert schema, for the fields whose type cannot be inferred from JSON.
+
+All other strings are mapped as keywords.
+"""
 
 _KEYWORD = {
     "type": "keyword",
@@ -58,8 +64,10 @@ class _IndexerFault(msgspec.Struct, gc=False):
     type: str = ""
     reason: str | None = None
 
-    def is_about_document(self) -> bool:
-        return self.type.startswith(_DOCUMENT_FAULTS) and not str(self.reason).startswith(_SITE_FAULTS)
+    def is_document_error(self) -> bool:
+        return self.type.startswith(_DOCUMENT_ERROR_PREFIXES) and not str(self.reason).startswith(
+            _INDEX_ERROR_PREFIXES
+        )
 
     def __str__(self) -> str:
         return f"{self.type}: {self.reason}"
@@ -81,7 +89,10 @@ class _BulkAnswer(msgspec.Struct):
 
 
 def index_template(prefix: str, schema: str) -> bytes:
-    """Return a legacy template with the lowest order, so that every other template overrides it."""
+    """Return a legacy index template for the alert indexes.
+
+    It has the lowest order, so that every other template overrides it.
+    """
     properties: dict[str, Any] = {"@timestamp": {"type": "date"}}
     for kind, names in _TYPES[schema].items():
         field = {"type": kind} if kind == "text" else {"type": kind, "ignore_malformed": True}
@@ -101,64 +112,75 @@ def index_template(prefix: str, schema: str) -> bytes:
     )
 
 
-def has_template(answer: bytes, prefix: str) -> bool:
-    """Return True if the answer to `GET /_template` has a template for exactly these indexes."""
-    return msgspec.json.encode(f"{prefix}*") in answer
+def has_index_template(response: bytes, prefix: str) -> bool:
+    """Return True if the response to `GET /_template` has a template with exactly the index pattern `PREFIX*`."""
+    return msgspec.json.encode(f"{prefix}*") in response
 
 
-def encode_bulk(batch: Sequence[OutgoingAlert], prefix: str, *, adds_time: bool) -> bytes:
-    """Return the body of the request. With `adds_time`, each document gets `@timestamp`."""
+def encode_bulk_request(batch: Sequence[OutgoingAlert], index_prefix: str, *, add_timestamp: bool) -> bytes:
+    """Return the body of a `_bulk` request that creates one document for each alert.
+
+    With `add_timestamp`, each document gets `@timestamp`.
+    """
     parts, last_day, action, quote = [], date.min, b"", msgspec.json.encode
     for alert in batch:
         if (day := alert.at.astimezone(UTC).date()) != last_day:
-            last_day, action = day, f'{{"create":{{"_index":"{prefix}{day:%Y.%m.%d}","_id":'.encode()
-        head = b'}}\n{"@timestamp":%b,' % quote(alert.at) if adds_time else b"}}\n{"
+            last_day, action = day, f'{{"create":{{"_index":"{index_prefix}{day:%Y.%m.%d}","_id":'.encode()
+        head = b'}}\n{"@timestamp":%b,' % quote(alert.at) if add_timestamp else b"}}\n{"
         parts += [action, quote(alert.id), head, alert.line[1:], b"\n"]
     return b"".join(parts)
 
 
-def with_data_as_text(alert: OutgoingAlert) -> OutgoingAlert:
-    """Return the alert with `data` as a JSON text in `data_text`, which fits every mapping.
+def serialize_data_field_as_text(alert: OutgoingAlert) -> OutgoingAlert:
+    """Return a copy of the alert in which the `data` object is replaced by its JSON string in `data_text`.
 
-    Logs choose the names in `data`. An index refuses an object where an earlier log had a text, and the reverse.
+    This form cannot conflict with the index mapping.
+
+    The field names in `data` come from logs. An index rejects a document if a field is an object where an earlier
+    document had a string, or vice versa.
     """
     document = msgspec.json.decode(alert.line)
-    own = document.get("garrison") or document.get("unmapped") or document
-    own["data_text"] = msgspec.json.encode(own.pop("data", {})).decode()
+    container = document.get("garrison") or document.get("unmapped") or document
+    container["data_text"] = msgspec.json.encode(container.pop("data", {})).decode()
     return replace(alert, line=msgspec.json.encode(document))
 
 
-def parse_receipt(answer: bytes, count: int) -> BatchReceipt:
-    """Return the receipt up to the first document that needs another try.
+def parse_bulk_receipt(response: bytes, document_count: int) -> BatchReceipt:
+    """Parse an indexer's `_bulk` response into a `BatchReceipt`.
 
-    Raises `DestinationUnavailable` if that is the first.
+    The receipt covers the documents up to, but excluding, the first document that needs a retry.
+
+    Raises `DestinationUnavailable` if the very first document needs a retry.
     """
-    items, refused = _decode_bulk_response(answer).items, {}
-    if len(items) != count:
+    items, refused = _decode_bulk_response(response).items, {}
+    if len(items) != document_count:
         raise DestinationUnavailable(
-            f"the answer confirms {len(items)} of {count} documents; check that the host is an indexer"
+            f"the answer confirms {len(items)} of {document_count} documents; check that the host is an indexer"
         )
     for index, item in enumerate(items):
         result = item.create or item.delete or _DocumentResult(0)
         status, error = result.status, result.error
         if status in (_STORED if item.create else _DELETED):
             continue
-        if status == 400 and error is not None and error.is_about_document():
+        if status == 400 and error is not None and error.is_document_error():
             refused[index] = str(error)
         elif index:
             return BatchReceipt(index, refused)
         else:
             raise DestinationUnavailable(f"status {status}, {error or 'no reason'}")
-    return BatchReceipt(count, refused)
+    return BatchReceipt(document_count, refused)
 
 
-def parse_error_reason(answer: bytes) -> str:
-    """Return the indexer's reason for a failed request in parentheses; an empty text if it gave none."""
-    return f" ({error})" if (error := _decode_bulk_response(answer).error) else ""
+def format_indexer_error_suffix(response: bytes) -> str:
+    """Return the error in an indexer's response as ` (reason)`, for the end of a message.
+
+    Return "" if the response has no error.
+    """
+    return f" ({error})" if (error := _decode_bulk_response(response).error) else ""
 
 
-def _decode_bulk_response(answer: bytes) -> _BulkAnswer:
+def _decode_bulk_response(response: bytes) -> _BulkAnswer:
     try:
-        return msgspec.json.decode(answer, type=_BulkAnswer)
+        return msgspec.json.decode(response, type=_BulkAnswer)
     except (ValueError, RecursionError):
         return _BulkAnswer()

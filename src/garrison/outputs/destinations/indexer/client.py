@@ -1,4 +1,7 @@
-"""Sends bulk requests to one host of the indexer, and to the next one after each failure."""
+"""Sends alerts to OpenSearch or Elasticsearch in bulk requests.
+
+After each failure it switches to the next configured host.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from garrison.outputs.destination import (
     OutputContext,
 )
 from garrison.outputs.destinations.http_client import (
-    MAX_ANSWER_BYTES,
+    MAX_RESPONSE_BYTES,
     DestinationAnswer,
     HttpSender,
     basic_auth_header,
@@ -28,7 +31,10 @@ log = logging.getLogger(__name__)
 
 
 class IndexerDestination(Destination):
-    """An alert is delivered when the answer confirms its document."""
+    """Sends alerts to OpenSearch or Elasticsearch.
+
+    An alert counts as delivered when the bulk response confirms its document.
+    """
 
     max_batch = 4000
 
@@ -57,65 +63,68 @@ class IndexerDestination(Destination):
         self._host = next(self._hosts)
         self._http = HttpSender(await load_client_tls(config.tls, self._context.home.root), login)
         if self._may_use_templates:
-            await self._add_template(self._http)
+            await self._ensure_index_template(self._http)
 
-    async def _add_template(self, http: HttpSender) -> None:
+    async def _ensure_index_template(self, http: HttpSender) -> None:
         prefix = self._config.index_prefix
-        answer = await http.request("GET", f"{self._host}/_template?filter_path=*.index_patterns")
-        if answer.status == 200 and not bulk.has_template(answer.body, prefix):
+        response = await http.request("GET", f"{self._host}/_template?filter_path=*.index_patterns")
+        if response.status == 200 and not bulk.has_index_template(response.body, prefix):
             template = bulk.index_template(prefix, self._context.config.schema)
-            answer = await http.request(
+            response = await http.request(
                 "PUT", f"{self._host}/_template/garrison-{prefix.rstrip('-')}", template
             )
-        if answer.status == 403:
+        if response.status == 403:
             self._may_use_templates = False
             log.warning(
                 "Output '%s' may not manage templates: make sure that %s* has one",
                 self._context.config.name,
                 prefix,
             )
-        elif answer.status != 200:
-            raise self._error_for_response(answer)
+        elif response.status != 200:
+            raise self._error_for_response(response)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         first = await self._post_bulk(batch)
         if not (misfits := list(first.refused)):
             return first
-        second = await self._post_bulk([bulk.with_data_as_text(batch[index]) for index in misfits])
+        second = await self._post_bulk([bulk.serialize_data_field_as_text(batch[index]) for index in misfits])
         done = [*misfits, first.done][second.done]
         return BatchReceipt(done, {misfits[index]: reason for index, reason in second.refused.items()})
 
     async def _post_bulk(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._http is not None
-        body = bulk.encode_bulk(
-            batch, self._config.index_prefix, adds_time=self._context.config.schema != "ecs"
+        body = bulk.encode_bulk_request(
+            batch, self._config.index_prefix, add_timestamp=self._context.config.schema != "ecs"
         )
-        answer = await self._http.request(
+        response = await self._http.request(
             "POST", self._host + bulk.BULK_PATH, body, {"Content-Type": "application/x-ndjson"}
         )
-        if answer.status == 413:
-            raise BatchRefused(answer.reason)
-        if answer.status != 200:
-            raise self._error_for_response(answer)
-        if len(answer.body) > MAX_ANSWER_BYTES and len(batch) > 1:
+        if response.status == 413:
+            raise BatchRefused(response.reason)
+        if response.status != 200:
+            raise self._error_for_response(response)
+        if len(response.body) > MAX_RESPONSE_BYTES and len(batch) > 1:
             raise BatchRefused("the errors of the batch do not fit into one answer")
-        return bulk.parse_receipt(answer.body, len(batch))
+        return bulk.parse_bulk_receipt(response.body, len(batch))
 
-    async def call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
-        """Return the body of the answer; None for the status `harmless`. Other failures raise
-        `DestinationUnavailable`."""
+    async def send_request(self, method: str, path: str, body: bytes, ignored_status: int) -> bytes | None:
+        """Send an HTTP request to the indexer and return the response body, or None if the status is `ignored_status`.
+
+        Other failures raise `DestinationUnavailable`.
+        """
         assert self._http is not None
-        answer = await self._http.request(method, self._host + path, body)
-        if answer.status not in (200, harmless):
-            raise self._error_for_response(answer)
-        return answer.body if answer.status == 200 else None
+        response = await self._http.request(method, self._host + path, body)
+        if response.status not in (200, ignored_status):
+            raise self._error_for_response(response)
+        return response.body if response.status == 200 else None
 
-    def _error_for_response(self, answer: DestinationAnswer) -> DestinationUnavailable:
-        if answer.status == 401 and not (self._config.username or self._config.api_key):
+    def _error_for_response(self, response: DestinationAnswer) -> DestinationUnavailable:
+        if response.status == 401 and not (self._config.username or self._config.api_key):
             remedy = "set <username> and <password>, because the keystore of 4.x is not read"
-            return DestinationUnavailable(f"{self._host}: {answer.reason}; {remedy}")
+            return DestinationUnavailable(f"{self._host}: {response.reason}; {remedy}")
         return DestinationUnavailable(
-            f"{self._host}: {answer.reason}{bulk.parse_error_reason(answer.body)}", answer.retry_after_s
+            f"{self._host}: {response.reason}{bulk.format_indexer_error_suffix(response.body)}",
+            response.retry_after_s,
         )
 
     async def close(self) -> None:

@@ -12,7 +12,7 @@ from aiokafka.errors import KafkaConnectionError, KafkaError, MessageSizeTooLarg
 
 from garrison.config.outputs.kinds import BrokerConfig
 from garrison.core.connect import open_socket
-from garrison.core.tasks import start
+from garrison.core.tasks import start_task
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.tls import load_client_tls
@@ -20,11 +20,11 @@ from garrison.outputs.destinations.tls import load_client_tls
 _TOO_LARGE = "the alert is larger than the producer or the topic allows"
 
 MAX_FRAME_BYTES = 16 << 20
-"""One answer of a broker, such as the metadata of a large cluster."""
+"""Maximum size of one response from a Kafka broker, such as the metadata of a large cluster."""
 
 
 class _BoundedProtocol(conn.AIOKafkaProtocol):  # type: ignore[misc]
-    """Ends a connection that announces a larger answer. Each answer begins with its size in four bytes."""
+    """An aiokafka protocol that aborts the connection if a broker announces a response larger than MAX_FRAME_BYTES."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         self._abort, self._unframed = transport.abort, bytearray()
@@ -44,7 +44,7 @@ conn.AIOKafkaProtocol = _BoundedProtocol  # aiokafka has no option for this limi
 
 
 class _AllAddressesLoop:
-    """The running loop as aiokafka's connections see it: they try all addresses of a broker's name."""
+    """A proxy of the event loop that makes aiokafka's connections try all addresses of a broker's host name."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -69,7 +69,10 @@ conn.AIOKafkaConnection = _AllAddressesConnection
 
 
 class KafkaDestination(Destination):
-    """An alert is delivered when all replicas that are in sync have it. The header `id` lets a consumer drop repeats."""
+    """Produces alerts to a Kafka topic.
+
+    An alert counts as delivered when all in-sync replicas have it. The header `id` lets a consumer drop duplicates.
+    """
 
     def __init__(self, config: BrokerConfig, context: OutputContext) -> None:
         self._config = config
@@ -107,7 +110,7 @@ class KafkaDestination(Destination):
         try:
             for index, alert in enumerate(batch):
                 try:
-                    key, headers = alert.text("agent.id").encode(), [("id", alert.id.encode())]
+                    key, headers = alert.field_text("agent.id").encode(), [("id", alert.id.encode())]
                     pending[index] = await self._producer.send(
                         self._config.topic, alert.line, key, headers=headers
                     )
@@ -128,4 +131,4 @@ class KafkaDestination(Destination):
     async def close(self) -> None:
         if self._producer is not None:
             # A stop that is cancelled leaves the producer's tasks and sockets behind.
-            await asyncio.shield(start(self._producer.stop(), name="end of a Kafka producer"))
+            await asyncio.shield(start_task(self._producer.stop(), name="end of a Kafka producer"))

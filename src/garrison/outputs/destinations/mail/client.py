@@ -25,8 +25,8 @@ from garrison.outputs.destinations.mail.texts import MailText, compose_alerts_ma
 from garrison.outputs.destinations.program_client import run_program
 from garrison.outputs.destinations.tls import load_client_tls
 
-GROUP_S = 10.0
-"""The first alert of a mail waits this long for others, as in 4.x."""
+GROUPING_DELAY_S = 10.0
+"""Time to wait after an alert so that further alerts can be sent in the same mail, as in Wazuh 4.x."""
 
 _HOUR_S = 3600
 """The period of `<email_maxperhour>`."""
@@ -34,7 +34,9 @@ _TOO_LARGE = 552
 
 
 class MailDestination(Destination):
-    """Alerts beyond the limit wait for the next full hour, and then go in one mail."""
+    """Sends alerts by mail. Alerts beyond the hourly mail limit wait for the next full hour, and are then sent in one
+    mail.
+    """
 
     def __init__(self, config: MailConfig, context: OutputContext) -> None:
         self._config = config
@@ -43,7 +45,7 @@ class MailDestination(Destination):
         self._sent = 0
         self._was_held = False
 
-    def delay_s(self, oldest: OutgoingAlert) -> float:
+    def batch_delay_s(self, oldest_alert: OutgoingAlert) -> float:
         now = self._context.clock.now().timestamp()
         if now // _HOUR_S != self._hour:
             self._hour, self._sent = now // _HOUR_S, 0
@@ -52,7 +54,7 @@ class MailDestination(Destination):
         if self._sent >= self._config.smtp.max_per_hour:
             self._was_held = True
             return _HOUR_S - now % _HOUR_S
-        return GROUP_S - abs(now - oldest.at.timestamp()) if self._config.is_grouped else 0.0
+        return GROUPING_DELAY_S - abs(now - oldest_alert.at.timestamp()) if self._config.is_grouped else 0.0
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         config = self._config
@@ -62,9 +64,12 @@ class MailDestination(Destination):
         return BatchReceipt(len(alerts))
 
 
-async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
-    """Hand one mail over. Raises `BatchRefused` if the server refuses its content, else `DestinationUnavailable`."""
-    mail = await asyncio.to_thread(encode_mail, text, smtp, recipient, context.clock.now())
+async def send_mail(mail_text: MailText, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
+    """Send one mail through SMTP or sendmail.
+
+    Raises `BatchRefused` if the server rejects its content, and `DestinationUnavailable` for other failures.
+    """
+    mail = await asyncio.to_thread(encode_mail, mail_text, smtp, recipient, context.clock.now())
     if smtp.server.startswith("/"):
         await _send_by_sendmail(mail, Path(smtp.server), context.home.root)
         return

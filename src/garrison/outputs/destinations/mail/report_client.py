@@ -1,7 +1,7 @@
 """`<reports>`: one mail for each day with alerts.
 
-The cursor rests on the day's first alert until the day is over. The report then counts the day's files, so that a
-restart loses no counts. The file `reported` names the last day that was sent.
+The output's cursor stays at the day's first alert until the day is over. The report is then computed from that day's
+alert files, so a restart loses no counts. The file `reported` names the last day that was sent.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from itertools import takewhile
 from garrison.config.outputs.mail import DailyReportConfig
 from garrison.core.files import write_atomic
 from garrison.outputs.alert import TEST_OFFSET, OutgoingAlert, make_filter_predicates
-from garrison.outputs.alert_reader import AlertFileReader, FollowedFiles
-from garrison.outputs.backlog import decode_chunk
+from garrison.outputs.alert_reader import AlertFileReader, AlertFiles
+from garrison.outputs.backlog import parse_and_filter_alert_lines
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.delivery import READ_BYTES
 from garrison.outputs.destination import (
@@ -34,7 +34,7 @@ AFTER_MIDNIGHT_S = 60
 
 
 class ReportDestination(Destination):
-    """An alert is delivered when the report of its day is sent."""
+    """Mails a daily summary of alerts. An alert counts as delivered when the report of its day is sent."""
 
     def __init__(self, config: DailyReportConfig, context: OutputContext) -> None:
         self._config = config
@@ -42,8 +42,8 @@ class ReportDestination(Destination):
         self._path = context.folder / "reported"
         self._reported = self._path.read_bytes() if self._path.exists() else b""
 
-    def delay_s(self, oldest: OutgoingAlert) -> float:
-        end = datetime.combine(oldest.at.date() + timedelta(days=1), time())  # in the zone of the node
+    def batch_delay_s(self, oldest_alert: OutgoingAlert) -> float:
+        end = datetime.combine(oldest_alert.at.date() + timedelta(days=1), time())  # in the zone of the node
         wait_s = end.timestamp() + AFTER_MIDNIGHT_S - self._context.clock.now().timestamp()
         return wait_s if wait_s < timedelta(days=2).total_seconds() else 0.0  # else the clock was wrong
 
@@ -62,17 +62,19 @@ class ReportDestination(Destination):
         return BatchReceipt(len(list(takewhile(lambda alert: alert.at.date() == day, batch))))
 
     async def _count_alerts_of_day(self, day: date, counts: DailyCounts) -> None:
-        tests = [*make_filter_predicates(self._context.config.filter), counts.is_wanted]
-        with closing(AlertFileReader(FollowedFiles(self._context.home.logs), OutputCursor(day))) as reader:
+        tests = [*make_filter_predicates(self._context.config.filter), counts.matches_filter]
+        with closing(AlertFileReader(AlertFiles(self._context.home.logs), OutputCursor(day))) as reader:
             while (mark_and_lines := await asyncio.to_thread(reader.read, READ_BYTES)) and mark_and_lines[
                 0
             ].day == day:
-                for alert in decode_chunk(*mark_and_lines, self._context.node_name, tests).alerts:
+                for alert in parse_and_filter_alert_lines(
+                    *mark_and_lines, self._context.node_name, tests
+                ).alerts:
                     counts.add(alert)
 
-    async def _send_report(self, counts: DailyCounts, first: OutgoingAlert) -> None:
-        text = counts.mail(
-            f"{self._context.config.name} {first.id}", first.at.date(), self._context.node_name
+    async def _send_report(self, counts: DailyCounts, first_alert: OutgoingAlert) -> None:
+        text = counts.compose_report(
+            f"{self._context.config.name} {first_alert.id}", first_alert.at.date(), self._context.node_name
         )
         try:
             await send_mail(text, self._config.smtp, self._config.target, self._context)

@@ -1,4 +1,6 @@
-"""Subjects and bodies of mails. They keep the words of 4.x, because mail filters look for them. Pure.
+"""Builds the subjects and bodies of alert mails.
+
+The wording matches Wazuh 4.x, because existing mail filters depend on it. Pure.
 
 Source: docs/protocol/alerts.md 6.3.
 """
@@ -19,35 +21,38 @@ from garrison.core.log import printable
 from garrison.outputs.alert import OutgoingAlert
 
 MAX_SUBJECT_CHARS = 127
-"""The limit of 4.x, also for the body of an SMS."""
+"""Maximum length of a mail's subject and of an SMS body, as in Wazuh 4.x."""
 
 MAX_ROWS = 100
-"""Rows of one list in a report."""
+"""Maximum number of rows in one list of a daily report."""
 
 MAX_VALUES = 50_000
-"""Values of one list that are counted apart."""
+"""Maximum number of distinct values that the daily report counts in one category, such as source IPs.
+
+Further values are counted as "(others)".
+"""
 
 _FIELDS = (("Src IP", "data.srcip"), ("Dst IP", "data.dstip"), ("User", "data.dstuser"))
 
 
 @dataclass(frozen=True, slots=True)
 class MailText:
-    """One mail. `identity` is the same for each try, and gives the Message-ID."""
+    """The subject and body of one mail. The Message-ID is derived from `identity`, which stays the same on retries."""
 
     identity: str
     subject: str
     body: str
 
 
-def encode_mail(text: MailText, smtp: SmtpConfig, recipient: str, at: datetime) -> bytes:
-    """Return the mail in ASCII, with CRLF. Control characters are escaped."""
+def encode_mail(text: MailText, smtp: SmtpConfig, recipient: str, sent_at: datetime) -> bytes:
+    """Encode a mail as ASCII with CRLF line ends. Control characters are escaped."""
     message = EmailMessage(SMTP)
     digest = hashlib.sha256(f"{text.identity} {recipient} {text.subject}".encode()).hexdigest()[:32]
     headers = {
         "From": smtp.sender,
         "To": recipient,
         "Reply-To": smtp.reply_to,
-        "Date": at,
+        "Date": sent_at,
         "Message-ID": f"<{digest}@garrison>",
         "Auto-Submitted": "auto-generated",
         "X-IDS-OSSEC": _sanitize_header(smtp.ids_name),
@@ -56,46 +61,49 @@ def encode_mail(text: MailText, smtp: SmtpConfig, recipient: str, at: datetime) 
     for name, value in headers.items():
         if value:
             message[name] = value
-    body = "\n".join(printable(line, None, keeps="\t") for line in text.body.split("\n"))
+    body = "\n".join(printable(line, None, allowed_chars="\t") for line in text.body.split("\n"))
     message.set_content(body, cte="quoted-printable")
     return message.as_bytes()
 
 
 def _sanitize_header(text: str) -> str:
-    """Return one line without encoded words (RFC 2047), so that it is shown as it is."""
+    """Return a mail header value as one printable line.
+
+    RFC 2047 encoded words are broken up, so that mail clients show them literally.
+    """
     return printable(text, MAX_SUBJECT_CHARS).replace("=?", "= ?")
 
 
 def compose_alerts_mail(batch: Sequence[OutgoingAlert], config: MailConfig) -> MailText:
-    """Return one mail with all alerts. The alert with the highest level gives the subject."""
+    """Return one mail that lists all alerts of the batch. The subject comes from the alert with the highest level."""
     worst, identity = max(batch, key=lambda alert: alert.level), f"{batch[0].id} {len(batch)}"
-    title = worst.text("rule.description")
+    title = worst.field_text("rule.description")
     if config.is_sms:
         return MailText(
             identity,
-            f"Wazuh {worst.level} - {worst.text('rule.id')} - {title}",
-            worst.text("full_log")[:MAX_SUBJECT_CHARS],
+            f"Wazuh {worst.level} - {worst.field_text('rule.id')} - {title}",
+            worst.field_text("full_log")[:MAX_SUBJECT_CHARS],
         )
     subject = f"Wazuh notification - {worst.host} - Alert level {worst.level}"
     if config.has_full_subject:
         subject = f"Wazuh alert - {worst.host} - Level {worst.level} - {title}"
-    return MailText(identity, subject, "".join(map(_format_notification, batch)))
+    return MailText(identity, subject, "".join(map(_format_alert_for_mail_body, batch)))
 
 
-def _format_notification(alert: OutgoingAlert) -> str:
+def _format_alert_for_mail_body(alert: OutgoingAlert) -> str:
     head = [
         "Wazuh Notification.",
         f"{alert.at.year} {MONTHS[alert.at.month - 1]} {alert.at:%d %H:%M:%S}",
         "",
         f"Received From: {alert.origin}",
-        f'Rule: {alert.text("rule.id")} fired (level {alert.level}) -> "{alert.text("rule.description")}"',
-        *(f"{name}: {value}" for name, path in _FIELDS if (value := alert.text(path))),
+        f'Rule: {alert.field_text("rule.id")} fired (level {alert.level}) -> "{alert.field_text("rule.description")}"',
+        *(f"{name}: {value}" for name, path in _FIELDS if (value := alert.field_text(path))),
         "Portion of the log(s):",
     ]
     logs = [
-        alert.text("full_log") or alert.line.decode(),
-        alert.text("previous_output"),
-        alert.text("syscheck.diff"),
+        alert.field_text("full_log") or alert.line.decode(),
+        alert.field_text("previous_output"),
+        alert.field_text("syscheck.diff"),
     ]
     lines = [
         "",
@@ -111,7 +119,7 @@ def _format_notification(alert: OutgoingAlert) -> str:
 
 
 class DailyCounts:
-    """The most frequent values among the alerts of a report."""
+    """Counts a day's alerts by source IP, user, level, group, location, rule and file, for the daily report."""
 
     def __init__(self, config: DailyReportConfig) -> None:
         self._config = config
@@ -119,34 +127,34 @@ class DailyCounts:
         self._logs: list[str] = []
         self.alerts = 0
 
-    def is_wanted(self, alert: OutgoingAlert) -> bool:
-        """Return True if the alert meets `<srcip>` and `<user>`."""
-        return self._config.srcip in alert.text("data.srcip") and self._config.user in alert.text(
+    def matches_filter(self, alert: OutgoingAlert) -> bool:
+        """Return True if the alert matches the report's `<srcip>` and `<user>` options."""
+        return self._config.srcip in alert.field_text("data.srcip") and self._config.user in alert.field_text(
             "data.dstuser"
         )
 
     def add(self, alert: OutgoingAlert) -> None:
-        """Count one alert."""
+        """Add one alert to the counts of the daily report."""
         self.alerts += 1
-        rule = f"{alert.text('rule.id')} - {alert.text('rule.description')}"
+        rule = f"{alert.field_text('rule.id')} - {alert.field_text('rule.description')}"
         values = {
-            "Source ip": [alert.text("data.srcip")],
-            "Username": [alert.text("data.dstuser")],
+            "Source ip": [alert.field_text("data.srcip")],
+            "Username": [alert.field_text("data.dstuser")],
             "Level": [f"Severity {alert.level}"],
             "Group": alert.groups,
             "Location": [alert.origin],
             "Rule": [rule],
-            "Filenames": [alert.text("syscheck.path")],
+            "Filenames": [alert.field_text("syscheck.path")],
         }
         self._lists = self._lists or {title: Counter() for title in values}
         for title, counts in self._lists.items():
             for value in map(printable, filter(None, values[title])):
                 counts[value if value in counts or len(counts) < MAX_VALUES else "(others)"] += 1
         if self._config.shows_logs and len(self._logs) < MAX_ROWS:
-            self._logs.append(_format_notification(alert))
+            self._logs.append(_format_alert_for_mail_body(alert))
 
-    def mail(self, identity: str, day: date, node_name: str) -> MailText:
-        """Return the report."""
+    def compose_report(self, mail_id: str, day: date, node_name: str) -> MailText:
+        """Return the daily report as a mail that lists the most frequent values."""
         lines = [
             f"Report '{self._config.title}' of the node {node_name} for {day}.",
             f"Alerts: {self.alerts}",
@@ -157,4 +165,4 @@ class DailyCounts:
                 lines += [f"{count:>9}  {value}" for value, count in counts.most_common(MAX_ROWS)]
         if self._logs:
             lines += ["", f"The first alerts ({len(self._logs)}):", *self._logs]
-        return MailText(identity, self._config.title, "\n".join(lines))
+        return MailText(mail_id, self._config.title, "\n".join(lines))

@@ -3,7 +3,7 @@
     in:   ["slack://...", "title", "body", "warning"]       one frame for each message
     out:  nothing                                           or the reason of the failure
 
-Apprise blocks and reads answers without a limit, so it does not run inside of the node.
+Apprise runs in a separate process because it blocks and reads responses without a size limit.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from apprise import Apprise
 
 MAX_MEMORY_BYTES = 400 << 20
-"""Memory of the process, so that an endless answer cannot take that of the host."""
+"""Memory limit of the Apprise process, so that an endless response cannot exhaust the host's memory."""
 
 
 @cache
@@ -37,13 +37,13 @@ def _make_apprise_client(url: str) -> Apprise:
     return Apprise(url, asset=asset)
 
 
-def notify(url: str, title: str, body: str, kind: str) -> str:
-    """Send one message; return the reason of a failure, or an empty text."""
+def send_notification(url: str, title: str, body: str, notify_type: str) -> str:
+    """Send one message through Apprise. Return the reason for a failure, or "" on success."""
     if find_spec("apprise") is None:
         return "the library apprise is missing: docs/install.md says how to add it"
     if not (service := _make_apprise_client(url)):
         return "Apprise does not accept <hook_url>; its manual has the form for each service"
-    with service.notify(body, title, kind, body_format="text", log_level=logging.WARNING) as result:
+    with service.notify(body, title, notify_type, body_format="text", log_level=logging.WARNING) as result:
         return (
             ""
             if result
@@ -52,9 +52,9 @@ def notify(url: str, title: str, body: str, kind: str) -> str:
 
 
 def main() -> None:
-    """Answer each request of the node."""
+    """Limit this process's memory, then send a notification for each request from the node."""
     resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
-    serve_requests(lambda request: notify(*json.loads(request)).encode(errors="replace"))
+    serve_requests(lambda request: send_notification(*json.loads(request)).encode(errors="replace"))
 
 
 if __name__ == "__main__":

@@ -19,22 +19,33 @@ MAX_LOG_CHARS = 400
 """Characters of a log line in a message, within the limits of common services."""
 
 _PAUSES_S = {"dingtalk": 3.1, "wecombot": 3.1}
-"""These bots take 20 messages a minute, and Apprise does not read their refusals."""
+"""Minimum time between two messages, by service.
+
+These bots accept 20 messages a minute, and Apprise does not detect their refusals.
+"""
 
 _MENTION = re.compile(r"(?<!\w)@|<")
 
 
-def format_message(alert: OutgoingAlert) -> tuple[str, str, str]:
-    """Return title, body and Apprise's type. A zero-width space keeps a log line from mentioning a whole channel."""
-    title = printable(f"Level {alert.level}: {alert.text('rule.description')}")
-    about = printable(f"Rule {alert.text('rule.id')} at {alert.at:%Y-%m-%d %H:%M:%S %z}, {alert.origin}")
-    body = f"{about}\n{printable(alert.text('full_log'), MAX_LOG_CHARS)}"
+def format_chat_notification(alert: OutgoingAlert) -> tuple[str, str, str]:
+    """Return the title, body and Apprise notification type for an alert.
+
+    A zero-width space is inserted after `@` and `<`, so that log text cannot trigger chat mentions such as `@channel`.
+    """
+    title = printable(f"Level {alert.level}: {alert.field_text('rule.description')}")
+    about = printable(
+        f"Rule {alert.field_text('rule.id')} at {alert.at:%Y-%m-%d %H:%M:%S %z}, {alert.origin}"
+    )
+    body = f"{about}\n{printable(alert.field_text('full_log'), MAX_LOG_CHARS)}"
     kind = "failure" if alert.level >= 12 else "warning" if alert.level >= 7 else "info"
     return _MENTION.sub("\\g<0>\u200b", title), _MENTION.sub("\\g<0>\u200b", body), kind
 
 
 class MessageDestination(Destination):
-    """Apprise does not tell a refusal from an outage, so the alerts wait after every failure."""
+    """Sends each alert as a chat or paging message through Apprise.
+
+    Every failure is retried, because Apprise does not distinguish a refusal from an outage.
+    """
 
     max_batch = 1
 
@@ -47,12 +58,12 @@ class MessageDestination(Destination):
     async def start(self) -> None:
         self._child = await spawn(apprise_process.__name__, is_quiet=True)  # its output may hold the URL
 
-    def delay_s(self, oldest: OutgoingAlert) -> float:
+    def batch_delay_s(self, oldest_alert: OutgoingAlert) -> float:
         return self._sent_at + _PAUSES_S.get(self._config.target, 0) - self._clock.monotonic()
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._child is not None
-        self._child.channel.send(msgspec.json.encode([self._config.url, *format_message(batch[0])]))
+        self._child.channel.send(msgspec.json.encode([self._config.url, *format_chat_notification(batch[0])]))
         try:
             reason = (await self._child.receive()).decode()
         except ChildProcessError as error:
@@ -64,4 +75,4 @@ class MessageDestination(Destination):
 
     async def close(self) -> None:
         if self._child is not None:
-            await self._child.end()
+            await self._child.shut_down()

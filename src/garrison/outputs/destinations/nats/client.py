@@ -1,4 +1,4 @@
-"""Publishes alerts to a JetStream stream of the site. The header `Nats-Msg-Id` lets the stream drop repeats."""
+"""Publishes alerts to an external NATS JetStream stream. The header `Nats-Msg-Id` lets the stream drop duplicates."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ _HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
 _TOO_LARGE_FOR_STREAM = 10054
 
 MAX_UNPARSED_BYTES = 1 << 20
-"""Bytes of an unfinished line from the server."""
+"""Maximum size of an incomplete protocol message from the NATS server."""
 
 
 class _BoundedParser(Parser):
-    """nats-py has no option that limits a message from the server."""
+    """A nats-py parser that limits the size of a message from the server, for which nats-py has no option."""
 
     async def parse(self, data: bytes = b"") -> None:
         if len(self.buf) > MAX_UNPARSED_BYTES:
@@ -34,7 +34,7 @@ class _BoundedParser(Parser):
 
 
 class NatsDestination(Destination):
-    """An alert is delivered when the stream has acknowledged it."""
+    """Publishes alerts to NATS JetStream. An alert counts as delivered when the stream has acknowledged it."""
 
     max_batch = 200
 
@@ -81,7 +81,7 @@ class NatsDestination(Destination):
         )
 
     async def _publish(self, alert: OutgoingAlert) -> str:
-        """Return the reason of a refusal, or an empty text."""
+        """Publish one alert. Return "" on success, or the reason if the alert is too large."""
         # The server counts the header too, and closes the connection for a larger message.
         if len(alert.line) + len(alert.id) + _HEADER_BYTES > self._client.max_payload:
             return "the alert is larger than max_payload of the server"

@@ -1,1 +1,1 @@
-"""`<integration>`: a script of the site gets each alert."""
+"""`<integration>`: passes each alert to a user-provided script."""

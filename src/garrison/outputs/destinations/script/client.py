@@ -28,24 +28,31 @@ _TRY_AGAIN = (os.EX_TEMPFAIL, 126, 127)  # a shell ends with 126 or 127 when it 
 _SHELL_SIGNS = re.compile(r"""['`"!$]|[^ -z]""")
 
 
-def format_shell_variables(alert: OutgoingAlert, max_log: int) -> bytes:
-    """Return the alert file without `<alert_format>json`. Scripts read it as shell text, so every value is cleaned."""
-    log = alert.text("full_log")
+def format_shell_variables(alert: OutgoingAlert, max_log_chars: int) -> bytes:
+    """Return an alert as `name='value'` lines, for integrations without `<alert_format>json`.
+
+    Scripts read them as shell code, so every value is sanitized.
+    """
+    log = alert.field_text("full_log")
     values = {
-        "alertdate": alert.text("timestamp"),
-        "alertlocation": alert.text("location"),
-        "ruleid": alert.text("rule.id"),
+        "alertdate": alert.field_text("timestamp"),
+        "alertlocation": alert.field_text("location"),
+        "ruleid": alert.field_text("rule.id"),
         "alertlevel": str(alert.level),
-        "ruledescription": alert.text("rule.description"),
-        "alertlog": log if len(log) < max_log else log[: max_log - 3] + "...",
-        "srcip": alert.text("data.srcip"),
+        "ruledescription": alert.field_text("rule.description"),
+        "alertlog": log if len(log) < max_log_chars else log[: max_log_chars - 3] + "...",
+        "srcip": alert.field_text("data.srcip"),
     }
     lines = "\n".join(f"{name}='{_SHELL_SIGNS.sub(' ', value)}'" for name, value in values.items())
     return lines.replace("\\", "/").replace(";", ",").encode()
 
 
 class ScriptDestination(Destination):
-    """A script that failed may have done its work, so it gets the alert again only if it asks for that."""
+    """Runs an integration script for each alert.
+
+    A script is retried only after exit status 75 (temporary failure), 126 or 127 (could not start). After other
+    failures it may already have had its effect.
+    """
 
     max_batch = 1
     timeout_error = BatchRefused
@@ -56,7 +63,7 @@ class ScriptDestination(Destination):
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         with TemporaryDirectory(prefix="garrison-integration-") as folder:
-            arguments = self._write_files(batch[0], Path(folder))
+            arguments = self._write_inputs_and_build_arguments(batch[0], Path(folder))
             result = await run_program(self._home / self._config.target, arguments, self._home)
         if result.status in _TRY_AGAIN:
             raise DestinationUnavailable(result.reason)
@@ -64,8 +71,8 @@ class ScriptDestination(Destination):
             raise BatchRefused(result.reason)
         return BatchReceipt(1)
 
-    def _write_files(self, alert: OutgoingAlert, folder: Path) -> list[str]:
-        """Return the script's arguments."""
+    def _write_inputs_and_build_arguments(self, alert: OutgoingAlert, folder: Path) -> list[str]:
+        """Write the alert file and the options file into `folder`, and return the script's command-line arguments."""
         config = self._config
         alert_file, options_file = folder / f"{config.name}.alert", folder / f"{config.name}.options"
         alert_file.write_bytes(

@@ -16,25 +16,28 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from garrison.config.outputs.stock import SyslogOutputConfig
-from garrison.core.connect import connect_first, open_stream, resolve
+from garrison.core.connect import connect_to_first_responding_address, open_stream, resolve_host
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.syslog.formats import format_syslog_message
 from garrison.outputs.destinations.tls import load_client_tls
 
-ACCEPT_S = 0.2
-"""Time for a server to close a new connection that it does not want."""
+REJECTION_WAIT_S = 0.2
+"""Time to wait after connecting, in case the server rejects the new connection by closing it."""
 
-CHECK_S = 0.01
-"""Pause before the socket is checked."""
+SOCKET_CHECK_DELAY_S = 0.01
+"""Delay after sending before the socket is checked for errors and unacknowledged data."""
 
 
 def _syslog_host_name(config: SyslogOutputConfig, context: OutputContext) -> str:
     return context.host_name if config.use_fqdn else context.host_name.partition(".")[0]
 
 
-class SyslogDatagrams(Destination):
-    """UDP. The small batch fits into the default receive buffer of Linux."""
+class SyslogUdpDestination(Destination):
+    """Sends alerts as syslog datagrams over UDP.
+
+    Its batches are small, so that they fit into the default receive buffer of Linux.
+    """
 
     max_batch = 50
 
@@ -45,12 +48,16 @@ class SyslogDatagrams(Destination):
         self._starts = 0
 
     async def start(self) -> None:
-        """Use the next address of the name at each start, because only a refusal shows that an address is wrong."""
-        addresses = await resolve(self._config.server, self._config.port)
+        """Connect the UDP socket.
+
+        Each call uses the next IP address of the server's host name. With UDP, a wrong address shows only when a later
+        send is refused.
+        """
+        addresses = await resolve_host(self._config.server, self._config.port)
         addresses.sort(key=lambda address: address[0])  # IPv4 first, as in 4.x
         address = addresses[self._starts % len(addresses)]
         self._starts += 1
-        self._socket = await connect_first([address], socket.SOCK_DGRAM)
+        self._socket = await connect_to_first_responding_address([address], socket.SOCK_DGRAM)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._socket is not None
@@ -64,7 +71,7 @@ class SyslogDatagrams(Destination):
                 if error.errno != errno.EMSGSIZE:
                     raise
                 refused[index] = "the alert does not fit into a datagram; use <protocol>tcp</protocol>"
-        await asyncio.sleep(CHECK_S)
+        await asyncio.sleep(SOCKET_CHECK_DELAY_S)
         if number := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise DestinationUnavailable(os.strerror(number))
         return BatchReceipt(len(batch), refused)
@@ -74,8 +81,8 @@ class SyslogDatagrams(Destination):
             self._socket.close()
 
 
-class SyslogConnection(Destination):
-    """TCP and TLS."""
+class SyslogTcpDestination(Destination):
+    """Sends alerts as syslog messages over a TCP or TLS connection."""
 
     def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
         self._config = config
@@ -87,7 +94,7 @@ class SyslogConnection(Destination):
         config = self._config
         tls = await load_client_tls(config.tls, self._home) if config.protocol == "tls" else None
         self._streams = await open_stream(config.server, config.port, tls)
-        await _expect_silence(self._streams[0], ACCEPT_S)
+        await _raise_if_server_replies_or_closes(self._streams[0], REJECTION_WAIT_S)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._streams is not None
@@ -104,7 +111,7 @@ class SyslogConnection(Destination):
         )
         empty_checks = 0
         while empty_checks < 2:  # after one check, the loop may still hold bytes for the socket
-            await _expect_silence(reader, CHECK_S)
+            await _raise_if_server_replies_or_closes(reader, SOCKET_CHECK_DELAY_S)
             queued = fcntl.ioctl(writer.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
             empty_checks = 0 if any(queued) or writer.transport.get_write_buffer_size() else empty_checks + 1
         return BatchReceipt(len(batch))
@@ -116,7 +123,7 @@ class SyslogConnection(Destination):
             self._streams = None
 
 
-async def _expect_silence(reader: asyncio.StreamReader, seconds: float) -> None:
+async def _raise_if_server_replies_or_closes(reader: asyncio.StreamReader, seconds: float) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             data = await reader.read(1)

@@ -17,7 +17,7 @@ from garrison.alerts.rotation import MONTHS
 from garrison.outputs.alert import OutgoingAlert
 
 MAX_TEXT_BYTES = 61_440
-"""Longer messages are cut, as in 4.x; JSON is never cut."""
+"""Maximum size of a syslog message, as in Wazuh 4.x. Longer messages are truncated, except in the JSON format."""
 
 _PRIORITY = 132  # local0.warning
 _CEF_DEVICE = "Wazuh Inc.|Wazuh|v4.14.7"  # receivers choose their parser by these names
@@ -76,7 +76,7 @@ _SPLUNK_FIELDS = (
 
 
 def format_syslog_message(alert: OutgoingAlert, format_name: str, host: str) -> bytes:
-    """Return the message in UTF-8, without a line break and without a frame."""
+    """Return an alert as a UTF-8 syslog message in the given format, without a line break or framing."""
     at = alert.at
     head = f"<{_PRIORITY}>{MONTHS[at.month - 1]} {at.day:2d} {at.time().isoformat('seconds')} "
     if format_name == "json":
@@ -89,59 +89,64 @@ def format_syslog_message(alert: OutgoingAlert, format_name: str, host: str) -> 
 
 
 def _non_empty_fields(alert: OutgoingAlert, fields: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    return [(name, value) for name, path in fields if (value := alert.text(path))]
+    return [(name, value) for name, path in fields if (value := alert.field_text(path))]
 
 
-def _format_groups(alert: OutgoingAlert) -> str:
+def _format_rule_groups(alert: OutgoingAlert) -> str:
     return "".join(f"{group}," for group in alert.groups)
 
 
 def _first_log_line(alert: OutgoingAlert) -> str:
-    return alert.text("full_log").partition("\n")[0]
+    return alert.field_text("full_log").partition("\n")[0]
 
 
-def _format_default(alert: OutgoingAlert, host: str) -> str:
+def _format_default_syslog_text(alert: OutgoingAlert, host: str) -> str:
     fields = [
         ("Alert Level", str(alert.level)),
-        ("Rule", f"{alert.text('rule.id')} - {alert.text('rule.description')}"),
+        ("Rule", f"{alert.field_text('rule.id')} - {alert.field_text('rule.description')}"),
         ("Location", alert.origin),
-        ("classification", _format_groups(alert)),
+        ("classification", _format_rule_groups(alert)),
         *_non_empty_fields(alert, _DEFAULT_FIELDS),
     ]
     text = "".join(f" {name}: {value};" for name, value in fields)
     for name, change in _DEFAULT_CHANGES:
-        if before := alert.text(f"syscheck.{name}_before"):
-            text += change.format(before, alert.text(f"syscheck.{name}_after"))
+        if before := alert.field_text(f"syscheck.{name}_before"):
+            text += change.format(before, alert.field_text(f"syscheck.{name}_after"))
     return f"{host} ossec:{text} {_first_log_line(alert)}"
 
 
 def _format_cef(alert: OutgoingAlert, host: str) -> str:
-    fields = [("dvc", host), ("cs1", alert.origin), ("cs1Label", "Location"), ("cat", _format_groups(alert))]
+    fields = [
+        ("dvc", host),
+        ("cs1", alert.origin),
+        ("cs1Label", "Location"),
+        ("cat", _format_rule_groups(alert)),
+    ]
     fields += [
         *_non_empty_fields(alert, _CEF_FIELDS),
         ("msg", _first_log_line(alert)),
         *_non_empty_fields(alert, _CEF_DIGESTS),
     ]
     extension = " ".join(f"{name}={value.translate(_CEF_VALUE)}" for name, value in fields)
-    title = alert.text("rule.description").translate(_CEF_HEADER)
-    return f"CEF:0|{_CEF_DEVICE}|{alert.text('rule.id')}|{title}|{min(alert.level, 10)}|{extension}"
+    title = alert.field_text("rule.description").translate(_CEF_HEADER)
+    return f"CEF:0|{_CEF_DEVICE}|{alert.field_text('rule.id')}|{title}|{min(alert.level, 10)}|{extension}"
 
 
 def _format_splunk(alert: OutgoingAlert, host: str) -> str:
-    fields = [("component", alert.origin), ("classification", _format_groups(alert))]
+    fields = [("component", alert.origin), ("classification", _format_rule_groups(alert))]
     fields += [*_non_empty_fields(alert, _SPLUNK_FIELDS), ("message", _first_log_line(alert))]
     pairs = ", ".join(
         f"{name}={value}"
-        if name.endswith("_port") and value.isdigit()
+        if name.endswith("_port") and value.isdecimal()
         else f'{name}="{value.translate(_QUOTED)}"'
         for name, value in fields
     )
-    title = alert.text("rule.description").translate(_QUOTED)
-    return f'{host} ossec: crit={alert.level} id={alert.text("rule.id")} description="{title}" {pairs}'
+    title = alert.field_text("rule.description").translate(_QUOTED)
+    return f'{host} ossec: crit={alert.level} id={alert.field_text("rule.id")} description="{title}" {pairs}'
 
 
 _TEXTS: dict[str, Callable[[OutgoingAlert, str], str]] = {
-    "default": _format_default,
+    "default": _format_default_syslog_text,
     "cef": _format_cef,
     "splunk": _format_splunk,
 }

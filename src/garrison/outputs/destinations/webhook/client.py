@@ -23,18 +23,26 @@ from garrison.outputs.destination import (
 from garrison.outputs.destinations.http_client import HttpSender, basic_auth_header
 from garrison.outputs.destinations.tls import load_client_tls
 
-_REFUSALS = (400, 409, 413, 422)
-"""Answers about the alert itself. All other failures concern the receiver or the configuration, so the alerts wait."""
+_REFUSAL_STATUSES = (400, 409, 413, 422)
+"""HTTP statuses that reject the alert itself.
+
+All other failures concern the receiver or the configuration, so the alerts are retried.
+"""
 
 
-def sign_webhook(secret: str, identity: str, timestamp: str, body: bytes) -> str:
-    """Return the value of `webhook-signature`. A secret that begins with `whsec_` holds its key in Base64."""
+def sign_webhook(secret: str, message_id: str, timestamp: str, body: bytes) -> str:
+    """Return the value of the `webhook-signature` header.
+
+    If the secret begins with `whsec_`, the rest is the signing key in Base64.
+    """
     key = b64decode(secret.removeprefix("whsec_")) if secret.startswith("whsec_") else secret.encode()
-    return "v1," + b64encode(hmac.digest(key, f"{identity}.{timestamp}.".encode() + body, "sha256")).decode()
+    return (
+        "v1," + b64encode(hmac.digest(key, f"{message_id}.{timestamp}.".encode() + body, "sha256")).decode()
+    )
 
 
 class WebhookDestination(Destination):
-    """An alert is delivered when the receiver answers with a status from 200 to 299."""
+    """Posts alerts as JSON to a URL. An alert counts as delivered when the receiver responds with a 2xx status."""
 
     def __init__(self, config: WebhookConfig, context: OutputContext) -> None:
         self._config = config
@@ -59,7 +67,7 @@ class WebhookDestination(Destination):
         if self._config.secret:
             headers["webhook-signature"] = sign_webhook(self._config.secret, identity, timestamp, body)
         answer = await self._http.request("POST", self._config.url, body, headers)
-        if answer.status in _REFUSALS:
+        if answer.status in _REFUSAL_STATUSES:
             raise BatchRefused(answer.reason)
         if answer.status // 100 != 2:
             raise DestinationUnavailable(answer.reason, answer.retry_after_s)
