@@ -23,11 +23,11 @@ JUDGE = """
 import json, sys
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.ruleset import FOLDER
 
-analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+analyzer = Analyzer(compile_program(load_ruleset_from_folder(FOLDER)), host_name=b"gate")
 verdicts = [analyzer.analyze(Arrival("1", b"/var/log/auth.log", line.encode(), 1e9)) for line in json.load(sys.stdin)]
 print(json.dumps([get_build_variant(), [(v.rule.id, v.description.decode(), v.fired_times) for v in verdicts if v and v.rule]]))
 """

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.balance import service as balance_serve
-from garrison.cluster.drain import service as drain_serve
+from garrison.cluster.balance.plan import BalancePlan, Move
+from garrison.cluster.drain.plan import DrainState, DrainView
 from garrison.coordination.lease import KEY, Lease
 from garrison.coordination.link import Bucket, BucketWrite
 from garrison.core.errors import ClusterUnavailable
@@ -131,7 +131,7 @@ def test_simulation_detects_injected_bug_of_keeping_duplicate_sessions_after_a_p
 
 
 def test_simulation_detects_injected_bug_of_draining_all_agents_at_once() -> None:
-    def all_at_once(view: drain_serve.DrainView, before: drain_serve.DrainState) -> Any:
+    def all_at_once(view: DrainView, before: DrainState) -> Any:
         return tuple(view.here), before
 
     node_classes = NodeClasses(patches={"garrison.cluster.drain.service:plan_next_batch": all_at_once})
@@ -140,8 +140,8 @@ def test_simulation_detects_injected_bug_of_draining_all_agents_at_once() -> Non
 
 def test_simulation_detects_injected_bug_of_rebalancing_without_a_move_limit() -> None:
     def everybody(nodes: object, candidates: dict[str, Sequence[str]], settings: object) -> Any:
-        moves = [balance_serve.Move(agent, node) for node in candidates for agent in candidates[node]]
-        return balance_serve.BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
+        moves = [Move(agent, node) for node in candidates for agent in candidates[node]]
+        return BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
 
     node_classes = NodeClasses(patches={"garrison.cluster.balance.service:plan_agent_moves": everybody})
     assert "balancing moved" in found(node_classes, agents=10, faults=1, kinds=("clock",), first=3)

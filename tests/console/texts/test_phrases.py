@@ -78,12 +78,12 @@ def checks() -> Iterator[tuple[str, str]]:
 
 
 def problems() -> Iterator[tuple[str, str]]:
-    """The texts that `health` passes directly to a problem, or names `what` and `do`."""
+    """The texts that `health` passes directly to a problem, or names `description` and `remedy`."""
     for node in ast.walk(ast.parse(inspect.getsource(health))):
         match node:
-            case ast.Call(func=ast.Name(id="_warning" | "_critical"), args=[_, *texts]):
+            case ast.Call(func=ast.Name(id="_make_warning" | "_make_critical_problem"), args=[_, *texts]):
                 pass
-            case ast.Assign(targets=[ast.Name(id="what" | "do")]) | ast.keyword(arg="what" | "do"):
+            case ast.Assign(targets=[ast.Name(id="description" | "remedy")]) | ast.keyword(arg="what" | "do"):
                 texts = [node.value]
             case _:
                 continue
@@ -96,11 +96,18 @@ def problems() -> Iterator[tuple[str, str]]:
                 )
 
 
+def test_each_problem_of_the_cluster_status_has_a_chinese_translation() -> None:
+    sentences = list(problems())
+    assert len(sentences) > 25, "the names in `problems` no longer match those in `health`"
+    assert [
+        text for topic, text in sentences if load_phrasebook(CHINESE).translate(topic, text) is None
+    ] == []
+
+
 def test_over_600_rule_descriptions_and_api_messages_have_a_chinese_translation() -> None:
     """Authors of rules need not write Chinese, so gaps do not fail the suite. `pytest -rx` prints entries to fill in."""
     sentences = [
         *starter_rules(),
-        *problems(),
         *checks(),
         *(("action", kind) for kind in get_args(Kind)),
         *(("right", text) for text, _ in ACTIONS.values()),
