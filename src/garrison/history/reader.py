@@ -45,20 +45,29 @@ _AGENT_FILTER_SQL = '"agent.id" IN (SELECT unnest(?::VARCHAR[]))'
 class HistoryReader:
     """Reads the alerts or events from `since` up to `until` (seconds since 1970) with SQL.
 
-    `owner` selects the copy of another node's history.
+    `owner` selects the copy of another node's history. `prefilter` removes irrelevant lines from a block of unsealed
+    lines before they are parsed.
 
     `read_errors` names the files that could not be read. `damaged_lines` counts the log file lines that could not be
     parsed.
     """
 
-    def __init__(self, logs: Path, kind: Kind, since: float, until: float, owner: str = "") -> None:
+    def __init__(
+        self,
+        logs: Path,
+        kind: Kind,
+        since: float,
+        until: float,
+        owner: str = "",
+        *,
+        prefilter: Callable[[bytes], bytes] = lambda block: block,
+    ) -> None:
         self.folder = SegmentFolder(logs, kind, owner)
         self._since_ms, self._until_ms = (
             round(min(max(0, timestamp * 1000), MAX_MS + 1)) for timestamp in (since, until)
         )
         self.damaged_lines = 0
-        self.prefilter: Callable[[bytes], bytes] = lambda block: block
-        """Optional filter that removes irrelevant lines from a block of unsealed lines before they are parsed."""
+        self._prefilter = prefilter
 
     def __enter__(self) -> HistoryReader:
         with ExitStack() as stack:
@@ -145,7 +154,7 @@ class HistoryReader:
             f"{build_json_lines_select_sql(self.folder.kind, engine.lines_path)}"
         )
         try:
-            for block in map(self.prefilter, part.log.read_blocks(part.begin, part.end)):
+            for block in map(self._prefilter, part.log.read_blocks(part.begin, part.end)):
                 if not block:
                     # a part without rows, so that the caller can check its time
                     yield part._replace(log=None)

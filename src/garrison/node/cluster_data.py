@@ -53,8 +53,8 @@ class ClusterData:
             self.status_table.get,
             self.presence.rank_and_node_count,
             WRITE_BATCH_DELAY_S,
+            self._enrollment_suspension_reason,
         )
-        self.registry.enrollment_block_reason = self._enrollment_suspension_reason
         self.lease = self._make_master_lease()
         self.dispatcher = Dispatcher(link, self.lease, clock)
         quiet_s = float(config.internal.remoted_shared_reload_s)

@@ -60,10 +60,12 @@ class Registry(AgentTable):
         status_of: StatusLookup = lambda identity: None,
         node_position: Callable[[], tuple[int, int]] = lambda: (0, 1),
         gather_s: float = 0.0,
+        enrollment_block_reason: Callable[[], str] = lambda: "",
     ) -> None:
         """Create the registry. `node_position` returns this node's index among the live nodes, and their number.
 
-        `gather_s` is the pause in which writes are batched.
+        `gather_s` is the pause in which writes are batched. `enrollment_block_reason` returns the reason why no agent
+        may enroll now, or an empty string.
         """
         self._clock = clock
         self.local_copy = LocalCopyStore(home, clock, self._build_local_copy)
@@ -75,8 +77,7 @@ class Registry(AgentTable):
             self, self.lookup, self.record_store, clock, entropy, status_of, node_position
         )
         self._imports = ImportStore(self.record_store, clock)
-        self.enrollment_block_reason: Callable[[], str] = lambda: ""
-        """Returns the reason why no agent may enroll now; empty when agents may."""
+        self.enrollment_block_reason = enrollment_block_reason
         self.caught_up = self.sync.caught_up
 
     async def run(self, stop: Stop) -> None:

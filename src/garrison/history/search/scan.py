@@ -43,9 +43,13 @@ MAX_REPORTED_ERRORS = 10
 def _open_history_reader(logs: Path, alert_filter: AlertFilter) -> Iterator[HistoryReader]:
     """Yield a history reader for the filter's time range, including its end time `until`."""
     with HistoryReader(
-        logs, alert_filter.kind, alert_filter.since, alert_filter.until + 0.001, alert_filter.owner
+        logs,
+        alert_filter.kind,
+        alert_filter.since,
+        alert_filter.until + 0.001,
+        alert_filter.owner,
+        prefilter=partial(_keep_lines_containing_all, list_required_substrings(alert_filter)),
     ) as reader:
-        reader.prefilter = partial(_keep_lines_containing_all, list_required_substrings(alert_filter))
         yield reader
 
 
