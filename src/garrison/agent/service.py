@@ -2,10 +2,13 @@
 
 Everything happens in one thread. `serve` makes a new `AgentRun` for each restart that the manager requests.
 
-    AgentRun ── SessionDriver      connection, events, timers      ConfigurationSync ── ossec.conf, pushed files
-             ── KeyClient          client.keys, enrollment         StateReport       ── state file, `getstate`
-             ── Collector          log sources                     Responder         ── active responses
-             ── ScanModules        inventory, file integrity, configuration assessment
+    AgentRun ── AgentSessionDriver     connection, events, timers
+             ── ConfigurationSync      ossec.conf, pushed files
+             ── KeyClient              client.keys, enrollment
+             ── AgentStateReporter     state file, `getstate`
+             ── LogCollector           log sources
+             ── ActiveResponseRunner   active responses
+             ── ScanModules            inventory, file integrity, configuration assessment
 Source: docs/protocol/agent-channel.md 4, 5, 6.5, 7, 9.2.
 """
 

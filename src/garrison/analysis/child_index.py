@@ -1,6 +1,6 @@
 """An index over a rule's child rules that returns only the children which can match an event. Pure.
 
-    index.find_candidates(event, prefilter_hits)   ->  some of the children, in evaluation order
+    index.find_candidate_rules(event, prefilter_hits)   ->  some of the children, in evaluation order
 
 Each child is filed in one place: under exact field values, under a field pattern, under a prefilter number, or as
 "always tried". `rules/index.py` chooses the place. Left-out children would have failed before they changed any

@@ -1,8 +1,8 @@
 """Typed RPC requests between command-line tools, nodes and the API, and the registry of all request types. Pure.
 
-    @rpc("drain", Via.MASTER)                          the name on the wire, and the route of the request
-    class DrainNode(Request[DrainOutcome], ...):      the type of the response
-        node: Annotated[str, text_limit(128)]          the fields with their limits
+    @rpc("drain", Via.MASTER)                             the name on the wire, and the route of the request
+    class DrainNode(Request[DrainOutcome], ...):          the type of the response
+        node: Annotated[str, max_length_constraint(128)]  the fields with their limits
 
 Both directions are JSON. A field of another type or size is refused. Unknown fields are ignored, so that two
 releases work together. Most request types are defined in `garrison.cluster.rpc`. Source:

@@ -1,8 +1,9 @@
 """Counts alerts since the start, by level and by the delay from the event to the written alert. Pure.
 
     tally = AlertTally()
-    tally.record_accepted(5, event.at)          # an alert is accepted
-    tally.record_written(times, now)                # the alerts of `tally.pop_unwritten_event_times()` are written
+    tally.record_accepted_alert(5, event.at)
+    times = tally.pop_unwritten_event_times()
+    tally.record_alert_write_delays(times, now)     # these alerts are written
 
 The counts of several processes can be added.
 """

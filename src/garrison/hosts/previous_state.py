@@ -34,7 +34,7 @@ MAX_SQLITE_VM_STEPS = 500_000
 class StoredStates:
     """Reads earlier SCA results and rootcheck findings from the SQLite store at `path`, which need not exist.
 
-    Implements `assessment_results.FormerStates`.
+    Implements `assessment_results.HostStateHistory`.
     """
 
     def __init__(self, path: Path) -> None:

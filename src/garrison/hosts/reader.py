@@ -3,8 +3,9 @@
 All calls block, so they belong in a thread or a child process.
 
     with read_hosts(store_path(home.root)) as hosts:
-        old = [row.id for row in hosts.contents(PACKAGES, name="openssl") if is_old(row.cells["version"])]
-        holders = list(hosts.find_holders(PACKAGES, old, as_of=to_timestamp_us(last_tuesday)))
+        rows = hosts.iter_shared_row_contents(PACKAGES, name="openssl")
+        old = [row.id for row in rows if is_old(row.cells["version"])]
+        holders = list(hosts.find_hosts_with_contents(PACKAGES, old, as_of=to_timestamp_us(last_tuesday)))
 
 Agent ids are integers, and timestamps are microseconds since 1970 (see `schema`). `agents=None` means all agents, and
 `as_of=None` means now.

@@ -1,6 +1,6 @@
 """Admits agents: limits unidentified connections, looks up their agents, and allows one connection for each agent.
 
-    accept_connection ──▶ admit_or_enqueue ──▶ look_up_agent ──▶ bind_agent ──▶ handle_hello
+    accept_connection ──▶ admit_or_enqueue ──▶ look_up_agent ──▶ bind_agent ──▶ start_admission_after_hello
 
 Only one connection of an agent is served in the whole cluster. Connections without a known agent are bounded in number,
 time and memory.

@@ -1,6 +1,6 @@
 """Receives the data that agents send, and passes their events to the node's event sink, with backpressure.
 
-    receive ──▶ process_received ──▶ the session ──▶ buffer_events ──▶ flush_events ──▶ EventSink
+    receive ──▶ process_buffered_data ──▶ the session ──▶ buffer_events ──▶ flush_events ──▶ EventSink
 
 Reads are collected for some milliseconds and processed together. When the node has no room for more events, the
 connections that sent them are not read until there is room again. While the event journal is full, no connection is

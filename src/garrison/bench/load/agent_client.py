@@ -3,7 +3,7 @@
 The agent has no task or timer; `SimulatedAgents` drives it. It causes the same work for the manager as a stock agent.
 It sends the "Agent started" event, receives the group's files, reports their checksum and responds to requests. After a
 refusal or a lost connection, the agent retries the same manager and then tries the next manager.
-Source: docs/protocol/agent-channel.md 4, 6, 7; pauses as in `agent/session.py`.
+Source: docs/protocol/agent-channel.md 4, 6, 7; pauses as in `agent/connection/session.py`.
 """
 
 from __future__ import annotations
