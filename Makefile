@@ -2,7 +2,7 @@
 SHELL := /bin/sh
 PYTHON := .venv/bin/python
 PYTEST := $(PYTHON) -m pytest --dist loadgroup --no-loadscope-reorder
-QUICK_TESTS := access agent alerts analysis cluster config core ingest pipeline query registry ruleset sigma wire
+QUICK_TESTS := access agent alerts analysis cluster config core correlation ingest pipeline query registry ruleset sigma wire
 KEEP ?=
 VERBOSE ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds.
@@ -15,7 +15,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
 .PHONY: docs reference pictures
-.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
+.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -27,6 +27,7 @@ help:
 	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
+	@echo "make equivalence   thousands of simulated clusters against one undisturbed analyzer: a table of missed alerts"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then make test-full"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
@@ -76,6 +77,9 @@ chaos: .venv/.installed
 	@$(PYTHON) -m tests.hosts.lossy 3000
 	@$(PYTHON) -m tests.hosts.kills
 	@$(PYTHON) -m tests.chaos
+
+equivalence: .venv/.installed
+	@$(PYTHON) -m tests.equivalence --runs $(SIMULATIONS)
 
 losses: .venv/.installed
 	@$(PYTHON) -m tests.losses

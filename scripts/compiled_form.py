@@ -25,7 +25,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 ROOT = Path(__file__).resolve().parents[1]
 HOT = {
     "alerts": "batch data_shape event_spool json_text labels line record render",
-    "analysis": "child_index event memory memory_table program run state trace window",
+    "analysis": "child_index event memory memory_table program run sharing state trace window",
     "analysis/decoders": "cjson decode fields header_forms plugins predecode",
     "analysis/modules": "windows_event",
     "analysis/patterns": """combined_search languages linear osmatch osregex_translation pattern

@@ -448,7 +448,7 @@ def simulate(
 ) -> World:
     """One run; `Violation` names the seed and the plan."""
     plan = Plan.drawn(random.Random(seed), **fixed)
-    with tempfile.TemporaryDirectory(prefix="sim", dir=_memory_folder()) as folder:
+    with tempfile.TemporaryDirectory(prefix="sim", dir=find_memory_folder()) as folder:
         world = World(seed, plan, Path(folder), node_classes or NodeClasses(), say or (lambda text: None))
         try:
             world.run()
@@ -458,5 +458,5 @@ def simulate(
     return world
 
 
-def _memory_folder() -> str | None:
+def find_memory_folder() -> str | None:
     return "/dev/shm" if Path("/dev/shm").is_dir() else None

@@ -23,7 +23,7 @@ from garrison.alerts.rotation import (
     FIREWALL_TEXT,
     OutputStream,
 )
-from garrison.analysis.event import Verdict
+from garrison.analysis.event import LOCAL_AGENT, Verdict
 from garrison.core.tally import AlertTally
 
 
@@ -93,6 +93,8 @@ class RecordBatch:
         alert = self._lines.encode_alert(verdict, alert_id)
         if event_id:
             alert = b'%b,"event_id":"%b"}\n' % (alert[:-2], event_id)
+        if verdict.correlation_key:
+            alert = b'%b,"correlation":%b}\n' % (alert[:-2], _encode_correlation(verdict))
         self._tally.record_accepted_alert(verdict.level, verdict.event.at)
         counted = b""
         if self._alerts_json is not None:
@@ -119,3 +121,13 @@ class RecordBatch:
 
 def _format_alert_id(verdict: Verdict, offset: int) -> str:
     return f"{int(verdict.event.at)}.{offset}"
+
+
+def _encode_correlation(verdict: Verdict) -> bytes:
+    """Return the member `correlation` of an alert across agents: its key, and the agents whose logs it shows.
+
+    Syslog and OTLP senders count as the agent 000.
+    """
+    senders = {verdict.event.agent_id, *verdict.counted_senders}
+    agents = sorted({sender if sender.isdigit() else LOCAL_AGENT for sender in senders})
+    return b'{"key":"%b","agents":["%b"]}' % (verdict.correlation_key, b'","'.join(agents))

@@ -181,17 +181,19 @@ class Event:
         self.lacks_fields = False
         self.refusal = None
 
+    def is_from_network(self) -> bool:
+        """Return True for an event of a syslog or OTLP sender, which has no agent."""
+        return self.agent_id == LOCAL_AGENT and (
+            self.queue == FROM_NETWORK or self.location.startswith(OTLP_LOCATION)
+        )
+
     def sender_id(self) -> bytes:
         """Return an id for the host that sent the event.
 
         This is normally the agent id. Syslog and OTLP senders all share agent id 000, so their location is returned
         instead.
         """
-        if self.agent_id == LOCAL_AGENT and (
-            self.queue == FROM_NETWORK or self.location.startswith(OTLP_LOCATION)
-        ):
-            return self.location
-        return self.agent_id
+        return self.location if self.agent_id == LOCAL_AGENT and self.is_from_network() else self.agent_id
 
     def copy(self) -> Event:
         """Return a copy of the event with separate field containers, because `<alias>` and `<throttle>` add fields."""
@@ -296,7 +298,11 @@ class Verdict:
     It raises a separate alert next to the lower-level alert from the user's rules.
     """
     is_added: bool = False
-    """True if this is the extra verdict stored in another verdict's `exploited` field."""
+    """True for a further verdict on an event: the one in `exploited`, or that of a count across agents."""
+    counted_senders: tuple[bytes, ...] = ()
+    """The senders of the logs in `previous`, if a count across agents raised this verdict."""
+    correlation_key: bytes = b""
+    """Hex digits that identify the alert of a count across agents. A repeat after a failover has the same ones."""
 
     def __init__(
         self,
@@ -326,6 +332,8 @@ class Verdict:
         self.sigma = sigma
         self.exploited = exploited
         self.is_added = is_added
+        self.counted_senders = ()
+        self.correlation_key = b""
 
     @property
     def is_secondary(self) -> bool:

@@ -16,6 +16,8 @@ from garrison.analysis.memory_table import (
     ACCUMULATED,
     DIFFERENCES,
     FIRST_SEEN,
+    IGNORE_PERIODS,
+    MAX_WORTH,
     NEVER,
     STORED,
     VALUE_BYTES,
@@ -76,34 +78,41 @@ class FirstSeenLines:
     def restore(self, lines: Iterable[SeenLine], timestamp: float) -> None:
         """Load the first-seen lines saved by earlier runs, oldest first, and start tracking changes."""
         for sender, line in lines:
-            self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), timestamp, NEVER)
+            self._table.put((_LINES, line), 0, sender, VALUE_BYTES + len(line), timestamp, NEVER)
         self._changes = []
 
     def record_if_first_seen(self, event: Event, node: DecoderNode) -> bool:
         """Record the event's values of the decoder's `fts` fields, and return True if this combination is new."""
+        line = self.build_line(event, node)
+        return line is not None and self.add(line, event.sender_id(), event.at)
+
+    def build_line(self, event: Event, node: DecoderNode) -> bytes | None:
+        """Return the line that stands for the event's values of the decoder's `fts` fields; None without `fts`."""
         if node.first_seen is None or event.decoder is None:
-            return False
+            return None
         line = _build_first_seen_line(event, event.decoder.name, node.first_seen)
         if node.category == "ids" and not self.has_line(line):
             line = self._truncate_if_recent_lines_share_prefix(line)
             if not self.has_line(line):
                 self._recent.append(line)
-        return self.add(line, event.sender_id(), event.at)
+        return line
 
     def has_line(self, line: bytes) -> bool:
         """Return True if this combination of field values (`line`) is already in the first-time-seen cache."""
         return self._table.get((_LINES, line)) is not None
 
-    def add(self, line: bytes, sender: bytes, timestamp: float) -> bool:
+    def add(self, line: bytes, sender: bytes, timestamp: float, token: int = 0) -> bool:
         """Add a combination of field values (`line`) to the first-time-seen cache, and return True if it is new.
 
-        `line` must not contain a line break.
+        `line` must not contain a line break. It stays new for the event with this `token`, which may be replayed.
         """
-        is_new = not self.has_line(line)
+        first_token: int | None = self._table.get((_LINES, line))
+        is_new = first_token is None
         if is_new and self._changes is not None:
             self._changes.append((sender, line))
-        self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), timestamp, NEVER)
-        return is_new
+        stored_token = token if first_token is None else first_token
+        self._table.put((_LINES, line), stored_token, sender, VALUE_BYTES + len(line), timestamp, NEVER)
+        return is_new or (token != 0 and token == first_token)
 
     def _truncate_if_recent_lines_share_prefix(self, line: bytes) -> bytes:
         """Shorten a first-time-seen line to its prefix if at least three recent lines start the same way; otherwise
@@ -242,3 +251,30 @@ class Accumulator:
             event.at,
             event.at + MAX_ACCUMULATED_AGE_S,
         )
+
+
+class IgnorePeriods:
+    """The periods in which rules with `ignore` raise no further alert.
+
+    A key names the rule, and the sender if each sender has its own periods. It changes with the rule's text.
+    """
+
+    def __init__(self, table: MemoryTable) -> None:
+        self._table = table
+
+    def find_start(self, key: Key, period_s: int, timestamp: float, token: int = 0) -> int | None:
+        """Return the second at which the running period began; None if none runs, or the event `token` began it."""
+        period: tuple[int, int] | None = self._table.get(key)
+        if period is None or abs(int(timestamp) - period[0]) >= period_s:  # the clock may have gone back
+            return None
+        return None if token != 0 and token == period[1] else period[0]
+
+    def start(self, key: Key, period_s: int, sender: bytes, timestamp: float, token: int = 0) -> None:
+        """Begin a period at `timestamp`."""
+        value = (int(timestamp), token)
+        self._table.put(key, value, sender, 4 * VALUE_BYTES, timestamp, timestamp + period_s + 1, MAX_WORTH)
+
+
+def make_ignore_key(rule_id: int, checksum: int, sender: bytes = b"") -> Key:
+    """Return the key of a rule's `ignore` period. `checksum` is that of the rule's text."""
+    return (IGNORE_PERIODS, b"rule %d" % rule_id, b""), sender, checksum

@@ -26,7 +26,8 @@ THROTTLES: Final = "throttles"
 FIRST_SEEN: Final = "first_seen"
 DIFFERENCES: Final = "differences"
 ACCUMULATED: Final = "accumulated"
-KINDS: Final = (WINDOWS, SIGMA_GROUPS, THROTTLES, FIRST_SEEN, DIFFERENCES, ACCUMULATED)
+IGNORE_PERIODS: Final = "ignore_periods"
+KINDS: Final = (WINDOWS, SIGMA_GROUPS, THROTTLES, FIRST_SEEN, DIFFERENCES, ACCUMULATED, IGNORE_PERIODS)
 """The kinds of entries, as the label `memory` of `garrison_forgotten_total` spells them."""
 
 STORED: Final = b"stored"
@@ -122,14 +123,29 @@ class TopicShelf:
         self.size = 0
 
 
+class Scope:
+    """The entries that move between nodes together: those of one agent, or those that count across agents.
+
+    `changed` has the keys that were written or removed since the last checkpoint.
+    """
+
+    __slots__ = ("changed", "entries", "name")
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.entries: dict[Entry, None] = {}
+        self.changed: dict[Key, None] = {}
+
+
 class Entry:
     """One entry of the detection state table. Times are in seconds since 1970."""
 
-    __slots__ = ("expires_at", "key", "shelf", "size", "value", "worth", "written_at")
+    __slots__ = ("expires_at", "key", "scope", "shelf", "size", "value", "worth", "written_at")
 
     def __init__(self, key: Key, shelf: TopicShelf) -> None:
         self.key = key
         self.shelf = shelf
+        self.scope: Scope | None = None
         self.value: Any = None
         self.size = 0
         self.worth = 1.0
@@ -179,6 +195,13 @@ class MemoryTable:
         self.max_bytes = max_bytes
         self.size = 0
         self.forgotten: dict[str, int] = dict.fromkeys(KINDS, 0)
+        self.scope: Scope | None = None
+        """The scope that takes the following writes. Without one, they reach no checkpoint."""
+        self.changed_scopes: dict[Scope, None] = {}
+        self.now = 0.0
+        """The present time, if known. An entry that a late event writes lives from this time on."""
+        self.last_serial = 0
+        """The last number that identifies a counted event. Nodes begin at random numbers."""
         self._entries: dict[Key, Entry] = {}
         self._shares: dict[bytes, SenderShare] = {}
         self._evictions: dict[tuple[bytes, str, bytes], Cut] = {}
@@ -195,6 +218,15 @@ class MemoryTable:
         """Return the value stored under `key`, or None. The entry may have expired; the caller must check that."""
         entry = self._entries.get(key)
         return None if entry is None else entry.value
+
+    def get_entry(self, key: Key) -> Entry | None:
+        """Return the entry under `key` with its times and its scope, or None."""
+        return self._entries.get(key)
+
+    def next_serial(self) -> int:
+        """Return a new number that identifies a counted event in checkpoints."""
+        self.last_serial += 1
+        return self.last_serial
 
     def put(
         self,
@@ -213,13 +245,21 @@ class MemoryTable:
         `timestamp` is the current time. If the table is now over its limit, entries are evicted, possibly including
         this one. Entries with a higher `priority` are evicted later.
         """
-        entry = self._entries.get(key)
+        entry, scope = self._entries.get(key), self.scope
+        if timestamp < self.now:
+            timestamp, expires_at = self.now, expires_at + self.now - timestamp
         if entry is not None and not self._should_charge_entry_to_sender(sender, entry.shelf.share):
             del entry.shelf.entries[entry]
         else:
+            former_scope = None if entry is None else entry.scope
             if entry is not None:
                 self._remove(entry)
             entry = self._entries[key] = Entry(key, self._get_or_create_shelf(sender, key[0]))
+            self.move_to_scope(entry, former_scope)
+        if scope is not None:
+            if entry.scope is not scope:
+                self.move_to_scope(entry, scope)
+            scope.changed[key] = self.changed_scopes[scope] = None
         entry.shelf.entries[entry] = None
         self._adjust_size(entry.shelf, size_bytes + ENTRY_BYTES - entry.size)
         entry.value, entry.size, entry.worth = value, size_bytes + ENTRY_BYTES, priority
@@ -238,7 +278,31 @@ class MemoryTable:
         """Remove an entry that is no longer needed, if it exists."""
         entry = self._entries.get(key)
         if entry is not None:
+            self.mark_changed(key)
             self._remove(entry)
+
+    def mark_changed(self, key: Key) -> None:
+        """Put an entry into the next checkpoint, because its value changed in place."""
+        if self.scope is not None:
+            self.scope.changed[key] = self.changed_scopes[self.scope] = None
+
+    def move_to_scope(self, entry: Entry, scope: Scope | None) -> None:
+        """Make an entry a part of `scope`, or of none."""
+        if entry.scope is not None:
+            del entry.scope.entries[entry]
+        entry.scope = scope
+        if scope is not None:
+            scope.entries[entry] = None
+
+    def drop_scope(self, scope: Scope) -> None:
+        """Remove the entries of a scope that another node owns now. First-seen lines stay as a cache."""
+        for entry in list(scope.entries):
+            if entry.shelf.topic[0] == FIRST_SEEN:
+                self.move_to_scope(entry, None)
+            else:
+                self._remove(entry)
+        scope.changed.clear()
+        self.changed_scopes.pop(scope, None)
 
     def iter_keys_of_kind(self, kind: str) -> Iterator[tuple[bytes, Key]]:
         """Yield (sender, key) for all entries of one kind, by sender and oldest first.
@@ -286,6 +350,8 @@ class MemoryTable:
         shelf = entry.shelf
         del self._entries[entry.key]
         del shelf.entries[entry]
+        if entry.scope is not None:
+            del entry.scope.entries[entry]
         self._adjust_size(shelf, -entry.size)
         if not shelf.entries:
             share = shelf.share

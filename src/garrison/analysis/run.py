@@ -13,6 +13,7 @@ Source: docs/protocol/decoding.md 1, 2; docs/protocol/rules.md 4, 8.
 from __future__ import annotations
 
 import time
+import zlib
 from collections.abc import Sequence
 from typing import Final
 
@@ -23,12 +24,14 @@ from garrison.analysis.decoders.header_forms import parse_syslog_or_device_heade
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import program_sort_key, split_syslog_header
 from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, Arrival, Event, Verdict
-from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.memory import make_ignore_key
+from garrison.analysis.memory_table import DEFAULT_BYTES, Key
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.dispatch import Decode
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.analysis.program import DecoderNode, Fallback, Program, Rule, RuleNode
+from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.run import SigmaMatcher
 from garrison.analysis.state import State, new_state
 
@@ -80,6 +83,8 @@ class Analyzer:
         self._scanner = program.prefilter.create_scanner() if program.prefilter and not tries_all else None
         self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
         self.state = state or new_state(program, memory_bytes)
+        self.ignores_each_sender = False
+        """True if a rule's `ignore` period holds for each sender alone, and not for all."""
         self._fired = self.state.fired
         self._rules_by_id: dict[int, Rule] | None = None
 
@@ -115,10 +120,13 @@ class Analyzer:
         verdict = self._apply_xml_rules(decoded_event)
         event = verdict.event if decoded_event.event.decoder is None else decoded_event.event
         if self._sigma is not None and event.queue not in ARCHIVED_ONLY and event.category != FORWARDED:
-            verdict.sigma = self._sigma.evaluate(event, self.state.sigma)
+            verdict.sigma = self._evaluate_sigma_rules(self._sigma, event)
         if WORK_LIMIT.end_event() or decoded_event.is_cut_short:
             self.state.unfinished += 1
         return verdict
+
+    def _evaluate_sigma_rules(self, matcher: SigmaMatcher, event: Event) -> Verdict | None:
+        return matcher.evaluate(event, self.state.sigma)
 
     def _decode_raw_event(self, arrival: Arrival, event_decoder: EventDecoder) -> DecodedEvent | None:
         if arrival.queue in NOT_FOR_RULES:
@@ -386,7 +394,7 @@ class Analyzer:
             previous_log=rule_walk.previous_log,
         )
         if is_recorded:
-            self.state.earlier.add_to_correlation_windows(event, rule, rule_walk.passed)
+            self._add_to_windows(event, rule, rule_walk)
             verdict.is_recorded = True
             verdict.is_alert = info.is_logged
             verdict.is_mailed = info.is_mailed
@@ -394,23 +402,34 @@ class Analyzer:
                 verdict.is_alert = info.level >= self.program.log_alert_level
             throttle = rule.throttle
             if throttle is not None and verdict.is_alert:
-                verdict.is_alert = self.state.throttles.admit_alert(throttle, event, info.level)
+                verdict.is_alert = self._passes_throttle(throttle, event, rule)
                 verdict.is_mailed = info.is_mailed and verdict.is_alert
         return verdict
+
+    def _add_to_windows(self, event: Event, rule: Rule, rule_walk: RuleWalk) -> None:
+        earlier = self.state.earlier
+        earlier.add_to_windows(event, earlier.find_counting_plans(event, rule, rule_walk.passed))
+
+    def _passes_throttle(self, throttle: ThrottleOption, event: Event, rule: Rule) -> bool:
+        crosses_agents = rule.search is not None and rule.search.correlation.crosses_agents
+        return self.state.throttles.admit_alert(throttle, event, rule.info.level, crosses_agents)
+
+    def _make_ignore_key(self, event: Event, rule: Rule) -> Key:
+        sender = event.sender_id() if self.ignores_each_sender else b""
+        return make_ignore_key(rule.info.id, zlib.crc32(rule.definition), sender)
 
     def _is_ignored_else_start_period(self, event: Event, rule: Rule) -> bool:
         """Return True if the rule is within its `ignore` period; otherwise start a new period.
 
         In the log test, an expired period is only cleared.
         """
-        now, began = int(event.at), self.state.ignored_since
-        since = began.get(rule.number)
-        if since is not None and abs(now - since) < rule.ignore_s:  # the clock may have gone back
+        key, periods = self._make_ignore_key(event, rule), self.state.ignore_periods
+        if periods.find_start(key, rule.ignore_s, event.at) is not None:
             return True
-        if since is not None and self._is_log_test:
-            del began[rule.number]
+        if self._is_log_test and self.state.table.get(key) is not None:
+            self.state.table.remove(key)
         else:
-            began[rule.number] = now
+            periods.start(key, rule.ignore_s, event.sender_id(), event.at)
         return False
 
     def _reset_hourly_counters(self, timestamp: float) -> None:
@@ -543,7 +562,7 @@ class RuleWalk:
         self._analyzer._fired[rule.number] += 1
         return rule
 
-    def _is_event_first_time_seen(self) -> bool:
+    def _is_event_first_time_seen(self, rule: Rule) -> bool:
         event = self._event
         if event.is_first_seen is not None:
             return event.is_first_seen
@@ -562,7 +581,7 @@ class RuleWalk:
                 return False
             self.previous_log = before
             self.previous = {0: b"Previous output:", 1: before}
-        if rule.asks_first_seen and not self._is_event_first_time_seen():
+        if rule.asks_first_seen and not self._is_event_first_time_seen(rule):
             return False
         for lookup in rule.lookups:
             if not lookup(event):

@@ -10,9 +10,9 @@ table passes to the new state as it is, so a burst that began before a reload is
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
-from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines
+from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines, IgnorePeriods
 from garrison.analysis.memory_table import DEFAULT_BYTES, MemoryTable
 from garrison.analysis.modules.assessment_results import AssessmentResults
 from garrison.analysis.modules.dispatch import ModuleMemory
@@ -27,8 +27,7 @@ from garrison.analysis.window import EarlierEvents
 class State:
     """The state of one analyzer. `fired` counts the matches of each rule, by the rule's number.
 
-    `ignored_since` maps rule numbers to the second in which their `ignore` time began. The counters of `fired` are reset
-    at `hour_ends_at`.
+    The counters of `fired` are reset at `hour_ends_at`.
     """
 
     table: MemoryTable
@@ -40,7 +39,7 @@ class State:
     modules: ModuleMemory
     sigma: SigmaMemory
     fired: list[int]
-    ignored_since: dict[int, int] = field(default_factory=dict)
+    ignore_periods: IgnorePeriods
     hour_ends_at: float = 0.0
     unfinished: int = 0
     """Number of events whose pattern searches were aborted because they took too long."""
@@ -75,6 +74,7 @@ def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
         modules=ModuleMemory(AssessmentResults(first_seen)),
         sigma=SigmaMemory(CorrelationGroups(table)),
         fired=[0] * len(program.rules),
+        ignore_periods=IgnorePeriods(table),
     )
 
 
@@ -87,11 +87,8 @@ def transfer_state(
     """
     successors = _map_old_to_new_rules(old_program.rules, new_program.rules)
     fired = [0] * len(new_program.rules)
-    ignored: dict[int, int] = {}
     for number, rule in successors.items():
         fired[rule.number] = state.fired[number]
-        if number in state.ignored_since:
-            ignored[rule.number] = state.ignored_since[number]
     table = state.table
     table.max_bytes = memory_bytes
     return replace(
@@ -99,7 +96,6 @@ def transfer_state(
         earlier=EarlierEvents(new_program, table),
         throttles=_make_throttles(new_program, table),
         fired=fired,
-        ignored_since=ignored,
     )
 
 

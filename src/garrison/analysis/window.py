@@ -11,9 +11,11 @@ Source: docs/protocol/rules.md 5.1, 5.3 to 5.5.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from hashlib import blake2b
 from typing import Any, Final
 
-from garrison.analysis.event import Event
+from garrison.analysis.event import LOCAL_AGENT, Event
 from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic, retention_priority
 from garrison.analysis.program import Correlation, Program, Rule, Search
 
@@ -21,7 +23,7 @@ MAX_PREVIOUS_LOGS: Final = 11
 """Maximum number of earlier logs included in one alert, as in Wazuh 4.x."""
 
 WINDOW_BYTES: Final = 200
-SIGHTING_BYTES: Final = 210
+SIGHTING_BYTES: Final = 260
 """Estimated Python object overhead of one event in a window.
 
 This and WINDOW_BYTES were measured by `benchmarks/detection_memory.py`.
@@ -35,6 +37,12 @@ None stands for a missing field, which differs from every value.
 
 _NO_VALUES: Final[Values] = ()
 
+NETWORK: Final = b"network"
+"""Stands for all syslog and OTLP senders in a key. Rules with a `same_*` option count them together, as in Wazuh."""
+
+REWRITE: Final = -1
+"""The value of `Window.unsaved` when the next checkpoint must hold the whole window."""
+
 
 class RecordedEvent:
     """An earlier event stored for correlation, shared by all windows that count it.
@@ -42,9 +50,11 @@ class RecordedEvent:
     `at` is in whole seconds since 1970; `mark` is the level of the composite rule that has already counted the event.
     """
 
-    __slots__ = ("at", "log", "mark")
+    __slots__ = ("at", "log", "mark", "sender", "serial")
 
-    def __init__(self, at: int, log: bytes, mark: int) -> None:
+    def __init__(self, serial: int, at: int, sender: bytes, log: bytes, mark: int) -> None:
+        self.serial = serial
+        self.sender = sender
         self.at = at
         self.log = log
         self.mark = mark
@@ -53,14 +63,22 @@ class RecordedEvent:
 class Window:
     """The earlier events with one correlation key, oldest first, each with its `different_*` values.
 
-    `size` is the estimated memory in bytes.
+    `size` is the estimated memory in bytes. The last `unsaved` events are in no checkpoint yet.
     """
 
-    __slots__ = ("events", "size")
+    __slots__ = ("events", "size", "unsaved")
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, key: Key) -> None:
         self.events: list[tuple[RecordedEvent, Values]] = []
-        self.size = size
+        self.size = WINDOW_BYTES + sum([VALUE_BYTES + len(value) for value in key[1:]])
+        self.unsaved = REWRITE
+
+    def append(self, recorded_event: RecordedEvent, values: Values) -> None:
+        """Add the newest event."""
+        self.events.append((recorded_event, values))
+        self.size += _estimate_recorded_event_bytes(recorded_event, values)
+        if self.unsaved != REWRITE:
+            self.unsaved += 1
 
 
 class WindowPlan:
@@ -84,9 +102,12 @@ class WindowPlan:
         option requires.
         """
         correlation = self.correlation
-        key: list[Any] = [self.topic, b"" if correlation.crosses_agents else event.agent_id]
+        source = b"" if correlation.crosses_agents else event.agent_id
+        if source == LOCAL_AGENT and event.is_from_network():
+            source = NETWORK if correlation.same or correlation.same_fields else event.location
+        key: list[Any] = [self.topic, source]
         if self.search.window is None:
-            key.append(event.category)
+            key.append(event.category.encode())
         for name in correlation.same:
             value = _get_static_field_or_location(event, name)
             if value is None:
@@ -106,19 +127,24 @@ class EarlierEvents:
     The stored events survive a ruleset reload if the rules that count them are unchanged.
     """
 
-    def __init__(self, program: Program, table: MemoryTable) -> None:
+    def __init__(
+        self, program: Program, table: MemoryTable, rules: Sequence[Rule] | None = None, suffix: bytes = b""
+    ) -> None:
+        """Keep windows for `rules`, by default for all. Instances with different suffixes share no window."""
         self._table = table
+        self.counted_senders: tuple[bytes, ...] = ()
+        """The senders of the events that the last firing rule counted."""
         self._plans: dict[Search, WindowPlan] = {}
         self._plans_by_window: list[list[WindowPlan]] = [[] for _ in program.windows]
         self._plans_for_all_events: list[tuple[WindowPlan, bool]] = []
         self._last_event: Event | None = None
         self._last_sighting: RecordedEvent | None = None
         by_topic: dict[Topic, WindowPlan] = {}
-        for rule in program.rules:
+        for rule in program.rules if rules is None else rules:
             search = rule.search
             if search is None:
                 continue
-            topic = _build_window_key_prefix(program, rule, search)
+            topic = _build_window_key_prefix(program, rule, search, suffix)
             plan = by_topic.get(topic)
             if plan is None:
                 plan = by_topic[topic] = WindowPlan(topic, search)
@@ -130,22 +156,31 @@ class EarlierEvents:
             plan.timeframe_s = max(plan.timeframe_s, search.timeframe_s)
             self._plans[search] = plan
 
-    def add_to_correlation_windows(self, event: Event, matched_rule: Rule, parents: tuple[Rule, ...]) -> None:
-        """Add an event to the correlation windows that count matches of `matched_rule`, or of any rule in `parents`."""
+    def find_counting_plans(
+        self, event: Event, matched_rule: Rule, parents: tuple[Rule, ...]
+    ) -> list[WindowPlan]:
+        """Return the plans of the windows that count matches of `matched_rule`, or of any rule in `parents`."""
         feeds = matched_rule.feeds
         for parent in parents:
             feeds += tuple([window for window in parent.feeds if window not in feeds])
-        if not feeds and not self._plans_for_all_events:
-            return
-        sighting = RecordedEvent(int(event.at), event.full_log, event.mark)
-        self._last_event, self._last_sighting = event, sighting
+        plans: list[WindowPlan] = []
         for window in feeds:
-            for plan in self._plans_by_window[window]:
-                self._add_to_window(plan, event, sighting)
+            plans += self._plans_by_window[window]
         for plan, is_fallback in self._plans_for_all_events:
             pattern = plan.search.pattern
             if (is_fallback or not matched_rule.is_fallback) and (pattern is None or pattern.test(event.log)):
-                self._add_to_window(plan, event, sighting)
+                plans.append(plan)
+        return plans
+
+    def add_to_windows(self, event: Event, plans: list[WindowPlan]) -> None:
+        """Add an event to its window of each plan."""
+        if not plans:
+            return
+        serial = self._table.next_serial()
+        sighting = RecordedEvent(serial, int(event.at), event.sender_id(), event.full_log, event.mark)
+        self._last_event, self._last_sighting = event, sighting
+        for plan in plans:
+            self._add_to_window(plan, event, sighting)
 
     def _add_to_window(self, window_plan: WindowPlan, event: Event, recorded_event: RecordedEvent) -> None:
         key = window_plan.get_window_key(event)
@@ -153,10 +188,9 @@ class EarlierEvents:
             return
         window: Window | None = self._table.get(key)
         if window is None:
-            window = Window(WINDOW_BYTES + sum([VALUE_BYTES + len(value) for value in key[1:]]))
+            window = Window(key)
         events, values = window.events, _get_different_option_values(window_plan.correlation, event)
-        events.append((recorded_event, values))
-        window.size += _estimate_recorded_event_bytes(recorded_event, values)
+        window.append(recorded_event, values)
         earliest = recorded_event.at - window_plan.timeframe_s
         while events[0][0].at < earliest or (not values and len(events) > window_plan.depth):
             window.size -= _estimate_recorded_event_bytes(*events.pop(0))
@@ -166,7 +200,7 @@ class EarlierEvents:
             event.at + window_plan.timeframe_s + 1,
             retention_priority(len(window.events), window_plan.depth),
         )
-        self._table.put(key, window, event.sender_id(), window.size, event.at, expires_at, priority)
+        self._table.put(key, window, recorded_event.sender, window.size, event.at, expires_at, priority)
 
     def try_fire_frequency_rule(
         self, search: Search, rule_level: int, event: Event, previous_logs: dict[int, bytes]
@@ -185,14 +219,18 @@ class EarlierEvents:
         shown = search.needed if search.window is None else search.needed + 1
         for index in range(min(shown, MAX_PREVIOUS_LOGS)):
             previous_logs.setdefault(index, counted[index].log)
+        self.counted_senders = tuple([sighting.sender for sighting in counted[:shown]])
+        plan = self._plans[search]
+        key = plan.get_window_key(event) or ()
         if not search.counts_alone:
             event.mark = rule_level
             if search.needed:
                 counted[0].mark = rule_level
+                self._table.get(key).unsaved = REWRITE
+                self._table.mark_changed(key)
         elif search.needed:
-            plan = self._plans[search]
             plan.completed_by = event
-            self._table.remove(plan.get_window_key(event) or ())
+            self._table.remove(key)
         return True
 
     def count_correlated_events(self, search: Search, rule_level: int, event: Event) -> int:
@@ -219,24 +257,24 @@ class EarlierEvents:
         window: Window | None = None if key is None else self._table.get(key)
         if window is None:
             return counted
-        earliest, event_values = (
-            int(event.at) - search.timeframe_s,
-            _get_different_option_values(search.correlation, event),
-        )
+        first = last = int(event.at)
+        event_values = _get_different_option_values(search.correlation, event)
         for sighting, values in reversed(window.events):
-            if sighting.at < earliest:
-                break
+            # Late events stand behind newer ones. All counted events must lie within one time frame.
+            if not last - search.timeframe_s <= sighting.at <= first + search.timeframe_s:
+                continue
             if event_values and not _all_values_differ(event_values, values):
                 continue
             if sighting.mark >= rule_level and not search.counts_alone:
                 break
             counted.append(sighting)
+            first, last = min(first, sighting.at), max(last, sighting.at)
             if len(counted) > search.needed:
                 break
         return counted
 
 
-def _build_window_key_prefix(program: Program, rule: Rule, search: Search) -> Topic:
+def _build_window_key_prefix(program: Program, rule: Rule, search: Search, suffix: bytes) -> Topic:
     if search.window is not None:
         subject, detail = program.windows[search.window]
     else:
@@ -244,7 +282,11 @@ def _build_window_key_prefix(program: Program, rule: Rule, search: Search) -> To
     if search.counts_alone:
         subject = b"rule %d" % rule.info.id
         detail += b" alone"
-    return WINDOWS, subject, detail + repr(search.correlation).encode()
+    return (
+        WINDOWS,
+        subject,
+        blake2b(detail + repr(search.correlation).encode() + suffix, digest_size=8).digest(),
+    )
 
 
 def _get_static_field_or_location(event: Event, name: str) -> bytes | None:

@@ -81,6 +81,7 @@ class Home:
     unwritten_alerts = _HomePath("queue/alerts-unwritten")
     """Alerts and archive records that could not be written before the node ended."""
     recent_event_ids = _HomePath("queue/recent-event-ids")
+    checkpoints = _HomePath("queue/correlation/checkpoints.db")
     event_journal = _HomePath("queue/event-journal")
     memory_salt = _HomePath("queue/shared-memory-salt")
     output_state = _HomePath("queue/outputs")

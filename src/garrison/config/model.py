@@ -820,6 +820,21 @@ class InternalOptions(Options):
         "MiB for all counts, throttles, first-seen lines and stored logs. "
         "When they are full, the largest senders lose their oldest entries, and the status names them.",
     )
+    garrison_shared_detection: int = _declare_internal_option(
+        "garrison.shared_detection",
+        1,
+        0,
+        1,
+        "1: counts follow their agent to other nodes, outlive a restart, and span the cluster. "
+        "0: this node counts alone and in memory, as Wazuh does.",
+    )
+    garrison_ignore_each_agent: int = _declare_internal_option(
+        "garrison.ignore_each_agent",
+        0,
+        0,
+        1,
+        "0: after an alert, a rule's `ignore` silences it for all agents of the cluster. 1: only for that agent.",
+    )
     garrison_admit_per_s: int = _declare_internal_option(
         "garrison.admission_rate",
         250,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import TypeVar
 
 from garrison.alerts.plan import build_sink_plan
 from garrison.alerts.record import Context
@@ -14,6 +15,7 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import load_manager_config
 from garrison.core.errors import RuleError
+from garrison.correlation.messages import Command
 from garrison.node.context import NodeContext
 from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
@@ -26,6 +28,8 @@ from garrison.processes.analyzer.client import AnalyzerClient
 from garrison.processes.analyzer.events import AnalyzerEvents
 from garrison.processes.analyzer.ruleset import AnalyzerRuleset
 from garrison.registry.statuses.store import AgentStatusTable
+
+R = TypeVar("R")
 
 
 def make_alert_context(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:
@@ -108,6 +112,7 @@ class Analysis:
             on_dump_request=listeners.on_dump_request,
             on_written=partial(counts.set_count, WRITTEN),
             on_agentless=partial(counts.set_count, AGENTLESS),
+            session=ruleset_reloader.make_session(clock, context.entropy, listeners.on_session_wake),
         )
         pipeline.recent.load(home.recent_event_ids)
         ruleset_reloader.swap = pipeline.replace_analyzer
@@ -120,6 +125,23 @@ class Analysis:
         if self.process is not None:
             return self.process.events.metrics.dropped_responses
         return self._rule_orders.dropped if self._rule_orders else 0
+
+    async def execute(self, command: Command[R]) -> R:
+        """Return the result of a command to the analyzer's session; see `SessionPort`."""
+        if isinstance(self.pipeline, EventPipeline):
+            return await self.pipeline.execute(command)
+        assert self.process is not None
+        return await self.process.execute(command)
+
+    async def wait_for_backlog(self) -> None:
+        """Return when the session has all events that this node has received so far."""
+        if self.process is not None:
+            await self.process.wait_for_backlog()
+
+    def finish_waiting_events(self) -> None:
+        """Analyze the events that still wait for other nodes. An analyzer process does this itself at its end."""
+        if isinstance(self.pipeline, EventPipeline):
+            self.pipeline.finish_waiting_events()
 
     def watch_alerts(self, min_level: int | None) -> None:
         """Pass alerts of at least `min_level` to the `on_alerts` listener from now on. None switches this off."""

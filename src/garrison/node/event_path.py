@@ -8,6 +8,8 @@ from functools import partial
 
 from garrison.cluster.control.delivery_client import AgentMessageSender
 from garrison.core.limits.budget import Budget
+from garrison.correlation.service import CorrelationService
+from garrison.correlation.store import CheckpointStore
 from garrison.enrollment.server import (
     MAX_CLIENTS,
     MAX_SILENT_CONNECTIONS,
@@ -24,6 +26,7 @@ from garrison.ingest.server import AgentServer
 from garrison.ingest.syslog_server import SyslogServer
 from garrison.node.analysis import Analysis
 from garrison.node.cluster_data import ClusterData
+from garrison.node.cluster_view import DetectionClusterView
 from garrison.node.context import NodeContext
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, CrashLossReport, EventCounts
@@ -56,10 +59,12 @@ class EventPath:
             on_dump_request=lambda request: self.responding.request_sca_dump(request),
             on_response=lambda order: self.responding.submit_response(order),
             on_alerts=lambda batch: self.alert_stream.publish(batch),
+            on_session_wake=lambda: self.correlation.wake() if self.correlation else None,
         )
         self.analysis = Analysis(
             context, data.status_table, self.counts, listeners, use_child_process=bool(self.plan.analyzers)
         )
+        self.correlation: CorrelationService | None = self._make_correlation()
         self.alert_stream: AlertStream = AlertStream(data.link, clock, self.analysis.watch_alerts)
         self.wals = EventJournals(
             home,
@@ -90,6 +95,25 @@ class EventPath:
     def are_acceptors_drained(self) -> bool:
         """Return True if the acceptor processes have passed all their events to the analysis."""
         return self.acceptor_pool is None or self.acceptor_pool.has_forwarded_all_events()
+
+    async def finish_analysis(self) -> None:
+        """Pass on the last facts and checkpoints, and analyze the events that still wait. The ports must be closed."""
+        if self.correlation is not None:
+            await self.correlation.finish()
+        self.analysis.finish_waiting_events()
+
+    def _make_correlation(self) -> CorrelationService | None:
+        context, data = self._context, self._data
+        if not context.config.internal.garrison_shared_detection:
+            return None
+        view, store = DetectionClusterView(context, data), CheckpointStore(context.home.checkpoints)
+        service = CorrelationService(data.link, view, self.analysis, store, context.clock, context.entropy)
+        data.dispatcher.add(service, service.memory)
+        view.notify_of_changes(service)
+        data.registry.add_change_listener(
+            lambda agent: service.notify_agent_removed(agent.id) if agent.removed else None
+        )
+        return service
 
     def _subscribe_to_cluster_data(self) -> None:
         data, responding = self._data, self._context.config.responding

@@ -188,9 +188,11 @@ async def _run_node_components(node: Node, clock: Clock) -> None:
     await node.context.stop.wait()
     await node.data.shared.publish_pending_edits()
     node.events.analysis.outputs.raise_limit_for_shutdown()
-    for level, tasks in ((services, ports), (data, stores)):
-        level.stop.set()
-        await asyncio.wait(tasks, timeout=SHUTDOWN_TIMEOUT_S)
+    services.stop.set()
+    await asyncio.wait(ports, timeout=SHUTDOWN_TIMEOUT_S)
+    await node.events.finish_analysis()
+    data.stop.set()
+    await asyncio.wait(stores, timeout=SHUTDOWN_TIMEOUT_S)
     await services.task_set.cancel_all()
     await data.task_set.cancel_all()
     engine.stop.set()
@@ -227,6 +229,8 @@ def _start_data_components(node: Node, stage: _StartupStage, clock: Clock) -> li
         stage.start_supervised(node.data.restricted_nodes.run, "identities"),
         stage.start_supervised(node.duties.joining.run_join_steps, "joining"),
     ]
+    if node.events.correlation is not None:
+        tasks.append(stage.start_supervised(node.events.correlation.run, "shared detection"))
     if node.data.gateway is not None:
         tasks.append(stage.start_supervised(node.data.gateway.run, "gateway"))
     stage.start_supervised(node.duties.own_entry.run, "own entry")

@@ -298,6 +298,7 @@ class NodeStatus:
             self._config_reload.describe_unknown_active_responses(),
             self._events.kill_loss.problem(self._context.clock.monotonic()),
             self._events.wals.problem(),
+            *(self._events.correlation.list_problems() if self._events.correlation else ()),
             *self._config_reload.problems(),
             *self._data.shared.list_problems(),
             *self._data.link.transfers.describe_failing_transfers(self._data.shared.contents.paths_by_digest),

@@ -16,6 +16,9 @@ from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
+from garrison.analysis.sharing import SharingAnalyzer
+from garrison.correlation.messages import Command, Saved
+from garrison.correlation.session import DetectionSession
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, decode_events, to_event_tuple
 from garrison.pipeline.progress import WrittenEvents
@@ -69,7 +72,7 @@ class EventPipeline:
 
     `on_events` and `on_dump_request` are described in `AnalysisListeners`. `on_written` receives the total number of
     events whose alerts and archives are written. `on_agentless` receives the total number of events from syslog, the
-    API and this node itself.
+    API and this node itself. With a `session`, the detection is shared with the cluster, and some events wait in it.
     """
 
     def __init__(
@@ -83,7 +86,9 @@ class EventPipeline:
         on_dump_request: Callable[[DumpRequest], None] = _noop_callback,
         on_written: Callable[[int], None] = _noop_callback,
         on_agentless: Callable[[int], None] = _noop_callback,
+        session: DetectionSession | None = None,
     ) -> None:
+        self._session = session
         self._analyzer = analyzer
         self._orders = active_responses
         self._now = now
@@ -96,7 +101,7 @@ class EventPipeline:
         self.received = 0
         self.alerts = 0
         self.failed = 0
-        self._agentless = 0
+        self._agentless = self._finished = 0
         self.recent = RecentEventIds()
         self._written = WrittenEvents()
         outputs.written = self._report_written_event_count
@@ -109,6 +114,40 @@ class EventPipeline:
     def replace_analyzer(self, analyzer: Analyzer) -> None:
         """Replaces the analyzer from the next event on."""
         self._analyzer = analyzer
+        if self._session is not None:
+            assert isinstance(analyzer, SharingAnalyzer)
+            self._session.replace_analyzer(analyzer)
+
+    async def execute(self, command: Command[_Out]) -> _Out:
+        """Pass a command to the session, and write the alerts that follow from it. Return the command's result.
+
+        Checkpoints are returned only when the alerts of their events are in the files, because a replay trusts them.
+        """
+        assert self._session is not None
+        result = self._session.execute(command)
+        self._write_session_verdicts(self._session)
+        if isinstance(result, Saved) and result.checkpoints and self._outputs.pending_bytes:
+            await self._outputs.flush()
+        return result
+
+    def finish_waiting_events(self) -> None:
+        """Analyze the events that still wait for other nodes. Call this before the outputs end."""
+        if self._session is not None:
+            self._session.finish()
+            self._write_session_verdicts(self._session)
+
+    def _write_session_verdicts(self, session: DetectionSession) -> None:
+        if session.finished:
+            finished, session.finished = session.finished, []
+            self._write_alerts_and_trigger_responses(finished)
+            self._outputs.spool_for_history(finished)
+        if session.added:
+            added, session.added = session.added, []
+            self._write_verdicts([(verdict, b"") for verdict in added])
+        self.failed, session.failed = self.failed + session.failed, 0
+        if (count := session.count_finished(self.received)) > self._finished:
+            self._finished = count
+            self._outputs.set_analyzed_event_count(count)
 
     def submit_events(self, batch: Sequence[AgentEvent]) -> bool:
         """Analyze a batch of agent events.
@@ -213,16 +252,24 @@ class EventPipeline:
         third of the time.
         """
         arrivals = list(map(_arrival_of, submitted))
+        position, session = self.received, self._session
         self.received += len(arrivals)
         arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.add_if_new(arrival.id)]
         self._on_events(arrivals)
         analyzer = self._analyzer
         decoded = self._run_analysis_stage(analyzer.decode, arrivals, decoding_order(arrivals))
-        verdicts = self._run_analysis_stage(analyzer.apply_rules, decoded, range(len(decoded)))
+        if session is not None:
+            session.begin_batch()
+        apply_rules = analyzer.apply_rules if session is None else partial(session.evaluate, position)
+        verdicts = self._run_analysis_stage(apply_rules, decoded, range(len(decoded)))
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
         self._write_alerts_and_trigger_responses(events)
         self._outputs.spool_for_history(events)
-        self._outputs.set_analyzed_event_count(self.received)
+        if session is None:
+            self._outputs.set_analyzed_event_count(self.received)
+        else:
+            session.end_batch()
+            self._write_session_verdicts(session)
 
     def _record_agentless_events(self, event_count: int) -> None:
         self._agentless += event_count
@@ -255,6 +302,9 @@ class EventPipeline:
                 verdicts.append((verdict.exploited, arrival.id))
             if verdict.sigma is not None:
                 verdicts.append((verdict.sigma, arrival.id))
+        self._write_verdicts(verdicts)
+
+    def _write_verdicts(self, verdicts: list[tuple[Verdict, bytes]]) -> None:
         failed_before = self._outputs.format_failures
         lines = self._outputs.write(verdicts)
         self.failed += self._outputs.format_failures - failed_before

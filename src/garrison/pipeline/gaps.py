@@ -27,6 +27,7 @@ others are only counted.
 _NOUNS = {
     memory_table.WINDOWS: "counts of",
     memory_table.SIGMA_GROUPS: "groups of Sigma rule",
+    memory_table.IGNORE_PERIODS: "ignore periods of",
     memory_table.THROTTLES: "series of throttle",
     memory_table.FIRST_SEEN: "first-seen lines",
     memory_table.DIFFERENCES: "logs for check_diff",

@@ -26,3 +26,5 @@ class AnalysisListeners:
     """Executes an active response that a rule has triggered."""
     on_alerts: Callable[[AlertBatch], None]
     """Gets new alerts while a client watches them live."""
+    on_session_wake: Callable[[], None] = lambda: None
+    """Called when the analyzer's `DetectionSession` needs a poll."""

@@ -16,13 +16,16 @@ from collections.abc import Callable, Mapping
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.analysis.sharing import SharingAnalyzer
 from garrison.analysis.state import State, new_state, transfer_state
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
 from garrison.core.errors import RuleError, StoreError
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import Stop, Wakeup, run_periodically
+from garrison.correlation.session import DetectionSession
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.schema import store_path
 from garrison.pipeline.gaps import (
@@ -79,6 +82,7 @@ class RulesetReloader(AutoReloadedRuleset):
         self._memory = MemoryStore(home.queue)
         self._reload_lock = asyncio.Lock()
         self._memory_error = ""
+        self._is_sharing = bool(config.internal.garrison_shared_detection)
         self.program = self._ruleset.load_with_fallback(config)
         state = new_state(self.program, _detection_memory_limit_bytes(config))
         self._memory.load(state, time.time())
@@ -90,7 +94,18 @@ class RulesetReloader(AutoReloadedRuleset):
         log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, get_build_variant())
 
     def _make_analyzer(self, program: Program, state: State) -> Analyzer:
-        return Analyzer(program, host_name=self._host_name, state=state)
+        kind = SharingAnalyzer if self._is_sharing else Analyzer
+        analyzer = kind(program, host_name=self._host_name, state=state)
+        analyzer.ignores_each_sender = bool(self.config.internal.garrison_ignore_each_agent)
+        return analyzer
+
+    def make_session(
+        self, clock: Clock, entropy: Entropy, wake: Callable[[], None]
+    ) -> DetectionSession | None:
+        """Return the session for this analyzer's pipeline; None if the node detects alone by its settings."""
+        if not isinstance(self.analyzer, SharingAnalyzer):
+            return None
+        return DetectionSession(self.analyzer, self.config.cluster.node_name, clock, entropy, wake)
 
     def _find_and_log_ruleset_problems(self, config: ManagerConfig) -> None:
         responses = config.responding.responses

@@ -347,6 +347,22 @@ class Reload(Message, frozen=True):
     config: ManagerConfig
 
 
+class SessionCommand(Message, frozen=True):
+    """A command of `correlation.messages` for the analyzer's session. Response: the result. Both are MessagePack."""
+
+    command: bytes
+
+
+class AwaitEvents(Message, frozen=True):
+    """A request that the analyzer answers with None once it has taken this number of events."""
+
+    count: Count
+
+
+class SessionWake(Message, frozen=True):
+    """The analyzer's session needs a poll."""
+
+
 class Reloaded(Message, frozen=True):
     """The result of `Reload`: False when the ruleset is broken."""
 
@@ -448,6 +464,8 @@ Request = (
     | ReadLastCounters
     | ReadTraffic
     | Reload
+    | SessionCommand
+    | AwaitEvents
 )
 Value = LookedUpAgent | Claimed | LastCounters | CountedTraffic | Reloaded | bool | bytes | None
 
@@ -502,6 +520,7 @@ FromAnalyzer = (
     | ResponseOrdered
     | RequestResults
     | EventsWritten
+    | SessionWake
 )
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from garrison.analysis.decoders.fields import add_internal_field
-from garrison.analysis.event import FROM_NETWORK, Event
+from garrison.analysis.event import Event
 from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, Topic
 
 COUNT_FIELD: Final = b"throttle.count"
@@ -132,14 +132,16 @@ class Throttles:
                 self._topics[name] = (THROTTLES, name, b"")
                 self._lifetimes_s[name] = max(self._lifetimes_s.get(name, 0), option.timeframe_s)
 
-    def admit_alert(self, throttle_option: ThrottleOption, event: Event, level: int) -> bool:
+    def admit_alert(
+        self, throttle_option: ThrottleOption, event: Event, level: int, crosses_agents: bool = False
+    ) -> bool:
         """Count the event in its throttled series, and return True if the event may raise an alert.
 
         The count is stored in the event's `throttle.count` field.
 
-        Events that lack a required field always alert.
+        Events that lack a required field always alert. With `crosses_agents`, all senders and hosts share a series.
         """
-        values = _series_key_values(throttle_option, event)
+        values = _series_key_values(throttle_option, event, crosses_agents)
         if values is None:
             return True
         if throttle_option.joins:
@@ -150,6 +152,7 @@ class Throttles:
                 and joined.is_open(event.at, throttle_option.timeframe_s)
             ):
                 joined.count += 1
+                self._table.mark_changed((self._topics[throttle_option.joins], *values))
                 add_internal_field(event, COUNT_FIELD, b"%d" % joined.count)
                 return False
         key = (self._topics[throttle_option.series], *values)
@@ -168,11 +171,13 @@ class Throttles:
         return is_admitted
 
 
-def _series_key_values(throttle_option: ThrottleOption, event: Event) -> list[bytes] | None:
+def _series_key_values(
+    throttle_option: ThrottleOption, event: Event, crosses_agents: bool
+) -> list[bytes] | None:
     host = event.header_host or event.hostname  # one agent may read the logs of many hosts
     # two devices may have one name
-    sender = event.sender_id() if event.queue == FROM_NETWORK else event.agent_id
-    parts = [sender, host]
+    sender = event.sender_id()
+    parts = [b"", b""] if crosses_agents else [sender, host]
     size = len(host)
     for get_value in throttle_option.values:
         value = get_value(event)

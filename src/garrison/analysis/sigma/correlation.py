@@ -11,8 +11,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from hashlib import blake2b
 
+import msgspec
+
 from garrison.analysis.event import Event
-from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, retention_priority
+from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, Topic, retention_priority
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, normalize_field_name
 
@@ -25,13 +27,21 @@ _Entries = dict[int | bytes, float]
 For an ordered sequence, maps each step reached to the sequence's start time.
 """
 
+Evidence = list[tuple[float, bytes, bytes]]
+"""Time, sender and log of a group's last events, oldest first."""
+
+MAX_EVIDENCE, MAX_EVIDENCE_BYTES = 11, 2_048
+"""Earlier logs that a group keeps for its alert, and the length to which each is cut."""
+
 
 class CorrelationGroups:
     """Counts events per `group-by` group for all Sigma correlation rules, and stores the counts in `table`."""
 
     def __init__(self, table: MemoryTable) -> None:
         self._table = table
-        self._events = 0
+        self._topics: dict[tuple[str, CorrelationLogic], Topic] = {}
+        self.evidence: Evidence = []
+        """The earlier events of the last correlation that fired."""
 
     def count_event(
         self,
@@ -46,25 +56,38 @@ class CorrelationGroups:
 
         Return the record that makes the correlation fire, or None if it does not fire.
         """
-        self._events += 1
         # The last step comes first, so that one event cannot take two steps of a sequence.
+        serial = 0
         for step in reversed(range(len(logic.rules))):
             rule = logic.rules[step]
             record = records_by_matched_rule.get(rule.uuid)
             if record is None or (group := _hash_field_values(record, rule.group_by)) is None:
                 continue
-            key = ((SIGMA_GROUPS, correlation_uuid.encode(), b""), logic, group)
-            entries: _Entries = self._table.get(key) or {}
-            if self._add_match_and_test_threshold(entries, logic, step, record, event.at):
+            key = (self._get_topic(correlation_uuid, logic), group)
+            stored: tuple[_Entries, Evidence] | None = self._table.get(key)
+            entries, evidence = stored or ({}, [])
+            evidence = [item for item in evidence if abs(event.at - item[0]) <= logic.timespan_s]
+            is_first_step, serial = not serial, serial or self._table.next_serial()
+            if self._add_match_and_test_threshold(entries, logic, step, record, event.at, serial):
                 self._table.remove(key)
+                self.evidence = evidence
                 return record
             if entries:
-                size = GROUP_BYTES + ENTRY_BYTES * len(entries)
+                sender, item = event.sender_id(), event.full_log[:MAX_EVIDENCE_BYTES]
+                if is_first_step:
+                    evidence = [*evidence[1 - MAX_EVIDENCE :], (event.at, sender, item)]
+                size = estimate_group_bytes(len(entries), evidence)
                 priority = retention_priority(len(entries), logic.count - 1)
-                self._table.put(
-                    key, entries, event.sender_id(), size, event.at, event.at + logic.timespan_s, priority
-                )
+                expires_at = event.at + logic.timespan_s
+                self._table.put(key, (entries, evidence), sender, size, event.at, expires_at, priority)
         return None
+
+    def _get_topic(self, correlation_uuid: str, logic: CorrelationLogic) -> Topic:
+        topic = self._topics.get((correlation_uuid, logic))
+        if topic is None:
+            digest = blake2b(msgspec.json.encode(logic), digest_size=8).digest()
+            topic = self._topics[correlation_uuid, logic] = (SIGMA_GROUPS, correlation_uuid.encode(), digest)
+        return topic
 
     def _add_match_and_test_threshold(
         self,
@@ -73,6 +96,7 @@ class CorrelationGroups:
         rule_position: int,
         record: SigmaRecord,
         timestamp: float,
+        serial: int,
     ) -> bool:
         earliest = timestamp - logic.timespan_s
         if (
@@ -90,7 +114,7 @@ class CorrelationGroups:
             case "temporal":
                 entry = rule_position
             case "event_count":
-                entry = self._events
+                entry = serial
             case "value_count":
                 entry = _hash_field_values(record, (logic.rules[rule_position].field,))
         if entry is None:
@@ -100,6 +124,13 @@ class CorrelationGroups:
         while group_entries[oldest := next(iter(group_entries))] < earliest:
             del group_entries[oldest]
         return len(group_entries) >= logic.count
+
+
+def estimate_group_bytes(entry_count: int, evidence: Evidence) -> int:
+    """Return the estimated memory of one group."""
+    return (
+        GROUP_BYTES + ENTRY_BYTES * (entry_count + len(evidence)) + sum([len(item[2]) for item in evidence])
+    )
 
 
 def _hash_field_values(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:

@@ -49,11 +49,22 @@ class SigmaMatcher:
         self._program = program
         self._module_readers = [reader for reader in program.readers if reader.reads_modules]
         self._tries_all = tries_all
+        self._correlated = frozenset(
+            [rule.uuid for logic in program.correlations.values() for rule in logic.rules]
+        )
         self._scanners: dict[FieldSearch, LogScanner] = {}
         self._combinations: dict[frozenset[str], RuleInfo] = {}
 
     def evaluate(self, event: Event, memory: SigmaMemory) -> Verdict | None:
         """Return one merged verdict for all Sigma rules that match the event; None if no alerting rule matches."""
+        matched = self.find_matches(event)
+        if not matched:
+            return None
+        fired = self.count_correlations(event, matched, memory)
+        return self.build_verdict(event, frozenset(matched), memory, shows_evidence=bool(fired))
+
+    def find_matches(self, event: Event) -> dict[str, SigmaRecord]:
+        """Return the matching record of each rule that matches the event, by UUID. Correlations are left out."""
         program = self._program
         matched: dict[str, SigmaRecord] = {}
         for reader in self._module_readers if event.queue in MODULES else program.readers:
@@ -62,25 +73,40 @@ class SigmaMatcher:
                     rules = program.sources.get(source)
                     if rules is not None:
                         self._add_matching_rules(rules, record, matched)
-        if not matched:
-            return None
-        if program.exceptions:
-            matched = {
-                uuid: record for uuid, record in matched.items() if not self._is_suppressed(uuid, event)
-            }
-        for uuid, logic in program.correlations.items():
+        if matched and program.exceptions:
+            return {uuid: record for uuid, record in matched.items() if not self._is_suppressed(uuid, event)}
+        return matched
+
+    def is_correlated(self, matched: dict[str, SigmaRecord]) -> bool:
+        """Return True if a correlation counts one of the `matched` rules."""
+        return not self._correlated.isdisjoint(matched)
+
+    def count_correlations(
+        self, event: Event, matched: dict[str, SigmaRecord], memory: SigmaMemory
+    ) -> frozenset[str]:
+        """Count the event, and return the UUIDs of the correlations that fire. They are added to `matched` too."""
+        fired: list[str] = []
+        for uuid, logic in self._program.correlations.items():
             if self._is_suppressed(uuid, event):
                 continue
             last = memory.groups.count_event(uuid, logic, matched, event)
             if last is not None:
                 matched[uuid] = last
-        alerting = frozenset(matched) - program.silent
+                fired.append(uuid)
+        return frozenset(fired)
+
+    def build_verdict(
+        self, event: Event, rule_uuids: frozenset[str], memory: SigmaMemory, shows_evidence: bool = False
+    ) -> Verdict | None:
+        """Return one verdict for these rules; None if none of them alerts. The evidence is the last correlation's."""
+        alerting = rule_uuids - self._program.silent
         if not alerting:
             return None
         info = self._get_merged_rule_metadata(alerting)
         for match in info.matches:
             memory.fired[match.id] = memory.fired.get(match.id, 0) + 1
-        return Verdict(
+        evidence = memory.groups.evidence[::-1] if shows_evidence else []
+        verdict = Verdict(
             event=event,
             rule=info,
             description=info.description,
@@ -88,7 +114,10 @@ class SigmaMatcher:
             is_recorded=True,
             is_alert=info.is_logged,
             is_mailed=info.is_mailed,
+            previous=tuple([item[2] for item in evidence]),
         )
+        verdict.counted_senders = tuple([item[1] for item in evidence])
+        return verdict
 
     def _is_suppressed(self, rule_uuid: str, event: Event) -> bool:
         return any(

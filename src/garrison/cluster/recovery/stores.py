@@ -131,6 +131,7 @@ STORES = (
         paths=(
             *(
                 "queue/takeover",
+                "queue/correlation",
                 "queue/restored-users.json",
                 "queue/ruleset",
                 "queue/engine/also-trusted.key",

@@ -47,6 +47,17 @@ It needs them for its own agents and for `cluster_control`.
 """
 
 
+SIGNED_COMMANDS = frozenset({"report_facts", "claim_memory", "read_memory", "copy_memory"})
+"""The commands of the shared detection. Their member `node` must name the caller, whose rights the handler checks."""
+
+
+def may_call(node: str, command: str, data: bytes) -> bool:
+    """Return True if the restricted node `node` may send this request to another node."""
+    return command in CALLABLE_COMMANDS or (
+        command in SIGNED_COMMANDS and _read_json_field(data, "node") == node
+    )
+
+
 def may_read_bucket(bucket: str) -> bool:
     """Return True if a restricted node may read and watch the bucket."""
     return bucket in READABLE_BUCKETS

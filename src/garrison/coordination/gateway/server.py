@@ -287,7 +287,7 @@ class Gateway:
 
     async def _relay_call(self, node: str, request: messages.RelayCall) -> messages.RelayedAnswer:
         target, command = request.node, request.command
-        if command not in rights.CALLABLE_COMMANDS:
+        if not rights.may_call(node, command, request.data):
             raise self._make_forbidden_error(node, f"calling {printable(command, 64)}")
         response = await self._link.call(target, command, request.data, request.within_s)
         return messages.RelayedAnswer(data=response)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
+from typing import TypeVar, cast
 
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.cluster.rpc.nodes import ProcessStatus
@@ -13,11 +15,13 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
 from garrison.core.tally import AlertCounts
 from garrison.core.tasks import Stop, TaskSet
+from garrison.correlation.messages import Command, decode, encode
 from garrison.pipeline.event_counts_store import EventCounts
 from garrison.pipeline.listeners import AnalysisListeners
 from garrison.processes import messages
 from garrison.processes.analyzer.events import AnalyzerEvents
 from garrison.processes.analyzer.ruleset import AnalyzerRuleset
+from garrison.processes.control_link import ProcessUnavailable
 from garrison.processes.messages import (
     AgentDescription,
     AnalyzerFigures,
@@ -40,6 +44,8 @@ After each burst it waits for room in the control link.
 """
 
 log = logging.getLogger(__name__)
+
+R = TypeVar("R")
 
 
 class AnalyzerClient:
@@ -115,12 +121,29 @@ class AnalyzerClient:
                 self._listeners.on_response(order)
             case messages.RequestResults(agent=agent, policy=policy, is_first=is_first):
                 self._listeners.on_dump_request(DumpRequest(agent, policy, is_first))
+            case messages.SessionWake():
+                self._listeners.on_session_wake()
             case messages.ChildReady():
                 self._task_set.start(self._send_agent_metadata_then_events(), name="open")
             case messages.Alerts(batch=batch):
                 self._listeners.on_alerts(batch)
             case _:
                 raise PeerError("a message that analyzers do not send")
+
+    async def execute(self, command: Command[R]) -> R:
+        """Return the result of a command to the analyzer's session. Raises `GarrisonError` while it is not running."""
+        if (link := self._child.link) is None:
+            raise ProcessUnavailable("the analyzer is starting")
+        result = await link.request(messages.SessionCommand(encode(command)))
+        if not isinstance(result, bytes):
+            raise PeerError("a result of the wrong type")
+        return cast(R, decode(result, command.result_type))
+
+    async def wait_for_backlog(self) -> None:
+        """Return when the analyzer has taken all events that were sent to it so far, or has ended."""
+        if self.events.backlog and (link := self._child.link) is not None:
+            with suppress(ProcessUnavailable):
+                await link.request(messages.AwaitEvents(self.events.metrics.received + self.events.backlog))
 
     async def _reject_analyzer_request(self, request: Request) -> Value:
         raise PeerError("analyzers ask nothing")

@@ -11,15 +11,18 @@ import asyncio
 import logging
 from functools import partial
 from pathlib import Path
+from typing import Any, cast
 
 import uvloop
 
 from garrison.alerts.plan import build_sink_plan
 from garrison.alerts.sink import AlertSink
 from garrison.config.home import Home
+from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import PeerError
 from garrison.core.garbage import collect_and_freeze
 from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error, sleep_or_stop
+from garrison.correlation.messages import AnyCommand, Command, decode, encode
 from garrison.history.search.live import AlertBatch
 from garrison.pipeline.alert_context import build_alert_context
 from garrison.pipeline.alert_tap import AlertTap
@@ -43,6 +46,8 @@ from garrison.processes.messages import (
     Value,
 )
 
+BACKLOG_POLL_S = 0.02
+
 METRICS_INTERVAL_S = 0.25
 
 DRAIN_TIMEOUT_S = 8.0
@@ -60,7 +65,7 @@ class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
         self.link = ControlLink(
             messages.ToAnalyzer,
             self._dispatch_main_process_message,
-            self._respond_to_reload_request,
+            self._respond_to_request,
             self._stop_after_main_process_exit,
         )
         self.event_receiver = EventReceiver(self._analyze_batch, self._wait_for_output_room)
@@ -101,6 +106,9 @@ class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
                 messages.RequestResults(request.agent, request.policy, request.is_first)
             ),
             on_written=self._publish_written_event_count,
+            session=ruleset_reloader.make_session(
+                self._clock, SystemEntropy(), lambda: self.link.send(messages.SessionWake())
+            ),
         )
         pipeline.recent.load(home.recent_event_ids)
         ruleset_reloader.swap = pipeline.replace_analyzer
@@ -131,6 +139,7 @@ class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
         while await sleep_or_stop(self._clock, METRICS_INTERVAL_S, self._stop):
             self._send_metrics()
         await self._drain_events()
+        pipeline.finish_waiting_events()
         tap.watch_alerts(None)
         stop_outputs.set()
         await asyncio.wait(work)
@@ -232,7 +241,7 @@ class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
             case _:
                 raise PeerError("an order that analyzers do not know")
 
-    async def _respond_to_reload_request(self, request: Request) -> Value:
+    async def _respond_to_request(self, request: Request) -> Value:
         match request:
             case Reload(config=config):
                 await self._is_ready.wait()
@@ -240,6 +249,14 @@ class AnalyzerProcess(BaseChildProcess[BeginAnalyzer]):
                 done = await self._ruleset_reloader.reload(config)
                 self._send_metrics()
                 return Reloaded(done)
+            case messages.AwaitEvents(count=count) if self._pipeline is not None:
+                deadline = self._clock.monotonic() + DRAIN_TIMEOUT_S
+                while self._pipeline.received < count and self._clock.monotonic() < deadline:
+                    await self._clock.sleep(BACKLOG_POLL_S)
+                return None
+            case messages.SessionCommand(command=encoded) if self._pipeline is not None:
+                command: Command[object] = decode(encoded, cast(Any, AnyCommand))
+                return encode(await self._pipeline.execute(command))
         raise PeerError("a request that analyzers do not know")
 
 

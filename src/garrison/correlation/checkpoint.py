@@ -1,0 +1,307 @@
+"""The memory of one scope as a chain of checkpoints. Each holds the entries that changed since the one before. Pure.
+
+A checkpoint also names the events that it has counted, so that a replay does not count them again. When a chain has
+grown to twice the size of its entries, a rewrite saves all entries again, over as many checkpoints as that takes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Annotated, Any
+
+from msgspec import Meta
+
+from garrison.analysis import memory_table as kinds
+from garrison.analysis.memory_table import MAX_WORTH, VALUE_BYTES, Entry, Key, MemoryTable, Scope
+from garrison.analysis.rules.throttle import AlertSeries
+from garrison.analysis.window import REWRITE, RecordedEvent, Window
+from garrison.core.errors import PeerError
+from garrison.correlation import messages
+from garrison.correlation.messages import MAX_CHECKPOINT_BYTES, SHARED, Checkpoint, Record, Text, Time, Token
+
+MAX_TTL_S = 30 * 86_400.0
+"""Time for which the checkpoints of a silent agent are kept."""
+
+FULL_BYTES = 200 << 10
+"""A checkpoint takes no further entry beyond this estimated size. The logs of a larger window are cut to fit."""
+
+MAX_AGENT_TOKENS, MAX_SHARED_TOKENS = 64, 16_000
+"""The last counted events that a rewrite names again, and the most that one checkpoint names."""
+
+MIN_REWRITE_BYTES, ROW_BYTES = 8 << 10, 100
+"""The length of a chain from which a rewrite pays, and the storage that each checkpoint takes besides its data."""
+
+_Int = Annotated[int, Meta(ge=0, le=(1 << 63) - 1)]
+
+
+class _Saved(Record, frozen=True):
+    """A changed entry. The subclass's tag is its kind."""
+
+    subject: Text
+    detail: Text
+    parts: Annotated[tuple[bytes | int, ...], Meta(min_length=1, max_length=300)]
+
+
+class _Removed(_Saved, frozen=True, tag="removed"):
+    kind: str
+
+
+class _Stored(_Saved, frozen=True):
+    sender: Text
+    size: Annotated[int, Meta(ge=0, le=1 << 30)]
+    written_at: Time
+    expires_at: Annotated[float, Meta(ge=0, le=kinds.NEVER)]
+    worth: Annotated[float, Meta(ge=0.01, le=MAX_WORTH)]
+
+
+class _Window(_Stored, frozen=True, tag=kinds.WINDOWS):
+    value: tuple[bool, list[tuple[_Int, _Int, Text, Text, int, tuple[Text | None, ...]]]]
+    """True for the whole window, else it has only the new events."""
+
+
+class _Series(_Stored, frozen=True, tag=kinds.THROTTLES):
+    value: tuple[Time, Time, _Int, _Int, Annotated[int, Meta(ge=1)]]
+
+
+class _Group(_Stored, frozen=True, tag=kinds.SIGMA_GROUPS):
+    value: tuple[dict[int | bytes, Time], list[tuple[Time, Text, Text]]]
+
+
+class _Line(_Stored, frozen=True, tag=kinds.FIRST_SEEN):
+    value: Token
+
+
+class _Log(_Stored, frozen=True, tag=kinds.DIFFERENCES):
+    value: Text
+
+
+class _Fields(_Stored, frozen=True, tag=kinds.ACCUMULATED):
+    value: tuple[Time, dict[messages.Word, Text]]
+
+
+class _Period(_Stored, frozen=True, tag=kinds.IGNORE_PERIODS):
+    value: tuple[_Int, Token]
+
+
+_Value = _Window | _Series | _Group | _Line | _Log | _Fields | _Period
+
+
+class _Changes(Record, frozen=True):
+    tokens: list[Token]
+    entries: list[_Value | _Removed]
+
+
+class ScopeLog:
+    """Writes and reads the checkpoints of one scope. `repeats` has the tokens that the loaded checkpoints named."""
+
+    __slots__ = (
+        "_chain_bytes", "_max_tokens", "_rewrite_left", "_rewritten_bytes", "_table", "_tokens", "_unsaved_tokens",
+        "damaged", "is_loaded", "repeats", "scope", "unsaved", "waits_until",
+    )  # fmt: skip
+
+    def __init__(self, name: str, table: MemoryTable, waits_until: float = 0.0) -> None:
+        self.scope = Scope(name)
+        self.is_loaded = False
+        self.waits_until = waits_until
+        """The monotonic time until which events wait for the stored memory."""
+        self.repeats: frozenset[int] = frozenset()
+        self.unsaved = self.damaged = 0
+        """Entries that were too large for a checkpoint, and checkpoints or entries that could not be loaded."""
+        self._table = table
+        self._max_tokens = MAX_SHARED_TOKENS if name == SHARED else MAX_AGENT_TOKENS
+        self._tokens: list[int] = []
+        self._unsaved_tokens = self._chain_bytes = self._rewritten_bytes = self._rewrite_left = 0
+
+    def note_counted(self, token: int) -> None:
+        """Name an event in the next checkpoint."""
+        if not self._tokens or self._tokens[-1] != token:
+            self._tokens.append(token)
+            self._unsaved_tokens += 1
+            if len(self._tokens) > 2 * MAX_SHARED_TOKENS:
+                del self._tokens[:MAX_SHARED_TOKENS]
+
+    # -- saving
+
+    def take_checkpoint(self, timestamp: float) -> Checkpoint:
+        """Return the oldest changes. Others may be left in `scope.changed`."""
+        changed = self.scope.changed
+        begins_rewrite = (
+            not self._rewrite_left and self._chain_bytes > 2 * self._rewritten_bytes + MIN_REWRITE_BYTES
+        )
+        if begins_rewrite:
+            self._begin_rewrite(timestamp)
+        entries: list[tuple[Any, ...]] = []
+        size, expires_at = 0, timestamp
+        for key in changed:
+            entry = self._table.get_entry(key)
+            if entry is None or entry.scope is not self.scope:
+                entries.append(("removed", key[0][1], key[0][2], key[1:], key[0][0]))
+                size += 4 * VALUE_BYTES + sum([len(part) for part in key[1:] if isinstance(part, bytes)])
+            elif entries and size + entry.size > FULL_BYTES:
+                break
+            else:
+                entries.append(_encode_entry(entry))
+                size += entry.size
+                expires_at = max(expires_at, entry.expires_at)
+            if size > FULL_BYTES:
+                break
+        for key in list(islice(changed, len(entries))):
+            del changed[key]
+        data = self._encode(entries)
+        is_rewriting = begins_rewrite or self._rewrite_left > 0
+        self._rewrite_left = max(0, self._rewrite_left - len(entries))
+        self._chain_bytes += len(data) + ROW_BYTES
+        if is_rewriting:
+            self._rewritten_bytes = self._chain_bytes
+        ttl_s = min(MAX_TTL_S, expires_at - timestamp)
+        return Checkpoint(
+            self.scope.name, data, ttl_s, begins_rewrite, is_rewriting and not self._rewrite_left
+        )
+
+    def _begin_rewrite(self, timestamp: float) -> None:
+        for entry in self.scope.entries:
+            if entry.expires_at >= timestamp:
+                self.scope.changed[entry.key] = None
+                if isinstance(entry.value, Window):
+                    entry.value.unsaved = REWRITE
+        self._rewrite_left, self._chain_bytes = len(self.scope.changed), 0
+        self._unsaved_tokens = max(self._unsaved_tokens, self._max_tokens)
+
+    def _encode(self, entries: list[tuple[Any, ...]]) -> bytes:
+        """Name the counted events only once all their changes are saved."""
+        tokens: list[int] = []
+        if not self.scope.changed and self._unsaved_tokens:
+            tokens = self._tokens[-min(self._unsaved_tokens, MAX_SHARED_TOKENS) :]
+            self._unsaved_tokens = 0
+            del self._tokens[: -self._max_tokens]
+        data = messages.encode((tokens, entries))
+        if len(data) <= MAX_CHECKPOINT_BYTES:
+            return data
+        self.unsaved += len(entries)
+        return messages.encode((tokens, []))
+
+    # -- loading
+
+    def load(self, checkpoints: Iterable[bytes], agent_name: bytes, timestamp: float) -> None:
+        """Merge stored memory into the table. Damaged checkpoints and the entries of other scopes are skipped."""
+        stored: dict[Key, _Value] = {}
+        events: dict[int, RecordedEvent] = {}
+        tokens: list[int] = []
+        self._chain_bytes = 0
+        for data in checkpoints:
+            self._chain_bytes += len(data) + ROW_BYTES
+            try:
+                changes = messages.decode(data, _Changes)
+            except PeerError:
+                self.damaged += 1
+                continue
+            tokens += changes.tokens
+            for saved in changes.entries:
+                _apply_change(stored, saved, events)
+        self.repeats = frozenset(tokens)
+        self._tokens[:0] = tokens[-self._max_tokens :]
+        self._rewritten_bytes, self._rewrite_left = self._chain_bytes // 2, 0
+        for key, saved in stored.items():
+            if saved.expires_at < timestamp:
+                continue
+            if self._may_hold(key, agent_name) and _is_well_formed(saved):
+                self._merge(key, saved, events, timestamp)
+            else:
+                self.damaged += 1
+        self.is_loaded = True
+        if self.scope.changed:
+            self._table.changed_scopes[self.scope] = None
+
+    def _may_hold(self, key: Key, agent_name: bytes) -> bool:
+        """A restricted node writes the checkpoints of its agents, and must not reach the keys of others that way."""
+        name, kind = self.scope.name, key[0][0]
+        if not name.isdigit():
+            return True
+        if kind in (kinds.DIFFERENCES, kinds.ACCUMULATED):
+            return bool(key[1] == agent_name)
+        return kind in (kinds.WINDOWS, kinds.THROTTLES, kinds.IGNORE_PERIODS) and key[1] == name.encode()
+
+    def _merge(self, key: Key, saved: _Value, events: dict[int, RecordedEvent], timestamp: float) -> None:
+        table = self._table
+        present = table.get_entry(key)
+        if present is not None and present.scope is not self.scope:
+            if present.scope is not None:
+                return
+            present = None  # it is from the files of `memory_store`, which may be older
+        value: Any = saved.value
+        size, expires_at = saved.size, saved.expires_at
+        if isinstance(saved, _Window):
+            value = _build_window(key, saved, events, present.value if present else None)
+            size, expires_at = value.size, max(expires_at, present.expires_at if present else 0.0)
+        elif present is not None and present.written_at >= saved.written_at:
+            return
+        elif isinstance(saved, _Series):
+            value = AlertSeries(0.0, 0)
+            value.alerted_at, value.seen_at, value.level, value.count, value.reminds_at = saved.value
+        table.put(key, value, saved.sender, size, timestamp, expires_at, saved.worth)
+        if (entry := table.get_entry(key)) is not None:
+            entry.written_at = min(timestamp, saved.written_at)
+            table.move_to_scope(entry, self.scope)
+
+
+def _encode_entry(entry: Entry) -> tuple[Any, ...]:
+    value = entry.value
+    if isinstance(value, Window):
+        is_whole = value.unsaved == REWRITE
+        events = value.events if is_whole else value.events[max(0, len(value.events) - value.unsaved) :]
+        log_bytes = FULL_BYTES if entry.size <= FULL_BYTES else FULL_BYTES // len(value.events)
+        value.unsaved = 0
+        value = (
+            is_whole,
+            [
+                (event.serial, event.at, event.sender, event.log[:log_bytes], event.mark, values)
+                for event, values in events
+            ],
+        )
+    elif isinstance(value, AlertSeries):
+        value = value.alerted_at, value.seen_at, value.level, value.count, value.reminds_at
+    key, sender, size = entry.key, entry.shelf.share.sender, entry.size - kinds.ENTRY_BYTES
+    return *key[0], key[1:], sender, size, entry.written_at, entry.expires_at, entry.worth, value
+
+
+def _apply_change(
+    stored: dict[Key, _Value], saved: _Value | _Removed, events: dict[int, RecordedEvent]
+) -> None:
+    """Apply one change to `stored`. Windows share `events`, so that a mark in one of them holds in all."""
+    kind = saved.kind if isinstance(saved, _Removed) else saved.__struct_config__.tag
+    key = ((kind, saved.subject, saved.detail), *saved.parts)
+    former = stored.pop(key, None)
+    if isinstance(saved, _Removed):
+        return
+    stored[key] = saved
+    if isinstance(saved, _Window):
+        is_whole, listed = saved.value
+        for serial, at, sender, log, mark, _ in listed:
+            event = events.setdefault(serial, RecordedEvent(serial, at, sender, log, mark))
+            event.mark = max(event.mark, mark)
+        if not is_whole and isinstance(former, _Window):
+            listed[:0] = former.value[1]
+
+
+def _is_well_formed(saved: _Value) -> bool:
+    """Return False if the code that uses the entry would fail on it."""
+    if isinstance(saved, _Window):
+        widths = {len(event[5]) for event in saved.value[1]}
+        return len(widths) == 1 and not any(isinstance(part, int) for part in saved.parts)
+    if isinstance(saved, _Log):
+        return [type(part) for part in saved.parts] == [bytes, int]
+    return not isinstance(saved, _Line) or [type(part) for part in saved.parts] == [bytes]
+
+
+def _build_window(
+    key: Key, saved: _Window, events: dict[int, RecordedEvent], present: Window | None
+) -> Window:
+    """Return the stored events, followed by those that this node has counted before they arrived."""
+    window = Window(key)
+    merged = {event[0]: (events[event[0]], event[5]) for event in saved.value[1]}
+    merged |= {event.serial: (event, values) for event, values in (present.events if present else ())}
+    for event, values in merged.values():
+        window.append(event, values)
+    window.unsaved = REWRITE if present else 0
+    return window

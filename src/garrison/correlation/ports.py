@@ -1,0 +1,61 @@
+"""The needs of the cluster's detection, which a node fulfills."""
+
+from __future__ import annotations
+
+from typing import Protocol, TypeVar
+
+from garrison.correlation.messages import Command
+
+R = TypeVar("R")
+
+
+class SessionPort(Protocol):
+    """The analyzer's `DetectionSession`, in this process or in another."""
+
+    async def execute(self, command: Command[R]) -> R:
+        """Return the result of a command. Raises `GarrisonError` while the analyzer is unavailable."""
+        ...
+
+    async def wait_for_backlog(self) -> None:
+        """Return when the session has all events that this node has received so far."""
+        ...
+
+
+class ClusterView(Protocol):
+    """This node's present knowledge of the cluster."""
+
+    def list_peers(self) -> list[tuple[str, str]]:
+        """Return the name and the instance of each other live, trusted node that shares its detection, by name."""
+        ...
+
+    def list_reporting_nodes(self) -> list[str]:
+        """Return the other live nodes, including restricted ones."""
+        ...
+
+    def list_outdated_nodes(self) -> list[str]:
+        """Return the live nodes that detect alone, because of their release or their settings."""
+        ...
+
+    def is_restricted(self, node: str) -> bool:
+        """Return True for a node with an issued identity. Raises `ClusterUnavailable` until that is known."""
+        ...
+
+    def get_master(self) -> str | None:
+        """Return the node that counts for the cluster; this node only while it holds the lease."""
+        ...
+
+    def get_master_epoch(self) -> int:
+        """Return a number that grows from each master to the next."""
+        ...
+
+    def locate_agent(self, agent_id: str) -> tuple[str, int]:
+        """Return the node and the epoch of the agent's last connection; ("", 0) if it had none."""
+        ...
+
+    def get_former_restricted_node(self, agent_id: str) -> str:
+        """Return the live restricted node from which the agent has come here; empty for any other agent."""
+        ...
+
+    def get_agent_name(self, agent_id: str) -> str:
+        """Return the agent's name; empty for an unknown agent."""
+        ...

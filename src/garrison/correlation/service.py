@@ -1,0 +1,324 @@
+"""Drives the analyzer's session from the node's main process, and carries its reports to the master."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Coroutine, Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import asdict, replace
+
+from garrison.coordination.dispatcher import call_node, handler
+from garrison.coordination.link import ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import GarrisonError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Count, Name, Request, Via, rpc
+from garrison.core.tasks import (
+    Stop,
+    TaskSet,
+    Wakeup,
+    run_periodically,
+    sleep_or_stop,
+    wait_for_first,
+)
+from garrison.correlation.inbox import session_key
+from garrison.correlation.memory_sync import MAX_CLAIMED, MemorySync
+from garrison.correlation.messages import (
+    MAX_REPORT_ITEMS,
+    SHARED,
+    Confirm,
+    Poll,
+    Polled,
+    Receipt,
+    Receive,
+    SessionFigures,
+    Word,
+)
+from garrison.correlation.ports import ClusterView, SessionPort
+from garrison.correlation.session import NOT_COUNTING
+from garrison.correlation.store import CheckpointStore
+
+BUSY_POLL_S, MIN_POLL_S = 0.1, 0.02
+"""Time between two polls while something waits in the session, and the shortest, which gathers claims into batches."""
+
+MAX_CLAIMS_AT_ONCE = 16
+"""Claims that are under way. Further agents gather into larger batches meanwhile."""
+
+SAVE_INTERVAL_S, SWEEP_INTERVAL_S = 1.0, 600.0
+"""Time between two checkpoints, and between two searches for expired ones."""
+
+REPORT_TIMEOUT_S = 4.0
+"""Time for one report. It is longer than the session waits, so that a backlog also crosses a slow link."""
+
+FINISH_TIMEOUT_S = 3.0
+"""Time for each step of an orderly end: the last events, the last report, and the last copy."""
+
+PROBLEM_SHOWN_S, COPY_PATIENCE_S = 3_600.0, 15.0
+"""Time for which the status names a loss, and for which it ignores a failing copy, as after the death of a node."""
+
+LOSSES = {
+    "dropped_facts": "{} events were counted on this node alone, because the master was unavailable for too long: "
+    "search the history for attacks across hosts in that time",
+    "refused_facts": "{} events of restricted nodes were not counted across agents: "
+    "such a node reports only its own agents, and at a limited rate",
+    "unknown_rules": "{} events of other nodes named rules that this node lacks, and were not counted for them: "
+    "finish the upgrade, or compare the rulesets with garrison cluster drift",
+    "unloaded_events": "{} events were counted without their agent's earlier ones, which did not arrive in time: "
+    "check the load of the nodes and the links between them",
+    "incomplete_claims": "the earlier counts of {} agents could not be fetched from the other nodes: "
+    "check the links between the nodes",
+    "unsaved_entries": "{} counts are too large to follow their agent to another node: lower the frequency of their rule",
+    "damaged_checkpoints": "{} saved counts were damaged and are skipped: check the disks of the nodes",
+}
+"""The status message for each kind of loss."""
+
+log = logging.getLogger(__name__)
+
+
+@rpc("report_facts", Via.CALL, REPORT_TIMEOUT_S)
+class ReportFacts(Request[Receipt], frozen=True):
+    """Passes a `messages.Report` of a node's session to the master. It has facts of these agents."""
+
+    node: Name
+    session: Count
+    agents: Annotated[list[Word], Meta(max_length=MAX_REPORT_ITEMS)]
+    report: bytes
+
+
+class CorrelationService:
+    """The main process's part of the cluster's detection. Register it and its `memory` with the dispatcher."""
+
+    def __init__(
+        self,
+        link: ClusterLink,
+        view: ClusterView,
+        session: SessionPort,
+        store: CheckpointStore,
+        clock: Clock,
+        entropy: Entropy,
+    ) -> None:
+        self._link = link
+        self._view = view
+        self._session = session
+        self._store = store
+        self._clock = clock
+        self._entropy = entropy
+        self.memory = MemorySync(link, view, session, store, clock)
+        self._wakeup = Wakeup()
+        self._tasks = TaskSet("correlation")
+        self._polled = Polled(0, [], b"", [], False, False, False, SessionFigures())
+        self._claims: dict[str, None] = {}
+        self._moved: set[str] = set()
+        self._removed: set[str] = set()
+        self._busy: Counter[str] = Counter()
+        """The background tasks that are under way, by kind."""
+        self._polling = asyncio.Lock()
+        self._is_ending = False
+        self._swept_at = self._copied_at = clock.monotonic()
+        self._totals: dict[str, int] = {}
+        self._losses: dict[str, tuple[int, float]] = {}
+
+    def wake(self) -> None:
+        """Poll the session soon, because it has asked for that, or the master has changed."""
+        self._wakeup.set()
+
+    def notify_agent_moved(self, agent_id: str) -> None:
+        """Check who owns an agent's memory, after its status has named another node."""
+        if agent_id in self.memory.owned or agent_id in self.memory.visited:
+            self._moved.add(agent_id)
+            self.wake()
+
+    def notify_agent_removed(self, agent_id: str) -> None:
+        """Delete an agent's memory, so that a new agent with its id does not inherit it."""
+        self._removed.add(agent_id)
+
+    async def run(self, stop: Stop) -> None:
+        """Poll, save and copy until `stop`."""
+        saving = run_periodically(self._clock, SAVE_INTERVAL_S, self._save, stop, name="checkpoints")
+        self._tasks.start(saving, name="checkpoints")
+        self._tasks.start(self.memory.run_copies(stop), name="copies")
+        try:
+            while await sleep_or_stop(self._clock, MIN_POLL_S, stop):
+                self._wakeup.clear()
+                with suppress(GarrisonError):  # the analyzer is starting; its own status says so
+                    await self._poll()
+                if self._polled.is_busy or not self._polled.session:
+                    await wait_for_first(self._wakeup.wait(stop), self._clock.sleep(BUSY_POLL_S - MIN_POLL_S))
+                else:
+                    await self._wakeup.wait(stop)
+        finally:
+            await self._tasks.cancel_all()
+            self._busy.clear()
+            self._store.close()
+
+    async def finish(self) -> None:
+        """Pass on the last facts and checkpoints, so that an orderly end loses nothing. `run` must still be running."""
+        await wait_for_first(self._session.wait_for_backlog(), self._clock.sleep(FINISH_TIMEOUT_S))
+        self._is_ending, deadline = True, self._clock.monotonic() + FINISH_TIMEOUT_S
+        try:
+            await self._poll()
+            while (
+                self._polled.is_waiting and not self._polled.is_alone and self._clock.monotonic() < deadline
+            ):
+                await self._clock.sleep(MIN_POLL_S)
+                await self._poll()
+            await self.memory.save([SHARED])
+            await self.memory.save()
+        except GarrisonError as error:
+            log.warning("The last second of the memory of detection is not saved: %s", error)
+        await wait_for_first(self.memory.copy(), self._clock.sleep(FINISH_TIMEOUT_S))
+
+    # -- polling
+
+    async def _poll(self) -> None:
+        has_peers = bool(self._view.list_reporting_nodes())
+        is_restricted = self._view.is_restricted(self._link.node_name)
+        async with self._polling:
+            polled = await self._session.execute(Poll(has_peers, is_restricted, not self._busy["report"]))
+        if polled.session != self._polled.session:
+            self.memory.forget_session()
+            self._totals = {"incomplete_claims": self.memory.incomplete_claims}
+        if polled.is_alone and not self._polled.is_alone:
+            log.warning("The master does not answer, so this node counts across agents alone.")
+        elif self._polled.is_alone and not polled.is_alone:
+            log.info("Counts across agents are shared again.")
+        self._polled = polled
+        self._record_losses({**asdict(polled.figures), "incomplete_claims": self.memory.incomplete_claims})
+        self._claims |= dict.fromkeys(polled.claims)
+        if polled.report:
+            self._start("report", self._send_report(polled))
+        self._start_moves()
+        if (
+            not self._is_ending
+            and self.memory.should_own(SHARED) != (SHARED in self.memory.owned)
+            and not self._busy["role"]
+        ):
+            self._start("role", self._change_role())
+
+    def _start(self, kind: str, work: Coroutine[Any, Any, None]) -> None:
+        async def run() -> None:
+            try:
+                await work
+            except GarrisonError as error:
+                log.debug("The analyzer is unavailable for %s: %s", kind, error)
+            finally:
+                self._busy[kind] -= 1
+                self.wake()
+
+        self._busy[kind] += 1
+        self._tasks.start(run(), name=kind)
+
+    def _start_moves(self) -> None:
+        """Claim the memory of new agents, and release that of agents which are connected elsewhere now."""
+        memory, moved, self._moved = self.memory, self._moved, set()
+        for batch in _split(
+            [agent for agent in moved if agent in memory.owned and not memory.should_own(agent)]
+        ):
+            self._start("release", memory.release(batch))
+        self._claims |= {
+            agent: None for agent in moved if agent in memory.visited and memory.should_own(agent)
+        }
+        while self._claims and self._busy["claim"] < MAX_CLAIMS_AT_ONCE:
+            batch = list(islice(self._claims, MAX_CLAIMED))
+            for scope in batch:
+                del self._claims[scope]
+            self._start("claim", self._claim(batch))
+
+    async def _claim(self, scopes: list[str]) -> None:
+        await self.memory.claim(scopes)
+        self._moved.update(scopes)  # their status may have changed meanwhile
+
+    async def _change_role(self) -> None:
+        if SHARED in self.memory.owned:
+            await self.memory.save([SHARED])
+        else:
+            await self.memory.claim([SHARED], term=1 + self._entropy.below(1 << 52))
+
+    async def _save(self) -> None:
+        self.wake()  # a lease ends by the clock, and a new analyzer must be noticed
+        removed, self._removed = self._removed, set()
+        with suppress(GarrisonError):  # as in `run`
+            for batch in _split(list(removed)):
+                await self.memory.save(batch)
+            await self.memory.save()
+        now = self._clock.monotonic()
+        if removed or now - self._swept_at >= SWEEP_INTERVAL_S:
+            self._swept_at = now
+            await self.memory.delete(removed)
+        if not self.memory.copy_error:
+            self._copied_at = now
+
+    # -- reports
+
+    async def _send_report(self, polled: Polled) -> None:
+        master = self._view.get_master()
+        if master is None or master == self._link.node_name:
+            return
+        request = ReportFacts(self._link.node_name, polled.session, polled.agents, polled.report)
+        try:
+            receipt = await call_node(self._link, master, request)
+        except GarrisonError as error:
+            log.debug("The master did not take a report: %s", error)
+            return
+        await self._session.execute(Confirm(receipt))
+
+    @handler
+    async def _receive_report(self, request: ReportFacts) -> Receipt:
+        if not self.memory.should_own(SHARED):
+            raise Refused("this node is not the master", NOT_COUNTING)
+        only_agents = None
+        if self._view.is_restricted(request.node):
+            only_agents = [
+                agent for agent in request.agents if self._view.locate_agent(agent)[0] == request.node
+            ]
+        receipt = await self._session.execute(Receive(request.node, request.report, only_agents))
+        is_present_term = receipt.term == self.memory.term
+        durable = (
+            self.memory.durable.get(session_key(request.node, request.session), 0) if is_present_term else 0
+        )
+        return replace(receipt, durable=durable)
+
+    # -- status
+
+    def _record_losses(self, totals: dict[str, int]) -> None:
+        now = self._clock.monotonic()
+        for kind, total in totals.items():
+            if (increase := total - self._totals.get(kind, 0)) > 0:
+                count, lost_at = self._losses.get(kind, (0, now))
+                if not count or now - lost_at > PROBLEM_SHOWN_S:
+                    count = 0
+                    log.warning("%s", LOSSES[kind].format(increase))
+                self._losses[kind] = (count + increase, now)
+        self._totals = totals
+
+    def list_problems(self) -> Iterator[str]:
+        """Yield each way in which this node detects less than one undisturbed manager, as "problem: remedy"."""
+        now, memory = self._clock.monotonic(), self.memory
+        if self._polled.is_alone:
+            yield "it counts across agents alone, because the master does not answer: it catches up by itself"
+        if outdated := self._view.list_outdated_nodes():
+            names = printable(", ".join(outdated[:5]), 200).replace(":", "_")
+            yield (
+                f"some nodes count alone and hand over no counts ({names}): "
+                "finish the upgrade, or set garrison.shared_detection there"
+            )
+        if memory.store_error:
+            reason = printable(memory.store_error, 120).replace(":", ",")
+            yield f"its counts are not saved, so a restart loses them ({reason}): check the disk of queue/correlation"
+        elif memory.copy_error and now - self._copied_at > COPY_PATIENCE_S:
+            reason = printable(memory.copy_error, 120).replace(":", ",")
+            yield f"its counts have no copy on another node ({reason}): check that node and the link to it"
+        for kind, (count, lost_at) in self._losses.items():
+            if now - lost_at < PROBLEM_SHOWN_S:
+                yield LOSSES[kind].format(count)
+
+
+def _split(scopes: list[str]) -> list[list[str]]:
+    return [scopes[first : first + MAX_CLAIMED] for first in range(0, len(scopes), MAX_CLAIMED)]

@@ -1,0 +1,89 @@
+"""The cluster as the shared detection sees it; see `garrison.correlation.ports.ClusterView`."""
+
+from __future__ import annotations
+
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import ClusterUnavailable
+from garrison.correlation.service import CorrelationService
+from garrison.node.cluster_data import ClusterData
+from garrison.node.context import NodeContext
+from garrison.registry.statuses.model import AgentStatus
+
+
+class DetectionClusterView:
+    """Reads the tables that this node follows."""
+
+    def __init__(self, context: NodeContext, data: ClusterData) -> None:
+        self._name = context.node_name
+        self._has_cluster = not context.config.cluster.disabled
+        self._data = data
+        self._former_restricted_nodes: dict[str, str] = {}
+
+    def notify_of_changes(self, service: CorrelationService) -> None:
+        """Notify the service from now on when the master, the live nodes or an agent's node change."""
+
+        def check_agent(before: AgentStatus | None, after: AgentStatus) -> None:
+            if before is not None and before.node == after.node:
+                return
+            self._former_restricted_nodes.pop(after.id, None)
+            if before and after.node == self._name and self._data.restricted_nodes.is_restricted(before.node):
+                self._former_restricted_nodes[after.id] = before.node
+            service.notify_agent_moved(after.id)
+
+        self._data.lease.add_holder_listener(lambda holder: service.wake())
+        self._data.presence.add_change_listener(service.memory.notify_peers_changed)
+        self._data.status_table.add_change_listener(check_agent)
+
+    def _list_other_nodes(self) -> list[NodeInfo]:
+        return [node for node in self._data.presence.list_live_nodes() if node.name != self._name]
+
+    def list_peers(self) -> list[tuple[str, str]]:
+        """Return the name and the instance of each other live, trusted node that shares its detection, by name."""
+        identities = self._data.restricted_nodes
+        return sorted(
+            (node.name, node.instance)
+            for node in self._list_other_nodes()
+            if node.shares_detection and identities.is_caught_up and not identities.is_restricted(node.name)
+        )
+
+    def list_reporting_nodes(self) -> list[str]:
+        """Return the other live nodes that share their detection, including restricted ones."""
+        return [node.name for node in self._list_other_nodes() if node.shares_detection]
+
+    def list_outdated_nodes(self) -> list[str]:
+        """Return the live nodes that detect alone, because of their release or their settings."""
+        return [node.name for node in self._list_other_nodes() if not node.shares_detection]
+
+    def is_restricted(self, node: str) -> bool:
+        """Return True for a node with an issued identity. Raises `ClusterUnavailable` until that is known."""
+        if node == self._name:
+            return self._data.is_restricted
+        if not self._data.restricted_nodes.is_caught_up:
+            raise ClusterUnavailable("the identities are not known here yet")
+        return self._data.restricted_nodes.is_restricted(node)
+
+    def get_master(self) -> str | None:
+        """Return the node that counts for the cluster. A node without a cluster needs no lease for that."""
+        if not self._has_cluster or self._data.lease.is_held():
+            return self._name
+        holder = self._data.lease.get_holder()
+        return None if holder == self._name else holder
+
+    def get_master_epoch(self) -> int:
+        """Return the fencing token of the master's lease."""
+        return self._data.lease.get_fencing_token()
+
+    def locate_agent(self, agent_id: str) -> tuple[str, int]:
+        """Return the node and the epoch of the agent's last connection; ("", 0) if it had none."""
+        status = self._data.status_table.get(agent_id)
+        return ("", 0) if status is None else (status.node, status.epoch)
+
+    def get_former_restricted_node(self, agent_id: str) -> str:
+        """Return the live restricted node from which the agent has come here; empty for any other agent."""
+        node = self._former_restricted_nodes.get(agent_id, "")
+        return node if not self._data.is_restricted and self._data.presence.is_live(node) else ""
+
+    def get_agent_name(self, agent_id: str) -> str:
+        """Return the agent's name; empty for an unknown agent."""
+        agent = self._data.registry.agent(agent_id)
+        return "" if agent is None else agent.name

@@ -1,0 +1,66 @@
+"""Chains of checkpoints: they restore the memory, stay short, and cannot reach another agent's."""
+
+from __future__ import annotations
+
+from garrison.correlation.messages import Save
+from tests.correlation.lab import Session
+from tests.support.clock import FakeClock
+from tests.support.played import played
+
+BRUTE_FORCE = 100110
+
+
+@played
+async def test_a_session_restored_after_every_event_raises_the_same_alerts_as_an_undisturbed_one() -> None:
+    clock = FakeClock()
+    undisturbed, chain, raised = Session("u", clock).load("001"), [], []
+    for number, action in enumerate(["listed", *["refused"] * 14, "accepted", "listed"]):
+        node = Session(f"n{number}", clock).load("001", chain)
+        for session in (undisturbed, node):
+            session.send("001", action, user=f"user{number}")
+        chain += node.save("001")
+        raised += node.list_rules()
+        await clock.advance(1)
+    assert raised == undisturbed.list_rules() == [BRUTE_FORCE, BRUTE_FORCE, 100111, 100117]
+
+
+@played
+async def test_rewrites_keep_a_chain_short_and_complete() -> None:
+    clock = FakeClock()
+    node, chain, longest = Session("a", clock).load("001"), [], 0
+    node.send("001", "listed", user="first")
+    for _ in range(6 * 100 + 5):
+        node.send("001", "refused")
+        for checkpoint in node.session.execute(Save()).checkpoints:
+            assert checkpoint.begins_rewrite == checkpoint.ends_rewrite
+            chain = [checkpoint.data] if checkpoint.ends_rewrite else [*chain, checkpoint.data]
+        longest = max(longest, len(chain))
+        await clock.advance(1)
+    heir = Session("b", clock).load("001", chain)
+    heir.send("001", "refused")
+    heir.send("001", "listed", user="second")
+    assert heir.list_rules() == [BRUTE_FORCE, 100117] and longest < 50
+
+
+@played
+async def test_a_large_memory_is_split_into_checkpoints_that_fit_a_call() -> None:
+    clock = FakeClock()
+    node = Session("a", clock).load("001")
+    for number in range(2_000):
+        node.send("001", "refused", f"10.0.{number >> 8}.{number & 255}")
+    chain = node.save("001")
+    assert len(chain) > 1 and len(node.analyzer.state.table) == 0
+    assert len(Session("b", clock).load("001", chain).analyzer.state.table) == 2_000
+
+
+@played
+async def test_damaged_checkpoints_and_those_of_another_agent_are_skipped_and_counted() -> None:
+    clock = FakeClock()
+    former = Session("a", clock).load("002")
+    former.send("002", "refused")
+    former.send("002", "listed")
+    (foreign,) = former.save()
+    node = Session("b", clock).load("001", [b"\xc1", foreign[:-3], foreign])
+    assert len(node.analyzer.state.table) == 0 and node.poll().figures.damaged_checkpoints == 4
+    node.send("001", "refused")
+    assert node.list_rules(0) == [100101]

@@ -1,0 +1,1 @@
+"""The cluster raises the same alerts as one undisturbed analyzer: `make equivalence`."""

@@ -1,0 +1,343 @@
+"""A simulated cluster that analyzes a scenario under one kind of fault, in virtual time.
+
+Lease, presence, agent statuses, pipeline, session, service and store are the product's. The engine, the alert files
+and the senders are doubles. An agent sends its lines again until it has a receipt. Syslog lines go to any running node,
+whose write-ahead log keeps them until they are written.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import shutil
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, TypeVar, cast
+
+from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.program import Program
+from garrison.analysis.run import Analyzer
+from garrison.analysis.sharing import SharingAnalyzer
+from garrison.analysis.state import new_state
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.lease import Lease
+from garrison.coordination.presence import Presence
+from garrison.core.tasks import Stop, TaskSet
+from garrison.correlation.messages import SHARED, Command
+from garrison.correlation.service import CorrelationService
+from garrison.correlation.session import DetectionSession
+from garrison.correlation.store import CheckpointStore
+from garrison.node.cluster_view import DetectionClusterView
+from garrison.pipeline.events import EventPipeline
+from garrison.registry.statuses.store import AgentStatusTable
+from tests.equivalence.scenario import AGENTS, DURATION_S, SYSLOG, Line
+from tests.simulation.clocks import SimClock
+from tests.simulation.coordination import Network, SimHub, SimLink
+from tests.simulation.loop import Owner, SimLoop
+from tests.support.clock import SeededEntropy
+
+NODES = ("n1", "n2", "n3")
+FAULTS = ("none", "move", "restart", "kill", "kill analyzer", "lost disk", "partition")
+FLUSH_S, SETTLE_S = 0.05, 17.0
+
+R = TypeVar("R")
+
+
+class AlertFiles:
+    """Stands in for `AlertSink`. Verdicts reach `on_verdict` FLUSH_S later, unless the node dies before."""
+
+    format_failures = 0
+
+    def __init__(self, on_verdict: Callable[[Verdict], None]) -> None:
+        self.written: Callable[[int], None] = lambda count: None
+        self.is_dead = False
+        self._on_verdict = on_verdict
+        self._buffered: list[Verdict] = []
+        self._analyzed = 0
+
+    @property
+    def pending_bytes(self) -> int:
+        return len(self._buffered)
+
+    def has_room(self) -> bool:
+        return True
+
+    def write(self, verdicts: list[tuple[Verdict, bytes]]) -> list[bytes | None]:
+        if verdicts and not self._buffered:
+            asyncio.get_running_loop().call_later(FLUSH_S, self._write_buffered)
+        self._buffered += [verdict for verdict, _ in verdicts]
+        return [None] * len(verdicts)
+
+    def spool_for_history(self, events: Iterable[object]) -> None:
+        """The simulation has no history."""
+
+    def set_analyzed_event_count(self, count: int) -> None:
+        self._analyzed = count
+        if not self._buffered:
+            self.written(count)
+
+    async def flush(self) -> None:
+        self._write_buffered()
+
+    def _write_buffered(self) -> None:
+        buffered, self._buffered = self._buffered, []
+        if not self.is_dead:
+            for verdict in buffered:
+                self._on_verdict(verdict)
+            self.written(self._analyzed)
+
+
+class Node:
+    """One run of a node's process."""
+
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self.name, self.owner, self._cluster = name, Owner(name), cluster
+        self.is_open = False
+        self._stop = Stop()
+        self.clock = clock = SimClock(cluster.loop)
+        clock.skew_s = cluster.skews_s.get(name, 0.0)
+        self._entropy = SeededEntropy(cluster.chance.getrandbits(32))
+        link, instance = SimLink(cluster.hub, name, self.owner), f"{cluster.chance.getrandbits(32)}"
+        self.lease = Lease(link, clock, instance, is_candidate=name in cluster.hub.members)
+        info = NodeInfo(name=name, address=name, instance=instance, shares_detection=cluster.is_sharing)
+        self.presence, self.statuses = Presence(link, clock, info), AgentStatusTable(link, name, clock)
+        self._identities = RestrictedNodeStore(link, clock, lambda nodes: None)
+        data = SimpleNamespace(
+            presence=self.presence,
+            lease=self.lease,
+            status_table=self.statuses,
+            restricted_nodes=self._identities,
+            is_restricted=False,
+            registry=SimpleNamespace(agent=lambda agent_id: SimpleNamespace(name=f"host{agent_id}")),
+        )
+        context = SimpleNamespace(
+            node_name=name, config=SimpleNamespace(cluster=SimpleNamespace(disabled=False))
+        )
+        view = DetectionClusterView(cast(Any, context), cast(Any, data))
+        self.store = CheckpointStore(cluster.folder / name / "checkpoints.db")
+        self.service = service = CorrelationService(link, view, self, self.store, clock, self._entropy)
+        Dispatcher(link, self.lease, clock).add(service, service.memory)
+        view.notify_of_changes(service)
+        self.start_analyzer()
+
+    def start_analyzer(self) -> None:
+        program, session = self._cluster.program, None
+        analyzer = Analyzer(program, host_name=b"manager")
+        if self._cluster.is_sharing:
+            analyzer = SharingAnalyzer(program, host_name=b"manager", state=new_state(program))
+            session = DetectionSession(analyzer, self.name, self.clock, self._entropy, self.service.wake)
+        self.files = AlertFiles(self._cluster.record_verdict)
+        self.pipeline = EventPipeline(analyzer, cast(Any, self.files), self.get_time, session=session)
+
+    def get_time(self) -> float:
+        return self.clock.now().timestamp()
+
+    async def execute(self, command: Command[R]) -> R:
+        await asyncio.sleep(0)  # the analyzer may be another process
+        return await self.pipeline.execute(command)
+
+    async def wait_for_backlog(self) -> None:
+        await asyncio.sleep(0)
+
+    def submit(self, arrival: Arrival, journal: deque[Arrival]) -> None:
+        """Analyze an event, and remove it from `journal` once it is written."""
+        self.pipeline.submit_agentless_events([arrival])
+        self.pipeline.call_when_written(lambda: journal.remove(arrival) if arrival in journal else None)
+
+    def replay(self) -> None:
+        journal = self._cluster.journals[self.name]
+        for arrival in list(journal):
+            self.submit(arrival, journal)
+
+    async def run(self) -> None:
+        tasks, stop = TaskSet("node"), Stop()
+        parts: list[Any] = [self.presence, self.lease, self.statuses, self._identities]
+        for part in parts + [self.service] * self._cluster.is_sharing:
+            tasks.start(part.run(stop), name=type(part).__name__)
+        deadline = self.clock.monotonic() + 5.0
+        while self.clock.monotonic() < deadline and not (
+            self.presence.settled.is_set() and self.lease.get_holder()
+        ):
+            await self.clock.sleep(0.1)
+        self.replay()
+        self.is_open = True
+        await self._stop.wait()
+        if self._cluster.is_sharing:
+            await self.service.finish()
+        self.pipeline.finish_waiting_events()
+        await self.files.flush()
+        stop.set()
+        await asyncio.sleep(0.3)
+        self._cluster.loop.kill(self.owner)
+
+    def stop(self) -> None:
+        self.is_open = False
+        self._stop.set()
+
+
+@dataclass
+class Agent:
+    id: str
+    node: Node | None = None
+    returns_at: float = 0.0
+    unsent: deque[tuple[Line, bytes]] = field(default_factory=deque)
+    unconfirmed: deque[Arrival] = field(default_factory=deque)
+
+
+class Cluster:
+    """`run` fills `verdicts`, and `excused` with the keys of the attacks that the fault may hide by our promise."""
+
+    def __init__(
+        self, seed: int, program: Program, folder: Path, *, is_classic: bool = False, is_sharing: bool = True
+    ) -> None:
+        self.chance, self.loop = random.Random(seed), SimLoop(seed)
+        self.program, self.folder, self.is_sharing = program, folder, is_sharing
+        self.hub = SimHub(self.loop, Network(self.chance), NODES[:1] if is_classic else NODES, self.chance)
+        self.skews_s: dict[str, float] = {}
+        self.nodes: dict[str, Node] = {}
+        self.journals: dict[str, deque[Arrival]] = {name: deque() for name in NODES}
+        self.agents = {agent_id: Agent(agent_id) for agent_id in AGENTS}
+        self.verdicts: list[Verdict] = []
+        self.delays_s: list[float] = []
+        """The time from the last event of a count across agents to its alert."""
+        self.excused: set[str] = set()
+        self._deliveries: list[tuple[float, str, Line]] = []
+
+    def record_verdict(self, verdict: Verdict) -> None:
+        self.verdicts.append(verdict)
+        if verdict.correlation_key:
+            self.delays_s.append(SimClock(self.loop).now().timestamp() - verdict.event.at)
+
+    def run(self, lines: list[Line], fault: str) -> None:
+        try:
+            self.loop.run(self._play(lines, fault))
+        finally:
+            for node in self.nodes.values():
+                node.store.close()
+        assert not self.loop.failures, self.loop.failures
+        assert not any(node.pipeline.failed for node in self.nodes.values())
+
+    async def _play(self, lines: list[Line], fault: str) -> None:
+        for name in NODES:
+            self._start(name)
+        await asyncio.sleep(3.0)
+        began, tasks = self.loop.time(), TaskSet("world")
+        tasks.start(self._disturb(fault, lines), name="fault")
+        pending = deque(lines)
+        while self.loop.time() < began + DURATION_S + SETTLE_S:
+            while pending and began + pending[0].at <= self.loop.time():
+                self._emit(pending.popleft())
+            for agent in self.agents.values():
+                self._serve(agent)
+            await asyncio.sleep(0.05 if pending else 0.5)
+        assert not len(tasks) and not any(agent.unsent or agent.unconfirmed for agent in self.agents.values())
+
+    def _start(self, name: str) -> None:
+        node = self.nodes[name] = Node(self, name)
+        self.hub.up |= {name} & set(self.hub.members)
+        self.hub.changed()
+        self.loop.spawn(node.owner, node.run(), name=name)
+
+    def _run_on(self, node: Node, work: Callable[..., object], *arguments: object) -> None:
+        self.loop.call_soon(work, *arguments, context=node.owner.context)
+
+    def _pick_open_node(self) -> Node:
+        return self.chance.choice([node for node in self.nodes.values() if node.is_open])
+
+    def _emit(self, line: Line) -> None:
+        if line.sender not in SYSLOG:
+            self.agents[line.sender].unsent.append((line, b"%b-%a" % (line.sender.encode(), line.at)))
+            return
+        node = self._pick_open_node()
+        arrival, journal = line.to_arrival(node.get_time()), self.journals[node.name]
+        journal.append(arrival)
+        self._deliveries.append((self.loop.time(), node.name, line))
+        self._run_on(node, node.submit, arrival, journal)
+
+    def _serve(self, agent: Agent) -> None:
+        if agent.node is not None and not agent.node.is_open:
+            agent.node, agent.returns_at = None, self.loop.time() + self.chance.uniform(0.05, 0.25)
+        if agent.node is None and self.loop.time() >= agent.returns_at:
+            node = agent.node = self._pick_open_node()
+            self._run_on(
+                node, node.statuses.record_startup, agent.id, f"{self.chance.getrandbits(32)}", "v4.14.7"
+            )
+            again = [arrival._replace(at=node.get_time()) for arrival in agent.unconfirmed]
+            agent.unconfirmed = deque(again)
+            for arrival in again:
+                self._run_on(node, node.submit, arrival, agent.unconfirmed)
+        while agent.node is not None and agent.unsent:
+            line, event_id = agent.unsent.popleft()
+            agent.unconfirmed.append(line.to_arrival(agent.node.get_time(), event_id))
+            self._deliveries.append((self.loop.time(), agent.node.name, line))
+            self._run_on(agent.node, agent.node.submit, agent.unconfirmed[-1], agent.unconfirmed)
+
+    # -- faults
+
+    async def _disturb(self, fault: str, lines: list[Line]) -> None:
+        if fault == "move":
+            for _ in range(20):
+                await asyncio.sleep(self.chance.uniform(0, DURATION_S / 10.5))
+                self.agents[self.chance.choice(AGENTS)].node = None
+            return
+        await asyncio.sleep(self.chance.uniform(2.0, DURATION_S - 4.0))
+        node = self._pick_open_node()
+        if fault == "restart":
+            node.stop()
+            while not node.owner.is_dead:
+                await node.clock.sleep(0.1)
+        elif fault in ("kill", "lost disk"):
+            self._excuse_last_two_seconds(node)
+            node.is_open = False
+            self.loop.kill(node.owner)
+        elif fault == "kill analyzer":
+            self._kill_analyzer(node)
+            return
+        elif fault == "partition":
+            await self._cut_off(node, lines)
+            return
+        else:
+            return
+        node.store.close()
+        self.hub.up.discard(node.name)
+        self.hub.changed()
+        if fault == "lost disk":
+            shutil.rmtree(self.folder / node.name)
+            self.journals[node.name].clear()
+        await asyncio.sleep(self.chance.uniform(0.5, 8.0))
+        self._start(node.name)
+
+    def _excuse_last_two_seconds(self, node: Node) -> None:
+        """The promise leaves out the events that this node received in the last two seconds."""
+        since = self.loop.time() - 2.0
+        self.excused |= {line.key for at, name, line in self._deliveries if at >= since and name == node.name}
+
+    def _kill_analyzer(self, node: Node) -> None:
+        self._excuse_last_two_seconds(node)
+        node.files.is_dead = True
+        node.start_analyzer()
+        self._run_on(node, node.replay)
+        for agent in self.agents.values():
+            for arrival in agent.unconfirmed if agent.node is node else ():
+                self._run_on(node, node.submit, arrival, agent.unconfirmed)
+
+    async def _cut_off(self, node: Node, lines: list[Line]) -> None:
+        self.hub.network.split([node.name], [name for name in NODES if name != node.name])
+        self.hub.changed()
+        began, was_master = self.loop.time(), SHARED in node.service.memory.owned
+        await asyncio.sleep(self.chance.uniform(2.0, 10.0))
+        self.hub.network.heal()
+        self.hub.changed()
+        # Attacks on one agent are found by its node alone. Those that span the cut are excused.
+        senders = {line.key: {other.sender for other in lines if other.key == line.key} for line in lines}
+        cut = {
+            line.key
+            for at, name, line in self._deliveries
+            if at >= began - 2.0 and (name == node.name or was_master)
+        }
+        self.excused |= {key for key in cut if len(senders[key]) > 1 or senders[key] <= set(SYSLOG)}

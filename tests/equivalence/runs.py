@@ -1,0 +1,55 @@
+"""Runs the scenario on simulated clusters, and sums the differences to one undisturbed analyzer."""
+
+from __future__ import annotations
+
+import tempfile
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.equivalence.cluster import FAULTS, Cluster
+from tests.equivalence.scenario import compile_rules, draw_lines, find_expected_alerts, list_alert_keys
+from tests.simulation.world import find_memory_folder
+from tests.support.reference import ROOT
+
+EXACT_FAULTS = ("none", "move")
+"""Faults that must cause no extra alert. After the others, the promise is "twice rather than never"."""
+
+
+@dataclass
+class Outcome:
+    """The sums of one fault. `excused` alerts are missed within the stated two seconds, or across a partition."""
+
+    runs: int = 0
+    expected: int = 0
+    missed: int = 0
+    excused: int = 0
+    extra: int = 0
+    max_delay_s: float = 0.0
+    failures: list[str] = field(default_factory=list)
+
+    def add(self, other: Outcome) -> None:
+        for name in ("runs", "expected", "missed", "excused", "extra"):
+            setattr(self, name, getattr(self, name) + getattr(other, name))
+        self.max_delay_s = max(self.max_delay_s, other.max_delay_s)
+        self.failures += other.failures
+
+
+def run_seed(seed: int, *, is_sharing: bool = True) -> tuple[str, Outcome]:
+    """Return the fault and the outcome of one run. The seed also picks the cluster's form and the ruleset."""
+    variant, fault = seed // len(FAULTS), FAULTS[seed % len(FAULTS)]
+    program = compile_rules(has_stock_rules=variant % 4 == 1 and ROOT.exists())
+    lines = draw_lines(seed)
+    with tempfile.TemporaryDirectory(prefix="equivalence", dir=find_memory_folder()) as folder:
+        cluster = Cluster(seed, program, Path(folder), is_classic=variant % 3 == 2, is_sharing=is_sharing)
+        cluster.run(lines, fault)
+    expected, seen = find_expected_alerts(program, lines), Counter(list_alert_keys(program, cluster.verdicts))
+    lacking, extra = expected - seen, seen - expected
+    missed = Counter(
+        {alert: count for alert, count in lacking.items() if not alert[1] or alert[1] not in cluster.excused}
+    )
+    outcome = Outcome(1, expected.total(), missed.total(), (lacking - missed).total(), extra.total())
+    outcome.max_delay_s = max(cluster.delays_s, default=0.0)
+    if missed or (extra and fault in EXACT_FAULTS):
+        outcome.failures.append(f"seed {seed} ({fault}): missed {dict(missed)}, extra {dict(extra)}")
+    return fault, outcome

@@ -1,0 +1,181 @@
+"""One seeded scenario: attacks within ordinary traffic, the rules that find them, and the comparison of alerts.
+
+Each attack has its own address or account, which is the key of its alerts. The reference is a plain `Analyzer` that
+gets all lines in order. It shares no code with the hand-over of memory or the counts at the master.
+"""
+
+from __future__ import annotations
+
+import random
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import cache
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer
+from garrison.analysis.source import SourceFile, apply_ruleset_file_changes
+from garrison.ruleset import FOLDER
+from tests.sigma import lab as sigma
+from tests.support.reference import ROOT
+
+AGENTS = [f"{number:03d}" for number in range(1, 10)]
+SYSLOG = ["192.0.2.1", "192.0.2.2"]
+DURATION_S = 24.0
+
+DECODERS = b"""
+<decoder name="badge"><program_name>^badge$</program_name>
+  <regex type="pcre2">^(\\w+) user=(\\S+) from=(\\S+)</regex><order>action, user, srcip</order><fts>name, user</fts>
+</decoder>
+"""
+RULES = b"""<group name="badge,">
+<rule id="100100" level="0"><decoded_as>badge</decoded_as><description>Badge.</description></rule>
+<rule id="100101" level="5"><if_sid>100100</if_sid><action>refused</action><description>Refused.</description></rule>
+<rule id="100102" level="3"><if_sid>100100</if_sid><action>accepted</action><description>Accepted.</description></rule>
+<rule id="100103" level="5"><if_sid>100100</if_sid><action>probed</action><description>Probed.</description></rule>
+<rule id="100110" level="10" frequency="6" timeframe="120"><if_matched_sid>100101</if_matched_sid><same_srcip/>
+  <description>Brute force.</description></rule>
+<rule id="100111" level="12" frequency="2" timeframe="120"><if_sid>100102</if_sid><if_matched_sid>100110</if_matched_sid>
+  <same_srcip/><description>Success after a brute force.</description></rule>
+<rule id="100112" level="10" frequency="6" timeframe="120"><if_matched_sid>100103</if_matched_sid><same_srcip/>
+  <global_frequency/><description>A spray over hosts.</description></rule>
+<rule id="100113" level="13"><if_sid>100112</if_sid><user>^admin$</user><description>A spray at admin.</description></rule>
+<rule id="100114" level="14" frequency="2" timeframe="120"><if_sid>100102</if_sid><if_matched_sid>100112</if_matched_sid>
+  <same_srcip/><global_frequency/><description>Success after a spray.</description></rule>
+<rule id="100115" level="7" ignore="600"><if_sid>100100</if_sid><action>tampered</action>
+  <description>Tampered.</description></rule>
+<rule id="100116" level="4"><if_sid>100100</if_sid><action>enrolled</action><if_fts/>
+  <description>A new badge.</description></rule>
+<rule id="100117" level="7"><if_sid>100100</if_sid><action>listed</action><check_diff/>
+  <description>The list changed.</description></rule>
+</group>"""
+SIGMA = (
+    sigma.rule("{Kind: a}", title="a"),
+    sigma.rule("{Kind: b}", title="b"),
+    sigma.rule("{Kind: c}", title="c"),
+    sigma.rule("{Kind: d}", title="d"),
+    sigma.correlation("type: event_count, rules: [a], group-by: [User], condition: {gte: 5}", "count"),
+    sigma.correlation(
+        "type: value_count, rules: [b], group-by: [User], condition: {gte: 4, field: Host}", "values"
+    ),
+    sigma.correlation("type: temporal, rules: [c, d], group-by: [User]", "both"),
+    sigma.correlation("type: temporal_ordered, rules: [c, d], group-by: [User]", "ordered"),
+)
+_KEY = re.compile(r"key\d+|198\.51\.100\.\d+")
+
+AlertKey = tuple[int, str]
+"""A rule's id, and the key of the attack. The key is empty for a rule with `ignore`, which any attack may trigger."""
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A log line of an agent or a syslog sender, `at` seconds after the start."""
+
+    at: float
+    sender: str
+    text: str
+
+    @property
+    def key(self) -> str:
+        """The key of its attack; empty for ordinary traffic."""
+        return match[0] if (match := _KEY.search(self.text)) else ""
+
+    def to_arrival(self, received_at: float, event_id: bytes = b"") -> Arrival:
+        if self.sender in SYSLOG:
+            return Arrival("2", self.sender.encode(), self.text.encode(), received_at)
+        queue = "f" if self.text.startswith("{") else "1"
+        location = f"[{self.sender}] (host{self.sender}) any->/var/log/auth.log"
+        return Arrival(queue, location.encode(), self.text.encode(), received_at, event_id)
+
+
+@cache
+def compile_rules(*, has_stock_rules: bool) -> Program:
+    """Return the scenario's rules with the starter ruleset, or with the stock ruleset of the reference data."""
+    source = load_ruleset_from_folder(ROOT / "ruleset/full" if has_stock_rules else FOLDER)
+    source = apply_ruleset_file_changes(source, {"etc/decoders/zz.xml": DECODERS, "etc/rules/zz.xml": RULES})
+    sigma_set: SourceFile = sigma.set_file(sigma.converted(*SIGMA))
+    return compile_program(replace(source, rules=(*source.rules, sigma_set)))
+
+
+def draw_lines(seed: int) -> list[Line]:
+    """Return the lines of one run by time. The steps of an attack are at least 0.3 s apart."""
+    chance = random.Random(seed)
+    lines: list[Line] = []
+    for steps in _draw_attacks(chance):
+        gap_s = chance.uniform(0.3, (DURATION_S - 1) / len(steps))
+        start = chance.uniform(0, DURATION_S - gap_s * len(steps))
+        lines += [Line(start + gap_s * place, sender, text) for place, (sender, text) in enumerate(steps)]
+    for number in range(40):
+        text = _badge(chance.choice(["accepted", "refused", "probed"]), f"user{number}", f"10.0.0.{number}")
+        lines.append(Line(chance.uniform(0, DURATION_S), chance.choice(AGENTS + SYSLOG), text))
+    return sorted(lines, key=lambda line: line.at)
+
+
+def _badge(action: str, user: str, address: str = "10.1.1.1") -> str:
+    return f"Dec 26 10:00:00 door badge[7]: {action} user={user} from={address}"
+
+
+def _sshd(result: str, address: str) -> str:
+    return f"Dec 26 10:00:00 host sshd[7]: {result} password for root from {address} port 4711 ssh2"
+
+
+def _draw_attacks(chance: random.Random) -> Iterator[list[tuple[str, str]]]:
+    """Yield the steps of each attack, each with its sender."""
+    addresses = (f"198.51.100.{number}" for number in range(1, 250))
+    accounts = (f"key{number}" for number in range(1, 250))
+    for sender in (*chance.sample(AGENTS, 3), SYSLOG[0]):
+        address = next(addresses)
+        yield [(sender, _badge("refused", "ana", address))] * 6 + [
+            (sender, _badge("accepted", "ana", address))
+        ]
+    address = next(addresses)
+    yield [(chance.choice(SYSLOG), _badge("refused", "ana", address)) for _ in range(6)]
+    address, agent = next(addresses), chance.choice(AGENTS)
+    yield [(agent, _badge("refused", "ana", address))] * 5  # one too few
+    for user, count in (("ana", 6), ("admin", 6), ("ana", 5), ("ana", 12)):
+        address = next(addresses)
+        spray = [(chance.choice(AGENTS + SYSLOG), _badge("probed", user, address)) for _ in range(count)]
+        yield spray + [(chance.choice(AGENTS), _badge("accepted", user, address))] * (count == 6)
+    address, agent = next(addresses), chance.choice(AGENTS)
+    yield [(agent, _sshd("Failed", address))] * 9 + [(agent, _sshd("Accepted", address))]
+    account = next(accounts)
+    yield [(agent, _badge("tampered", account)) for agent in chance.sample(AGENTS, 5)]
+    for account in (next(accounts), next(accounts)):
+        yield [(sender, _badge("enrolled", account)) for sender in chance.sample(AGENTS + SYSLOG, 4)]
+    for agent in chance.sample(AGENTS, 2):
+        account = next(accounts)
+        yield [
+            (agent, _badge("listed", account, address)) for address in ("10.2.2.2", "10.2.2.2", "10.3.3.3")
+        ]
+    for kinds in ("aaaaa", "bbbb", "cd", "dc"):
+        account = next(accounts)
+        steps = zip(chance.sample(AGENTS, len(kinds)), kinds, strict=True)
+        yield [(agent, sigma.windows(Kind=kind, User=account, Host=agent)) for agent, kind in steps]
+
+
+def list_alert_keys(program: Program, verdicts: Iterable[Verdict]) -> Iterator[AlertKey]:
+    """Yield the alerts that depend on the memory. The others cannot differ, or `make losses` counts them."""
+    ignoring = {rule.info.id for rule in program.rules if rule.ignore_s}
+    stateful = {100113} | ignoring
+    stateful |= {
+        rule.info.id for rule in program.rules if rule.search or rule.keeps_difference or rule.asks_first_seen
+    }
+    for verdict in verdicts:
+        if verdict.is_alert and verdict.rule is not None:
+            key = match[0] if (match := _KEY.search(verdict.event.full_log.decode())) else ""
+            for rule_id in [sigma_match.id for sigma_match in verdict.rule.matches] or [verdict.rule.id]:
+                if rule_id in stateful or verdict.rule.matches:
+                    yield rule_id, "" if rule_id in ignoring else key
+
+
+def find_expected_alerts(program: Program, lines: Iterable[Line]) -> Counter[AlertKey]:
+    """Return the alerts of one undisturbed analyzer."""
+    analyzer = Analyzer(program, host_name=b"manager")
+    verdicts = [verdict for line in lines if (verdict := analyzer.analyze(line.to_arrival(1e9 + line.at)))]
+    return Counter(
+        list_alert_keys(program, [*verdicts, *(verdict.sigma for verdict in verdicts if verdict.sigma)])
+    )
