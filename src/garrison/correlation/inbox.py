@@ -11,7 +11,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from hashlib import blake2b
 
-from garrison.correlation.messages import Report, ReportedFact
+import msgspec
+
+from garrison.correlation.messages import Report, ReportedEvent, ReportedFact
 from garrison.correlation.outbox import MAX_OUTBOX_BYTES, Item, to_item
 
 REORDER_S = 0.6
@@ -31,6 +33,10 @@ RESTRICTED_PER_S, RESTRICTED_BURST = 500.0, 5_000.0
 
 MAX_SESSIONS = 2_000
 """Sessions of other nodes whose numbers are kept; the one that reported least recently goes first."""
+
+_ITEM_DECODER: msgspec.msgpack.Decoder[ReportedFact | ReportedEvent] = msgspec.msgpack.Decoder(
+    ReportedFact | ReportedEvent
+)
 
 
 @dataclass(slots=True)
@@ -79,20 +85,21 @@ class Inbox:
             del self._reporters[next(iter(self._reporters))]
         offset_s = find_clock_offset(report, timestamp)
         reporter.reported_at, reporter.backlog_at = now, 0.0
-        for number, reported in enumerate(report.items, report.first):
+        for number, encoded in enumerate(report.items, report.first):
             if number < reporter.received:
                 continue
             if self._size > MAX_OUTBOX_BYTES:
                 break
             reporter.received = number + 1
-            if only_agents is None:
+            reported = _decode_item(encoded)
+            if reported is not None and only_agents is None:
                 item = to_item(
                     reported, min(max(0.0, reported.at + offset_s), timestamp + MAX_CLOCK_OFFSET_S), now
                 )
                 reporter.backlog_at = item.at if report.has_more else 0.0
             elif (
                 isinstance(reported, ReportedFact)
-                and reported.event.agent_id in only_agents
+                and reported.event.agent_id in (only_agents or ())
                 and self._spend(node, now)
             ):
                 item = to_item(reported, timestamp, now)
@@ -139,6 +146,13 @@ class Inbox:
             if session in counted:
                 counted[session] = min(counted[session], number)
         return counted
+
+
+def _decode_item(encoded: msgspec.Raw) -> ReportedFact | ReportedEvent | None:
+    try:
+        return _ITEM_DECODER.decode(encoded)
+    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return None
 
 
 def session_key(node: str, number: int) -> int:

@@ -111,7 +111,8 @@ class Report(Record, frozen=True):
     term: Count
     sent_at: Time
     first: Count
-    items: Annotated[list[ReportedFact | ReportedEvent], Meta(max_length=MAX_REPORT_ITEMS)]
+    items: Annotated[list[msgspec.Raw], Meta(max_length=MAX_REPORT_ITEMS)]
+    """Each is a `ReportedFact` or a `ReportedEvent`. They are decoded one by one, so that a bad one blocks no other."""
     has_more: bool
     questions: Annotated[list[Question], Meta(max_length=MAX_QUESTIONS)]
 

@@ -34,6 +34,8 @@ MAX_OUTBOX_BYTES = 64 << 20
 ITEM_BYTES, BYTES_PER_LOG_BYTE = 1_000, 5
 """The estimated memory of a fact: its objects, and its log with the decoded fields."""
 
+PROBE_ITEMS = 50
+
 MAX_WAITING_QUESTIONS = 10_000
 """Questions that wait for the master. An event with a further one is decided by its own node."""
 
@@ -111,14 +113,14 @@ class Outbox:
         count, self._counted_alone = end - max(self._first, self._counted_alone), end
         return list(islice(reversed(self._items), count))[::-1]
 
-    def encode_report(self, timestamp: float) -> tuple[bytes, list[str]]:
-        """Return the next report, and the agents of its facts."""
+    def encode_report(self, timestamp: float, *, is_probe: bool) -> tuple[bytes, list[str]]:
+        """Return the next report, and the agents of its facts. A probe follows a failed report, and is small."""
         first = max(self._first, self._received)
         encoded: list[msgspec.Raw] = []
         agents: set[bytes] = set()
-        size = 0
-        for item in islice(self._items, first - self._first, first - self._first + MAX_REPORT_ITEMS):
-            data = messages.encode(_to_reported(item))
+        size, count = 0, PROBE_ITEMS if is_probe else MAX_REPORT_ITEMS
+        for item in islice(self._items, first - self._first, first - self._first + count):
+            data = _encode_item(item)
             size += len(data)
             if encoded and size > MAX_REPORT_BYTES:
                 break
@@ -129,7 +131,7 @@ class Outbox:
         questions = list(islice(self.questions, MAX_QUESTIONS))
         self._asked = len(questions)
         report = (self._session, self._term, timestamp, first, encoded, has_more, questions)
-        return messages.encode(report), sorted(agent.decode("latin-1") for agent in agents)
+        return messages.encode(report), sorted(agent[:64].decode("latin-1") for agent in agents)
 
     def confirm(self, receipt: Receipt) -> tuple[list[Item], list[Question]]:
         """Return the items that the master has newly received, and the questions that the receipt decides."""
@@ -150,6 +152,15 @@ class Outbox:
         self._asked = 0
         while self.questions:
             yield self.questions.popleft()
+
+
+def _encode_item(item: Item) -> bytes:
+    """Return the item's bytes. One that cannot be sent becomes nil, which the master counts as refused."""
+    try:
+        data = messages.encode(_to_reported(item))
+    except (TypeError, ValueError, OverflowError):
+        return messages.encode(None)
+    return data if len(data) <= MAX_REPORT_BYTES else messages.encode(None)
 
 
 def _to_reported(item: Item) -> ReportedFact | ReportedEvent:

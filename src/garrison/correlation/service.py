@@ -66,8 +66,8 @@ PROBLEM_SHOWN_S, COPY_PATIENCE_S = 3_600.0, 15.0
 LOSSES = {
     "dropped_facts": "{} events were counted on this node alone, because the master was unavailable for too long: "
     "search the history for attacks across hosts in that time",
-    "refused_facts": "{} events of restricted nodes were not counted across agents: "
-    "such a node reports only its own agents, and at a limited rate",
+    "refused_facts": "{} events of other nodes were refused, and not counted across agents: "
+    "a restricted node reports only its own agents, and at a limited rate",
     "unknown_rules": "{} events of other nodes named rules that this node lacks, and were not counted for them: "
     "finish the upgrade, or compare the rulesets with garrison cluster drift",
     "unloaded_events": "{} events were counted without their agent's earlier ones, which did not arrive in time: "
@@ -128,6 +128,10 @@ class CorrelationService:
     def wake(self) -> None:
         """Poll the session soon, because it has asked for that, or the master has changed."""
         self._wakeup.set()
+
+    def is_ready(self) -> bool:
+        """Return False while this node is the master and has not loaded the counts across agents yet."""
+        return SHARED in self.memory.owned or not self.memory.should_own(SHARED)
 
     def notify_agent_moved(self, agent_id: str) -> None:
         """Check who owns an agent's memory, after its status has named another node."""

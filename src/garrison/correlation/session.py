@@ -46,6 +46,12 @@ MAX_SAVED_BYTES, MAX_CLAIMS = 256 << 10, 10_000
 MAX_RECENT_TOKENS = 50_000
 """Facts in each of two generations by which a repeated one is recognized."""
 
+MAX_ID_DIGITS = 10
+"""A location that names any other agent id counts as one of this node's own host."""
+
+MAX_FORWARDED_BYTES = 200 << 10
+"""A larger event without an agent is counted on its own node."""
+
 REPEATS_KEPT_S = 600.0
 """Time after loading for which the events that a checkpoint has counted are recognized."""
 
@@ -112,7 +118,8 @@ class DetectionSession:
         self._clock = clock
         self._wake = wake
         self._id = 1 + entropy.below(1 << 52)
-        self._now = self._reported_at = self._confirmed_at = clock.monotonic()
+        self._now = self._reported_at = clock.monotonic()
+        self._unanswered_since: float | None = None
         self._has_peers, self._is_restricted = True, False
         self._is_alone = self._is_polled_soon = self._is_urgent = False
         self._logs: dict[str, ScopeLog] = {}
@@ -120,7 +127,7 @@ class DetectionSession:
         self._loading: dict[str, list[bytes]] = {}
         self._claims: list[str] = []
         self._held: dict[bytes, deque[_HeldEvent]] = {}
-        self._held_count = 0
+        self._held_count = self._forwarded = 0
         self._positions: Counter[int] = Counter()
         self._outbox = Outbox(self._id)
         self._inbox: Inbox | None = None
@@ -167,6 +174,7 @@ class DetectionSession:
             return self._evaluate(decoded, None)
         except _NeedsMaster:
             self._positions[position] += 1
+            self._forwarded += 1
             self._is_urgent = True
             self._report(Item(decoded.arrival, self._issue_token(decoded.arrival, 0), self._now, position))
         except Suspended:
@@ -210,6 +218,12 @@ class DetectionSession:
         if not self._positions[position]:
             del self._positions[position]
 
+    def _release_item(self, item: Item) -> None:
+        if item.position is not None:
+            self._release_position(item.position)
+            self._forwarded -= 1
+            item.position = None
+
     def _resume_all(self, *, is_patient: bool = True) -> None:
         for sender, queue in list(self._held.items()):
             while queue and self._resume(queue[0], is_patient):
@@ -250,11 +264,15 @@ class DetectionSession:
         if self._forced_scope is not None:
             self._table.scope = self._forced_scope
             return True
-        if event.agent_id != LOCAL_AGENT:
-            scope_log = self._require_loaded(event.agent_id.decode("latin-1"))
+        if (
+            event.agent_id != LOCAL_AGENT
+            and event.agent_id.isdigit()
+            and len(event.agent_id) <= MAX_ID_DIGITS
+        ):
+            scope_log = self._require_loaded(event.agent_id.decode())
         elif not event.is_from_network():
             scope_log = self._require_loaded(self._own_host)
-        elif self._inbox is not None and not self._has_peers and not self._inbox:
+        elif self._inbox is not None and not self._has_peers and not self._forwarded:
             scope_log = self._shared
         else:
             raise _NeedsMaster
@@ -345,7 +363,9 @@ class DetectionSession:
         is_own = not isinstance(item.content, Fact) or item.content.event.agent_id == LOCAL_AGENT
         if self._inbox is not None:
             self._inbox.add_own(item)
-        elif self._is_restricted and is_own:  # the master takes only the facts of its agents
+        elif is_own and (
+            self._is_restricted or item.size > MAX_FORWARDED_BYTES
+        ):  # the master would refuse it
             self._count(item, self._alone)
         else:
             self._outbox.add(item)
@@ -362,17 +382,14 @@ class DetectionSession:
 
     def _count_once(self, item: Item) -> None:
         if item.token in self._shared.repeats or self._counted.add(item.token):
-            if item.position is not None:
-                self._release_position(item.position)
+            self._release_item(item)
             return
         self._shared.note_counted(item.token)
         self._count(item, self._shared.scope)
 
     def _count(self, item: Item, scope: Scope) -> None:
         """Count an item in the shared scope or alone. Alerts that its own node has written are not raised again."""
-        if item.position is not None:
-            self._release_position(item.position)
-            item.position = None
+        self._release_item(item)
         raised = item.raised or []
         try:
             facts = (
@@ -446,16 +463,21 @@ class DetectionSession:
     def _poll(self, poll: messages.Poll) -> messages.Polled:
         self._has_peers, self._is_restricted = poll.has_peers, poll.is_restricted
         outbox, now = self._outbox, self._now
-        unsent = outbox.oldest_unsent()
-        waiting_since = [queue[0].held_at for queue in self._held.values() if queue[0].question is not None]
-        if now - min([now if unsent is None else unsent.queued_at, *waiting_since]) >= MASTER_WAIT_S:
-            self._is_alone = self._is_alone or now - self._confirmed_at >= MASTER_WAIT_S
+        if (
+            self._unanswered_since is not None
+            and now - self._unanswered_since >= MASTER_WAIT_S - REPORT_INTERVAL_S
+        ):
+            self._is_alone = True
         self._resume_all()
         self._count_due_items()
         while self._loaded_at and now - self._loaded_at[0][0] > REPEATS_KEPT_S:
             self._loaded_at.popleft()[1].repeats = frozenset()
         report, agents = b"", cast(list[str], [])
-        interval_s = RECEIPT_INTERVAL_S if unsent is None and not outbox.questions else REPORT_INTERVAL_S
+        interval_s = (
+            RECEIPT_INTERVAL_S
+            if outbox.oldest_unsent() is None and not outbox.questions
+            else REPORT_INTERVAL_S
+        )
         is_due = (self._is_urgent and not self._is_alone) or now - self._reported_at >= interval_s
         if (
             poll.may_report
@@ -463,8 +485,12 @@ class DetectionSession:
             and self._inbox is None
             and (outbox or outbox.questions or self._is_alone)
         ):
-            report, agents = outbox.encode_report(self._table.now)
+            report, agents = outbox.encode_report(
+                self._table.now, is_probe=self._unanswered_since is not None
+            )
             self._reported_at = now
+            if self._unanswered_since is None:
+                self._unanswered_since = now
         self._is_urgent = self._is_urgent and not poll.may_report
         claims, self._claims = self._claims[:MAX_CLAIMS], self._claims[MAX_CLAIMS:]
         self._is_polled_soon = self._is_busy()
@@ -490,12 +516,10 @@ class DetectionSession:
     def _confirm(self, receipt: Receipt) -> None:
         if self._inbox is not None:
             return
-        self._confirmed_at = self._now
+        self._unanswered_since = None
         received, questions = self._outbox.confirm(receipt)
         for item in received:
-            if item.position is not None:
-                self._release_position(item.position)
-                item.position = None
+            self._release_item(item)
         for question, decision in zip(questions, receipt.decisions, strict=False):
             self._decide(question, self._alone, -decision.age_s)  # the next such event need not ask
             self._apply_decision(question, decision)
@@ -545,7 +569,7 @@ class DetectionSession:
 
     def _begin_counting(self, term: int) -> None:
         self._inbox, self._is_alone = Inbox(term, self._now + NEW_TERM_S), False
-        self._counted = _RecentCounts()
+        self._counted, self._unanswered_since = _RecentCounts(), None
         for item in self._outbox.take_all():
             self._inbox.add_own(item)
         for question in self._outbox.take_questions():

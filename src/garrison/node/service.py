@@ -310,7 +310,8 @@ async def _wait_for_cluster_data(node: Node, clock: Clock) -> None:
             node.data.drains.settled,
         )
         has_master = bool(node.data.link.is_connected() and node.data.lease.get_holder())
-        if all(event.is_set() for event in caught_up) and has_master:
+        has_counts = node.events.correlation is None or node.events.correlation.is_ready()
+        if all(event.is_set() for event in caught_up) and has_master and has_counts:
             return
         if should_start_without_master(node.data.registry.is_loaded, has_master, clock.monotonic() - began):
             log.warning("The cluster has no master: this node starts with the agents that it knew before")
