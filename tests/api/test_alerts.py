@@ -307,6 +307,8 @@ def test_alert_stream_applies_caller_permissions_and_ends_when_the_token_is_inva
             stream = await opened(node, {}, await node.user_with("reader", READS_BLUE))
             node.stream.publish(batch(0, 3, agent=1))
             node.stream.publish(batch(1, 3, agent=2))
+            spray = b'{"rule":{"level":3},"agent":{"id":"001"},"correlation":{"agents":["001","002"]}}'
+            node.stream.publish(AlertBatch(2, 1, (spray,)))
             text = await upcoming(node, stream, 1) or b""
             assert [data["agent"]["id"] for _, data in events(text)] == ["001"]
             await node.call("DELETE", "/security/users", {"user_ids": "3,4,5,6,7,8,9,100,101"})

@@ -67,7 +67,7 @@ def test_sigma_correlation_counts_survive_a_reload_unless_the_rule_changed(
 
 def test_idle_correlation_groups_are_evicted_and_counted_at_the_memory_limit() -> None:
     lab = SigmaLab(*BASES, correlation(COUNT))
-    lab.analyzer.state.table.max_bytes = 3_000
+    lab.analyzer.state.table.max_bytes = 4_500
     assert alerts(lab, "a:ana a:bob a:ana a:eve a:ana a:bob a:bob") == ". . . . many . ."
     assert lab.analyzer.evicted_count == 1
 

@@ -319,6 +319,8 @@ class Verdict:
         sigma: Verdict | None = None,
         exploited: Verdict | None = None,
         is_added: bool = False,
+        counted_senders: tuple[bytes, ...] = (),
+        correlation_key: bytes = b"",
     ) -> None:
         self.event = event
         self.rule = rule
@@ -332,8 +334,8 @@ class Verdict:
         self.sigma = sigma
         self.exploited = exploited
         self.is_added = is_added
-        self.counted_senders = ()
-        self.correlation_key = b""
+        self.counted_senders = counted_senders
+        self.correlation_key = correlation_key
 
     @property
     def is_secondary(self) -> bool:

@@ -253,6 +253,8 @@ class _LocalWalk(RuleWalk):
             if rule.info.id not in reached:
                 reached.append(rule.info.id)
             return False
+        if analyzer.gate is None:
+            return RuleWalk.passes_stateful_conditions(self, rule)
         if analyzer.progress is not None and (former := analyzer.progress.passed.pop(rule, None)) is not None:
             self.previous, self.previous_log, event.mark = former
         elif not (analyzer.open_memory(event) and self._test_in_memory(rule)):

@@ -109,6 +109,8 @@ def decode_alert(line: bytes, default_id: str, offset: int) -> OutgoingAlert | N
             text = orjson.dumps(fields)
         if "event_id" in fields:  # the same on each node that got the event
             default_id = f"{fields['event_id']}-{fields['rule']['id']}"
+        elif "correlation" in fields:  # the same on each master that raised it
+            default_id = f"{fields['correlation']['key']}-{fields['rule']['id']}"
         return OutgoingAlert(default_id, offset, datetime.fromisoformat(fields["timestamp"]), text, fields)
     except (ValueError, TypeError, KeyError):
         return None

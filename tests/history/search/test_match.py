@@ -210,6 +210,25 @@ def record(number: int, level: int, at: str = "12:00:00.000+0000", **data: Any) 
     return json.dumps(alert, separators=(",", ":")).encode()
 
 
+@pytest.mark.parametrize(
+    ("readable", "expected"), [(("001",), "02"), (("001", "002"), "012"), (("002",), ""), (None, "012")]
+)
+def test_an_alert_across_agents_needs_the_right_to_read_each_of_them(
+    engine: HistoryDatabase, readable: tuple[str, ...] | None, expected: str
+) -> None:
+    correlation = {"key": "00", "agents": ["001", "002"]}
+    members: list[dict[str, Any]] = [{}, {"correlation": correlation}, {"data": {"correlation": correlation}}]
+    lines = [
+        json.dumps(
+            json.loads(record(number, 3)) | {"agent": {"id": "001"}} | more, separators=(",", ":")
+        ).encode()
+        for number, more in enumerate(members)
+    ]
+    ids = {f"1795608000.{number}" for number in expected}
+    assert found_by_test(lines, wanted(readable=readable)) == ids
+    assert found_by_engine(engine, lines, wanted(readable=readable)) == ids
+
+
 RECORDS = [
     record(0, 3, srcip="10.1.2.3", dstuser="alice", url="/a?b"),
     record(1, 10, srcip="2001:0DB8:0000:0000:0000:0000:0000:0009", dstuser="HOST\\Alice", port="443"),

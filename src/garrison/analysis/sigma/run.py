@@ -60,8 +60,8 @@ class SigmaMatcher:
         matched = self.find_matches(event)
         if not matched:
             return None
-        fired = self.count_correlations(event, matched, memory)
-        return self.build_verdict(event, frozenset(matched), memory, shows_evidence=bool(fired))
+        self.count_correlations(event, matched, memory)
+        return self.build_verdict(event, frozenset(matched), memory)
 
     def find_matches(self, event: Event) -> dict[str, SigmaRecord]:
         """Return the matching record of each rule that matches the event, by UUID. Correlations are left out."""

@@ -23,7 +23,7 @@ from garrison.api.ports import AlertListener, Api
 from garrison.api.security.accounts import Caller
 from garrison.core.errors import Refused
 from garrison.history.search.live import LiveAlert
-from garrison.history.search.match import AlertPredicate, build_alert_matcher, get_alert_agent_id
+from garrison.history.search.match import AlertPredicate, build_alert_matcher, list_shown_agent_ids
 
 EVENTS = "text/event-stream; charset=utf-8"
 STAT_INTERVAL_S = 5.0
@@ -135,7 +135,9 @@ class _AlertEventStream:
         return b"".join(events)
 
     def _may_client_read_alert(self, live_alert: LiveAlert) -> bool:
-        identity = get_alert_agent_id(live_alert.alert)
+        return all(map(self._may_client_read_agent, list_shown_agent_ids(live_alert.alert)))
+
+    def _may_client_read_agent(self, identity: str) -> bool:
         if identity not in self._readable:
             attributes = get_agent_rbac_attributes(self._api, identity)
             self._readable[identity] = self._caller.rights.allows("agent:read", attributes)

@@ -49,7 +49,7 @@ def build_alert_matcher(alert_filter: AlertFilter) -> AlertPredicate:
         )
     if alert_filter.readable is not None:
         ids = frozenset(alert_filter.readable)
-        tests.append(lambda alert, line: get_alert_agent_id(alert) in ids)
+        tests.append(lambda alert, line: ids.issuperset(list_shown_agent_ids(alert)))
     if alert_filter.address:
         tests.append(_build_field_regex_predicate("related.ip", build_ip_address_regex(alert_filter.address)))
     if alert_filter.user:
@@ -89,6 +89,12 @@ def get_alert_agent_id(alert: dict[str, Any]) -> str:
     agent = alert.get("agent")
     identity = agent.get("id") if isinstance(agent, dict) else None
     return identity if isinstance(identity, str) else "000"
+
+
+def list_shown_agent_ids(alert: dict[str, Any]) -> list[str]:
+    """Return the agents whose logs an alert shows. A reader needs the right to read each of them."""
+    counted = get_field_texts(alert, "correlation.agents") if "correlation" in alert else []
+    return [get_alert_agent_id(alert), *counted]
 
 
 def build_record_predicate(condition: Condition) -> Callable[[dict[str, Any]], bool]:

@@ -194,6 +194,12 @@ def _build_filter_condition_sql(alert_filter: AlertFilter) -> Statement:
             """"agent.id" IN (SELECT unnest(string_split(nullif(?, ''), ',')))""",
             ",".join(alert_filter.readable),
         )
+        if alert_filter.kind == "alerts":  # an alert across agents shows the logs of each of them
+            add_condition(
+                """CASE WHEN contains(record, '"correlation":') """
+                "THEN list_has_all(string_split(?, ','), record ->> '$.correlation.agents[*]') ELSE true END",
+                ",".join(alert_filter.readable),
+            )
     if alert_filter.address:
         parts.append(_build_ip_address_condition_sql(alert_filter.address.lower(), alert_filter.kind))
     if alert_filter.user:
