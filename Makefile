@@ -27,7 +27,7 @@ help:
 	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
-	@echo "make equivalence   thousands of simulated clusters against one undisturbed analyzer: a table of missed alerts"
+	@echo "make equivalence   simulated clusters, then real ones behind nginx, against one undisturbed analyzer: missed alerts"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then make test-full"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
@@ -80,6 +80,8 @@ chaos: .venv/.installed
 
 equivalence: .venv/.installed
 	@$(PYTHON) -m tests.equivalence --runs $(SIMULATIONS)
+	@scripts/debian-packages --if-root
+	@$(PYTHON) -m tests.equivalence.processes
 
 losses: .venv/.installed
 	@$(PYTHON) -m tests.losses

@@ -8,7 +8,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 
 from tests.equivalence.cluster import FAULTS
-from tests.equivalence.runs import Outcome, run_seed
+from tests.equivalence.runs import Outcome, format_table, run_seed
 from tests.simulation.many import quiet
 
 
@@ -26,14 +26,8 @@ def main() -> int:
     with ProcessPoolExecutor(options.jobs, initializer=quiet) as pool:
         for fault, outcome in pool.map(run, range(options.first, options.first + options.runs), chunksize=7):
             outcomes[fault].add(outcome)
-    print(f"{'fault':<15}{'runs':>6}{'alerts':>8}{'missed':>8}{'excused':>9}{'extra':>7}{'slowest':>9}")
-    for fault, row in outcomes.items():
-        counts = f"{row.runs:>6}{row.expected:>8}{row.missed:>8}{row.excused:>9}{row.extra:>7}"
-        print(f"{fault:<15}{counts}{row.max_delay_s:>7.1f} s")
-    print("Excused: missed, with an event in the last two seconds of a killed node, or across a partition.")
-    failures = [failure for outcome in outcomes.values() for failure in outcome.failures]
-    print(*failures[:20], f"{len(failures)} of {options.runs} runs break the promise.", sep="\n")
-    return 1 if failures else 0
+    print(format_table(outcomes))
+    return 1 if any(outcome.failures for outcome in outcomes.values()) else 0
 
 
 if __name__ == "__main__":

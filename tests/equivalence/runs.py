@@ -8,11 +8,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.equivalence.cluster import FAULTS, Cluster
-from tests.equivalence.scenario import compile_rules, draw_lines, find_expected_alerts, list_alert_keys
+from tests.equivalence.scenario import (
+    AlertKey,
+    compile_rules,
+    draw_lines,
+    find_expected_alerts,
+    list_alert_keys,
+)
 from tests.simulation.world import find_memory_folder
 from tests.support.reference import ROOT
 
-EXACT_FAULTS = ("none", "move")
+EXACT_FAULTS = ("none", "move", "drain")
 """Faults that must cause no extra alert. After the others, the promise is "twice rather than never"."""
 
 
@@ -44,12 +50,36 @@ def run_seed(seed: int, *, is_sharing: bool = True) -> tuple[str, Outcome]:
         cluster = Cluster(seed, program, Path(folder), is_classic=variant % 3 == 2, is_sharing=is_sharing)
         cluster.run(lines, fault)
     expected, seen = find_expected_alerts(program, lines), Counter(list_alert_keys(program, cluster.verdicts))
+    outcome = compare_alerts(expected, seen, cluster.excused, seed, fault)
+    outcome.max_delay_s = max(cluster.delays_s, default=0.0)
+    return fault, outcome
+
+
+def compare_alerts(
+    expected: Counter[AlertKey], seen: Counter[AlertKey], excused: set[str], seed: int, fault: str
+) -> Outcome:
+    """Return the outcome of one run. `excused` are the keys of the attacks that the fault may hide."""
     lacking, extra = expected - seen, seen - expected
     missed = Counter(
-        {alert: count for alert, count in lacking.items() if not alert[1] or alert[1] not in cluster.excused}
+        {alert: count for alert, count in lacking.items() if not alert[1] or alert[1] not in excused}
     )
     outcome = Outcome(1, expected.total(), missed.total(), (lacking - missed).total(), extra.total())
-    outcome.max_delay_s = max(cluster.delays_s, default=0.0)
     if missed or (extra and fault in EXACT_FAULTS):
         outcome.failures.append(f"seed {seed} ({fault}): missed {dict(missed)}, extra {dict(extra)}")
-    return fault, outcome
+    return outcome
+
+
+def format_table(outcomes: dict[str, Outcome]) -> str:
+    """Return one row for each fault, and the first runs that break the promise."""
+    lines = [f"{'fault':<15}{'runs':>6}{'alerts':>8}{'missed':>8}{'excused':>9}{'extra':>7}{'slowest':>9}"]
+    for fault, row in outcomes.items():
+        delay = f"{row.max_delay_s:>7.1f} s" if row.max_delay_s else ""
+        lines.append(
+            f"{fault:<15}{row.runs:>6}{row.expected:>8}{row.missed:>8}{row.excused:>9}{row.extra:>7}{delay}"
+        )
+    lines.append(
+        "Excused: missed, with an event in the last two seconds of a killed node, or across a partition."
+    )
+    failures = [failure for outcome in outcomes.values() for failure in outcome.failures]
+    runs = sum(outcome.runs for outcome in outcomes.values())
+    return "\n".join([*lines, *failures[:20], f"{len(failures)} of {runs} runs break the promise."])
