@@ -18,9 +18,11 @@ from garrison.coordination.dispatcher import Dispatcher, call_node
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import SystemClock
 from garrison.core.errors import Refused, StoreError
-from garrison.history.copies import service
+from garrison.history.copies import segment_client, source
+from garrison.history.copies.backup import HistoryBackup
 from garrison.history.copies.bucket_client import download_segments, upload_segments
-from garrison.history.copies.service import HistoryCopies, ReadSegment
+from garrison.history.copies.rpc import ReadSegment
+from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import merge_segments
 from tests.history.search.written import NOON
@@ -54,12 +56,13 @@ def own(tmp_path: Path) -> SegmentFolder:
 def test_history_replica_mirrors_segment_merges_and_survives_deletion_of_the_source_files(
     tmp_path: Path, own: SegmentFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(service, "PAGE_NAMES", 1)
+    monkeypatch.setattr(source, "PAGE_NAMES", 1)
+    monkeypatch.setattr(segment_client, "PAGE_NAMES", 1)
     link: Any = DirectLink()
     link.transfers = Transfers(SystemClock())
-    Dispatcher(link, link, SystemClock()).add(HistoryCopies(link, own.logs, HistoryConfig(), SystemClock()))
+    Dispatcher(link, link, SystemClock()).add(HistorySource(own.logs, SystemClock(), link))
     holder, copy = (
-        HistoryCopies(link, tmp_path, HistoryConfig(copy_from=("..",)), SystemClock()),
+        HistoryBackup(link, tmp_path, HistoryConfig(copy_from=("..",)), SystemClock(), lambda node: False),
         SegmentFolder(tmp_path, "alerts", ".."),
     )
     for change, files in (
@@ -113,8 +116,8 @@ def test_s3_copy_repairs_a_damaged_segment_and_restores_the_history(
 ) -> None:
     link: Any = DirectLink()
     link.transfers = Transfers(SystemClock())
-    wrong = HistoryCopies(
-        link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock()
+    wrong = HistoryBackup(
+        link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock(), bool
     )
     asyncio.run(wrong.copy_new_segments())
     assert "s3://history/site/: SignatureDoesNotMatch" in wrong.problems[0]

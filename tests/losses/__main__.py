@@ -7,7 +7,8 @@ import signal
 import sys
 from pathlib import Path
 
-from tests.losses.play import FAULTS, FORMS, as_text, play, unexpected
+from tests.losses import lost_disk
+from tests.losses.play import FAULTS, FORMS, WITH_RECEIPTS, as_text, play, unexpected
 
 
 def main() -> int:
@@ -16,15 +17,21 @@ def main() -> int:
     words.add_argument("--form", choices=FORMS, help="only nodes of this form")
     words.add_argument("--folder", type=Path, help="where the homes are laid out")
     given = words.parse_args()
-    names = [name for name in FAULTS if not given.only or any(word in name for word in given.only)]
+    faults = [*FAULTS, lost_disk.FAULT]
+    names = [name for name in faults if not given.only or any(word in name for word in given.only)]
     if not names:
-        words.error(f"no fault of that name; there are: {', '.join(FAULTS)}")
+        words.error(f"no fault of that name; there are: {', '.join(faults)}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     wrong = []
     for form in [given.form] if given.form else FORMS:
-        rows = play(form, names, folder=given.folder, say=lambda text: print(text, flush=True))
-        print(f"\n{as_text(form, rows)}\n", flush=True)
-        wrong += [f"{form}: {fault}" for fault in unexpected(form, rows)]
+        if of_one_node := [name for name in names if name in FAULTS]:
+            rows = play(form, of_one_node, folder=given.folder, say=lambda text: print(text, flush=True))
+            print(f"\n{as_text(form, rows)}\n", flush=True)
+            wrong += [f"{form}: {fault}" for fault in unexpected(form, rows)]
+        if lost_disk.FAULT in names and form in WITH_RECEIPTS:
+            row = lost_disk.lose_disk(FORMS[form], given.folder)
+            print(f"\n{as_text(form, [row], lost_disk.HEAD)}\n", flush=True)
+            wrong += [f"{form}: {row.fault}"] if row.lost_old else []
     print(f"lines were lost where none may be: {', '.join(wrong)}" if wrong else "all is well")
     return 1 if wrong else 0
 

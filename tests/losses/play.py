@@ -198,9 +198,9 @@ def _befall(site: Site, name: str, fault: Diagnostic) -> Row:
 HEAD = ("fault", "sent", "archived", "alerted", "lost", "doubled", "told as lost")
 
 
-def as_text(form: str, rows: Sequence[Row]) -> str:
+def as_text(form: str, rows: Sequence[object], head: Sequence[str] = HEAD) -> str:
     """A Markdown table."""
-    cells = [[f"{HEAD[0]} ({form})", *HEAD[1:]]]
+    cells = [[f"{head[0]} ({form})", *head[1:]]]
     cells += [[str(value) for value in vars(row).values()] for row in rows]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     cells.insert(1, ["-" * width for width in widths])

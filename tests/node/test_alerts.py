@@ -34,7 +34,7 @@ SYSLOG = """
   </remote>
 </ossec_config>"""
 HISTORY = {
-    "m1": "<history><seal_after>2s</seal_after><copy_from>w2</copy_from></history>",
+    "m1": "<history><seal_after>2s</seal_after></history>",
     "w2": "<history><seal_after>2s</seal_after></history>",
 }
 OWN_ANALYZER = "garrison.acceptors=1\ngarrison.analyzers=1\n"
@@ -225,7 +225,8 @@ def test_event_of_a_stopped_node_is_found_and_exported_from_a_replica(
     sent_ms = int(time.time() * 1000)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.sendto(b"<38>Dec 10 06:55:46 gate shop[7]: a visit of 198.51.100.4", ("127.0.0.1", port))
-    copy = SegmentFolder(nodes["m1"].home / "logs", "events", "w2")
+    [folder] = nodes.wait(lambda: list(nodes["m1"].home.glob("logs/history/copies/w2-*")), what="the copy")
+    copy = SegmentFolder(nodes["m1"].home / "logs", "events", folder.name)
     nodes.wait(
         lambda: any(each.last_ms >= sent_ms for each in copy.list_segments()), what="the copy of the event"
     )

@@ -21,7 +21,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
 from garrison.core.errors import Diagnostic
 from garrison.core.rpc import A, Request
-from garrison.history.search.cluster_client import SearchPort
+from garrison.history.search.cluster_client import CoveredSearchPort
 from garrison.history.search.live import ListenerBuffer
 from garrison.hosts.reader import HostReader
 from garrison.hosts.tables import HostTable
@@ -254,7 +254,7 @@ class Api:
     groups: Groups
     cluster: ClusterPort
     ruleset: Ruleset
-    alerts: SearchPort
+    alerts: CoveredSearchPort
     hosts: HostStatesPort
     stream: AlertStreamPort
     thread_pool: ThreadPoolPort

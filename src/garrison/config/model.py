@@ -986,16 +986,31 @@ class HistoryConfig(Options):
         "Keeps all events for searches and rehearsals, not only the alerts.",
         name="events/enabled",
     )
+    has_copies: bool = option(
+        True,
+        FLAG,
+        "Keeps a copy of this node's history on another node, and holds copies of others here.",
+        name="copies",
+    )
+    copies_events: bool = option(
+        True,
+        FLAG,
+        "Includes the sealed events in the copies that this node holds. Without them, copies need far less room.",
+        name="events/copies",
+    )
     max_disk_percent: int = option(
         20,
         integer_type(1, 100),
-        "The share of the disk with `logs/` that the history may use. The oldest files are deleted above it.",
+        "The share of the disk with `logs/` that the history may use. The oldest files are deleted above it. "
+        "All copies together may use the same share again.",
     )
     seal_after_s: int = option(
-        3600, duration_type(1), "The time after which open records are sealed. Until then they have no copy."
+        3600,
+        duration_type(1),
+        "The time after which open records are sealed. Until then events have no copy.",
     )
     copy_from: tuple[str, ...] = option(
-        (), TEXTS, "The name of a node of whose history this node keeps a copy."
+        (), TEXTS, "The name of a node of whose history this node keeps a copy, beside the automatic one."
     )
     bucket: HistoryBucketConfig | None = None
 

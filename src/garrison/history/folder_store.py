@@ -2,7 +2,7 @@
 
     logs/history/alerts/DAY/, events/DAY/      this node's segments
     logs/history/alerts-notes/DAY/ ...         sidecar files: word indexes, and markers of damaged and deleted segments
-    logs/history/copies/NODE/alerts/DAY/ ...   copies of another node's segments
+    logs/history/copies/KEY/alerts/DAY/ ...    copies of another node's segments
     logs/history/spool/                        events that are not sealed yet
 
 The folders of segments hold only Parquet files, because other readers fail on anything else. Version 0.3.0 kept the
@@ -50,7 +50,7 @@ FILE_MODE, FOLDER_MODE = 0o640, 0o750
 class SegmentFolder:
     """The folder of Parquet segments of one kind (alerts or events).
 
-    `owner` names the source node of copies, and is empty for this node's segments.
+    `owner` is the key of a copy (or the name of a node of 0.3.0), and is empty for this node's segments.
     """
 
     logs: Path
@@ -62,6 +62,11 @@ class SegmentFolder:
         """The folder that holds the Parquet segments, in one subfolder per day."""
         copies = f"copies/{quote(self.owner, safe='').replace('.', '%2E')}" if self.owner else ""
         return self.logs / ROOT / copies / self.kind
+
+    @property
+    def source_root(self) -> Path:
+        """The folder below which the log files of these segments are: `logs`, or the mirror of a copy."""
+        return self.path.with_name("mirror") if self.owner else self.logs
 
     @property
     def sidecar_path(self) -> Path:

@@ -31,7 +31,10 @@ def find_importable_files(path: Path) -> list[Path]:
         if parse_segment_name(file.name) and "copies" not in file.relative_to(path).parts
     ]
     files = sorted(segments) + sorted(
-        file for pattern in _ALERT_FILES for file in path.rglob(pattern) if file.is_file()
+        file
+        for pattern in _ALERT_FILES
+        for file in path.rglob(pattern)
+        if file.is_file() and "copies" not in file.relative_to(path).parts
     )
     if not files:
         reason = (

@@ -81,7 +81,7 @@ def find_history_parts_in_period(
         for segment in select_active_segments(segments)
         if overlaps_period(segment.first_ms, segment.last_ms)
     ]
-    for day_ms, path in () if folder.owner else list_log_paths(folder.logs, folder.kind):
+    for day_ms, path in list_log_paths(folder.source_root, folder.kind):
         if overlaps_period(day_ms, day_ms + LONGEST_DAY_MS, SLACK_MS):
             try:
                 log = read_log_file_metadata(path)

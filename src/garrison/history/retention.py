@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -81,6 +81,27 @@ def find_expired_files(
             "<max_disk_percent>",
         )
     return reason_by_file
+
+
+def find_expired_files_with_copies(
+    files_by_owner: Mapping[str, Sequence[StoredFile]], config: HistoryConfig, now_ms: int, disk_bytes: int
+) -> dict[StoredFile, str]:
+    """Return the expired files of this node's history (owner "") and of its copies, as `find_expired_files` does.
+
+    All copies together get a share of the disk of their own, so that no other node can displace this node's records.
+    They get equal parts of it, and the larger copies get the room that the smaller ones leave.
+    """
+    expired = find_expired_files(sorted(files_by_owner.get("", ())), config, now_ms, disk_bytes)
+    copies = sorted(
+        (sum(file.size_bytes for file in files), sorted(files))
+        for owner, files in files_by_owner.items()
+        if owner
+    )
+    for index, (size_bytes, files) in enumerate(copies):
+        part_bytes = disk_bytes // (len(copies) - index)
+        expired |= find_expired_files(files, config, now_ms, part_bytes)
+        disk_bytes -= min(part_bytes, size_bytes * 100 // config.max_disk_percent)
+    return expired
 
 
 def _files_over_size_limit(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:

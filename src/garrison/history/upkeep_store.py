@@ -18,7 +18,7 @@ from garrison.config.model import HistoryConfig
 from garrison.core.errors import StoreError
 from garrison.core.times import format_iso_time
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, file_lock, list_segment_folders
-from garrison.history.retention import StoredFile, find_expired_files
+from garrison.history.retention import StoredFile, find_expired_files_with_copies
 from garrison.history.segments import (
     DAY_MS,
     GONE,
@@ -138,11 +138,15 @@ def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int) -> Non
     for survey in surveys:
         _remove_sealed_spool_files(survey)
     stored = {survey.folder: set(_list_files_under_retention(survey)) for survey in surveys}
-    files = sorted(file for folder_files in stored.values() for file in folder_files)
+    files_by_owner: dict[str, list[StoredFile]] = {}
+    for folder, folder_files in stored.items():
+        files_by_owner.setdefault(folder.owner, []).extend(folder_files)
+    expired = find_expired_files_with_copies(files_by_owner, config, now_ms, shutil.disk_usage(logs).total)
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
-    for file, option in find_expired_files(files, config, now_ms, shutil.disk_usage(logs).total).items():
+    copied = {file for owner, files in files_by_owner.items() if owner for file in files}
+    for file, option in expired.items():
         _delete_expired_history_file(file.path, [survey.folder for survey in surveys])
-        deleted.setdefault((file.kind, option), []).append(file)
+        deleted.setdefault((f"copied {file.kind}" if file in copied else file.kind, option), []).append(file)
     for (kind, option), deleted_files in deleted.items():
         log.log(
             logging.INFO if option.endswith("<max_age>") else logging.WARNING,

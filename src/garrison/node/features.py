@@ -9,7 +9,8 @@ from functools import partial
 from typing import Any
 
 from garrison.core.rpc import Document, Request
-from garrison.history.copies.service import HistoryCopies
+from garrison.history.copies.backup import HistoryBackup
+from garrison.history.copies.service import CopyDependencies, HistoryCopies
 from garrison.history.keeper import HistoryKeeper
 from garrison.history.rehearsal.cluster_jobs import ClusterJobs
 from garrison.history.rehearsal.node_jobs import NodeJobs
@@ -23,6 +24,7 @@ from garrison.node.context import NodeContext
 from garrison.node.event_path import EventPath
 from garrison.outputs.service import OutputSet
 from garrison.outputs.states.ports import StateSources
+from garrison.outputs.takeover import OutputTakeover
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
@@ -69,21 +71,46 @@ class Features:
             home, context.node_name, context.host_name, clock, entropy, self._make_state_index_sources()
         )
         self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.find_undelivered_files)
-        self.history_copies = HistoryCopies(data.link, home.logs, config.history, clock)
+        self.history_copies = self._make_history_copies()
+        self.history_backup = HistoryBackup(
+            data.link, home.logs, config.history, clock, self.history_copies.is_mirrored
+        )
         self.alert_search = AlertSearch(data.link, home.logs, clock, self._list_nodes_to_search)
         self.jobs = NodeJobs(self._build_job_process_request, clock)
         self.logtest = self._make_logtest_server()
         cluster_jobs = ClusterJobs(
             self.jobs, data.dispatcher, clock, entropy, nodes=self._node_names, agents=data.registry.agents
         )
-        data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies, self.alert_search)
+        data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
+
+    def _make_history_copies(self) -> HistoryCopies:
+        context, data = self._context, self._data
+        deps = CopyDependencies(
+            link=data.link,
+            presence=data.presence,
+            clock=context.clock,
+            entropy=context.entropy,
+            outputs=OutputTakeover(self.outputs, context.entropy),
+            list_absent_nodes=data.known_nodes.list_absent,
+            is_restricted=lambda node: (
+                data.is_restricted if node == context.node_name else data.restricted_nodes.is_restricted(node)
+            ),
+            knows_nodes=lambda: data.known_nodes.is_caught_up and data.restricted_nodes.is_caught_up,
+            is_master=data.lease.is_held,
+        )
+        return HistoryCopies(context.home.logs, context.config.history, deps)
 
     def _list_nodes_to_search(self) -> SearchedNodes:
         live, absent = self._data.presence.list_live_nodes(), self._data.known_nodes.list_absent()
         missing = {
             node.name: describe_down_node(node.name, node.history_since, node.left_at) for node in absent
         }
-        return SearchedNodes([node.name for node in live], missing, list_retention_deletions(live))
+        return SearchedNodes(
+            [node.name for node in live],
+            missing,
+            list_retention_deletions(live),
+            self.history_copies.plan_coverage(),
+        )
 
     def _node_names(self) -> list[str]:
         """Return the names of all nodes, including those that are down, with this node first."""

@@ -174,6 +174,8 @@ async def _run_node_components(node: Node, clock: Clock) -> None:
     if node.data.engine is not None:
         engine.start_critical(node.data.engine, "engine")
     engine.start_critical(node.duties.joining, "link")
+    node.features.history_copies.announce()
+    node.features.outputs.hold()
     # before the first alert, so that a new output misses none
     await node.features.outputs.apply_config(node.context.config.outputs)
     stores = _start_data_components(node, data, clock)
@@ -193,6 +195,7 @@ async def _run_node_components(node: Node, clock: Clock) -> None:
     await node.events.finish_analysis()
     data.stop.set()
     await asyncio.wait(stores, timeout=SHUTDOWN_TIMEOUT_S)
+    await node.features.history_copies.source.wait_until_copied()
     await services.task_set.cancel_all()
     await data.task_set.cancel_all()
     engine.stop.set()
@@ -214,6 +217,7 @@ def _start_data_components(node: Node, stage: _StartupStage, clock: Clock) -> li
         stage.start_critical(node.data.presence, "presence"),
         stage.start_critical(node.events.analysis.outputs, "outputs"),
         stage.start_supervised(node.features.outputs.run, "destinations"),
+        stage.start_supervised(node.features.history_copies.run, "history copies"),
         stage.start_supervised(node.data.status_table.run, "status"),
         stage.start_supervised(node.data.coordinator.run, "conflicts"),
         stage.start_supervised(node.data.registry.run, "registry"),
@@ -274,7 +278,7 @@ async def _start_periodic_tasks_and_servers(
         "leading known nodes": node.data.known_nodes.run_update_loop,
         "alerts": node.events.alert_stream.run,
         "history": node.features.history.run,
-        "history copies": node.features.history_copies.run,
+        "history backup": node.features.history_backup.run,
         "search": node.features.alert_search.run,
     }
     if node.context.config.feeds.url:

@@ -191,6 +191,7 @@ class NodeStatus:
             self._make_intake_report(),
         )
         losses = self._losses.update_and_list_problems(intake.dropped, self._context.clock.monotonic())
+        copy_problems, copy_notices = self._features.history_copies.describe_state()
         return OwnStatus(
             node=self._context.node_name,
             version=version.GARRISON,
@@ -205,6 +206,7 @@ class NodeStatus:
             problems=[
                 *alarms,
                 *self._noncritical_problems(processes),
+                *copy_problems,
                 *intake.problems,
                 *losses,
                 *self._config_reload.describe_unread_sources(),
@@ -213,6 +215,7 @@ class NodeStatus:
             alarms=alarms,
             notices=[
                 *self._duties.joining.list_former_data_warnings(),
+                *copy_notices,
                 *self._data.link.transfers.describe_running_transfers(
                     self._data.shared.contents.paths_by_digest
                 ),
@@ -308,7 +311,7 @@ class NodeStatus:
             self._data.presence.refusal,
             *self._backup().list_agent_import_problems(),
             *self._features.history.problems,
-            *self._features.history_copies.problems,
+            *self._features.history_backup.problems,
             *self._events.hosts.problems(),
             *self._features.vulnerabilities.problems(),
             *self._duties.group_faults.problems(),

@@ -51,3 +51,13 @@ class OutputCursor(msgspec.Struct, frozen=True):
             days[-MAX_TRACKED_DAYS],
             tuple(file_mark for file_mark in marks if file_mark.day >= days[-MAX_TRACKED_DAYS]),
         )
+
+    def advanced_by(self, other: OutputCursor) -> OutputCursor:
+        """Return a copy of the cursor that also passes the bytes that another reader of the same files has read."""
+        marks = {(mark.day, mark.part): mark for mark in self.marks}
+        for mark in other.marks:
+            own = marks.get((mark.day, mark.part))
+            is_ahead = mark.day >= self.since if own is None else own.offset < mark.offset
+            if is_ahead and (own is None or not own.offset or own.head == mark.head):
+                marks[mark.day, mark.part] = mark
+        return OutputCursor(self.since, tuple(marks.values()))

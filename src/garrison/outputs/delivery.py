@@ -88,7 +88,8 @@ class OutputDelivery:
         self._failure = self._disk_error = self._refusal = ""
         self._refused_at = self._refusal_logged_at = self._measured_at = self._waited_at = -math.inf
         self._is_waiting = False
-        self._may_resend = True
+        self._delivered_elsewhere: OutputCursor | None = None
+        self._may_resend = context.mirror is None  # the node's own output resends all dead letters
         """False once it is known that no dead letters are queued for resending.
 
         It starts as True, because the previous run may have left queued letters.
@@ -136,7 +137,7 @@ class OutputDelivery:
     async def attempt_delivery(self) -> float:
         """Try to deliver one batch of alerts, and return the seconds to wait before the next attempt."""
         try:
-            wait_s = await self._deliver_next_batch(*await self.open())
+            wait_s = await self._deliver_next_batch(*self._apply_delivered_cursor(*await self.open()))
         except (DestinationUnavailable, StoreError) as error:
             if not self._failure:
                 log.warning("Output '%s' fails; its alerts wait in the alert files: %s", self._name, error)
@@ -154,6 +155,30 @@ class OutputDelivery:
         self._failure = ""
         self._backoff.reset()
         return wait_s
+
+    def get_cursor(self) -> OutputCursor | None:
+        """Return the place before the first alert that is not delivered; None until the output is open."""
+        return self._reading[1].cursor if self._reading is not None else None
+
+    async def is_at_end(self) -> bool:
+        """Return True if all alerts in the files are delivered. Raises `StoreError`."""
+        cursor = self.get_cursor()
+        return cursor is not None and not await asyncio.to_thread(self._store.files.unread_bytes, cursor)
+
+    def skip_delivered(self, cursor: OutputCursor) -> None:
+        """Skip the alerts before `cursor` from the next batch on, because another node has delivered them."""
+        self._delivered_elsewhere = (self._delivered_elsewhere or cursor).advanced_by(cursor)
+
+    def _apply_delivered_cursor(
+        self, reader: AlertFileReader, backlog: OutputBacklog
+    ) -> tuple[AlertFileReader, OutputBacklog]:
+        cursor = backlog.cursor.advanced_by(self._delivered_elsewhere or backlog.cursor)
+        self._delivered_elsewhere = None
+        if cursor == backlog.cursor:
+            return reader, backlog
+        reader.close()
+        self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
+        return self._reading
 
     async def _deliver_next_batch(self, reader: AlertFileReader, backlog: OutputBacklog) -> float:
         await self._save_dead_letters_and_cursor(backlog.cursor)

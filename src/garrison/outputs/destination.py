@@ -55,11 +55,18 @@ class OutputContext:
     node_name: str
     host_name: str
     clock: Clock
+    mirror: Path | None = None
+    """The mirror of another node's alert files, if this node delivers them in its place."""
+
+    @property
+    def logs(self) -> Path:
+        """The folder below which the alert files are."""
+        return self.mirror or self.home.logs
 
     @property
     def folder(self) -> Path:
         """The folder in which this output stores its state, such as its cursor."""
-        return self.home.output_state / self.config.name
+        return (self.mirror / "outputs" if self.mirror else self.home.output_state) / self.config.name
 
 
 class Destination(ABC):

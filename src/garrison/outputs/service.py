@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import date
@@ -19,7 +19,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, run_with_restart_on_error, start_task
+from garrison.core.tasks import Stop, run_with_restart_on_error, start_task, wait_for_first
 from garrison.outputs.alert import make_test_alert
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
@@ -74,6 +74,32 @@ class OutputSet:
         self._configs: Sequence[OutputConfig] = ()
         """The outputs of the configuration, also while they start or end."""
         self._changing = asyncio.Lock()
+        self._is_released = asyncio.Event()
+        self._is_released.set()
+        self._deliveries: dict[str, OutputDelivery] = {}
+        """The last delivery of each output name."""
+
+    def hold(self) -> None:
+        """Keep the outputs from delivering until `release`, because another node may have delivered for this one."""
+        self._is_released.clear()
+
+    def release(self) -> None:
+        """Let the outputs deliver."""
+        self._is_released.set()
+
+    async def _deliver_when_released(self, delivery: OutputDelivery, stop: Stop) -> None:
+        if not self._is_released.is_set():
+            await wait_for_first(self._is_released.wait(), stop.wait())
+        await delivery.run(stop)
+
+    def has_config(self, config: OutputConfig) -> bool:
+        """Return True if an output with exactly these options is configured."""
+        return config in self._configs
+
+    def list_deliveries(self) -> list[OutputDelivery]:
+        """Return the configured outputs, also while they change and after the node has stopped them."""
+        names = {config.name for config in self._configs}
+        return [delivery for name, delivery in sorted(self._deliveries.items()) if name in names]
 
     async def apply_config(self, configs: Sequence[OutputConfig]) -> bool:
         """Start and stop outputs so that exactly `configs` run, and return True if anything changed.
@@ -98,7 +124,9 @@ class OutputSet:
                     await delivery.open()
                 stop, name = Stop(), f"output {config.name}"
                 states = self._make_state_sync(delivery.context)
-                runs = [delivery.run, states.run] if states else [delivery.run]
+                self._deliveries[config.name] = delivery
+                deliver = partial(self._deliver_when_released, delivery)
+                runs: list[Callable[[Stop], Awaitable[None]]] = [deliver, states.run] if states else [deliver]
                 tasks = [
                     start_task(run_with_restart_on_error(self._clock, run, stop, name=name), name=name)
                     for run in runs

@@ -58,7 +58,7 @@ class OutputStore:
         self._checkpoint = context.folder / "checkpoint.json"
         self.dead_letters = context.home.dead_letters / f"{context.config.name}.dead.json"
         self._resend = context.home.dead_letters / f"{context.config.name}.resend"
-        self.files = AlertFiles(context.home.logs)
+        self.files = AlertFiles(context.logs)
 
     def load_cursor(self) -> OutputCursor:
         """Return the position in the alert files at which the output resumes: the saved cursor, or its checkpoint as a

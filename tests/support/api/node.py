@@ -44,6 +44,7 @@ from garrison.core.errors import CoordinationError, Diagnostic, NodeUnavailable,
 from garrison.core.rpc import RPC_METHODS, A, Request, get_response_type, to_json_values
 from garrison.core.tasks import Stop, TaskSet
 from garrison.history.search.alert_stream import AlertStream
+from garrison.history.search.coverage import Coverage
 from garrison.history.search.messages import (
     CountedAlerts,
     CountedValues,
@@ -240,6 +241,9 @@ class PlayedAlerts:
     asked: list[tuple[str, Any]] = field(default_factory=list)
 
     logs: Path = Path()
+
+    def get_coverage(self) -> Coverage:
+        return Coverage()
 
     async def search_node(self, node: str, request: Any) -> Any:
         self.asked.append((node, request))

@@ -57,7 +57,12 @@ def build_cluster_alert_search(call: Call, api: Api) -> ClusterSearch:
     }
     live = api.cluster.list_live_nodes()
     return ClusterSearch(
-        api.alerts, [node.name for node in live], missing, call["node"], list_retention_deletions(live)
+        api.alerts,
+        [node.name for node in live],
+        missing,
+        call["node"],
+        list_retention_deletions(live),
+        api.alerts.get_coverage(),
     )
 
 

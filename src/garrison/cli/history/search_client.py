@@ -157,7 +157,9 @@ async def _search_through_control_socket(
     The result has the API's format.
     """
     nodes = call_control_socket(home, ListSearchedNodes())
-    search = ClusterSearch(_ControlSocketSearchClient(home), nodes.live, nodes.missing, node, nodes.deletions)
+    search = ClusterSearch(
+        _ControlSocketSearchClient(home), nodes.live, nodes.missing, node, nodes.deletions, nodes.coverage
+    )
     if options.export:
         async with aclosing(
             export_matches(search, alert_filter, options.export, allow_partial=options.partial)

@@ -110,7 +110,7 @@ STORES = (
     DataStore(
         name="alerts and their history",
         paths=("logs",),
-        remedy="set <copy_from> or <s3> in <history>",
+        remedy="a cluster keeps a copy on another node; on a single node, set <s3> in <history>",
     ),
     DataStore(
         name="certificates, scripts and installed rulesets",
@@ -122,7 +122,7 @@ STORES = (
     ),
     DataStore(
         name="present state of nodes and agents",
-        buckets=("lease", "nodes", "known_nodes", "members", "status", "vulnerabilities"),
+        buckets=("lease", "nodes", "known_nodes", "histories", "members", "status", "vulnerabilities"),
         paths=("queue/known_nodes.json",),
         is_of_cluster=True,
     ),

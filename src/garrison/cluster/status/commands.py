@@ -29,6 +29,7 @@ from garrison.cluster.status.lost_agents import find_stranded_agents, summarize_
 from garrison.cluster.status.report import NodeReport, truncate_and_sanitize_node_report
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.history_info import make_history_key
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.terms import read_master_term_history
 from garrison.core.clock import Clock
@@ -119,7 +120,7 @@ class StatusCommands:
             master_since=term[1] if term is not None and term[2] == holder else None,
             term=term[0] if term is not None and term[2] == holder else None,
             engine=get_engine_state(deps.link),
-            nodes=(*nodes, *map(_build_status_entry_for_down_node, absent)),
+            nodes=(*nodes, *(_build_status_entry_for_down_node(node, node_infos) for node in absent)),
             members=members,
             losses=summarize_lost_agent_connections(
                 statuses,
@@ -223,8 +224,14 @@ def build_cluster_status(
     )
 
 
-def _build_status_entry_for_down_node(node: NodeInfo) -> NodeView:
+def _build_status_entry_for_down_node(node: NodeInfo, live_nodes: Iterable[NodeInfo]) -> NodeView:
     """Build the status entry for a known node that is down."""
+    key = make_history_key(node.name, node.history.id)
+    holders = (
+        live_node.name
+        for live_node in live_nodes
+        if any(copy.key == key and copy.is_complete for copy in live_node.history.copies)
+    )
     return NodeView(
         name=node.name,
         address=node.address,
@@ -232,6 +239,7 @@ def _build_status_entry_for_down_node(node: NodeInfo) -> NodeView:
         is_member=node.is_member,
         is_down=True,
         left_at=node.left_at,
+        copy_holder=next(holders, ""),
     )
 
 

@@ -78,6 +78,8 @@ class NodeView:
     """True for a known node that is missing in the list of live nodes: it is stopped or cut off."""
     left_at: float = 0.0
     """The Unix time at which the node left the list of live nodes; 0 if unknown."""
+    copy_holder: str = ""
+    """The live node that has a complete copy of the alerts of a node that is down."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,7 +236,12 @@ def _find_node_problems(node: NodeView, view: ClusterView) -> Iterator[Problem]:
     report = node.report
     if node.is_down:
         remedy = f"start it, or remove it for good: garrison cluster dismiss {node.name}"
-        yield _make_warning(node.name, "it is down, and searches miss its alerts", remedy)
+        if node.copy_holder:
+            yield _make_warning(
+                node.name, f"it is down, and searches use its copy at {node.copy_holder}", remedy
+            )
+        else:
+            yield _make_warning(node.name, "it is down, and searches miss its alerts", remedy)
         return
     if report is None:
         remedy = f"see whether it runs at {node.address}: garrison-control status"

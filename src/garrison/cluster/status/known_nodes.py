@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from garrison.coordination.identity.history_info import HistoryInfo
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.rpc import decode
 
@@ -31,6 +32,7 @@ def without_runtime_fields(node_info: NodeInfo) -> NodeInfo:
         agent_port=node_info.agent_port,
         enroll_port=node_info.enroll_port,
         history_since=node_info.history_since,
+        history=HistoryInfo(id=node_info.history.id, holds_copies=node_info.history.holds_copies),
         can_enroll=node_info.can_enroll,
         answers_checks=node_info.answers_checks,
         takes_udp=node_info.takes_udp,

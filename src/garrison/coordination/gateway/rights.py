@@ -99,9 +99,12 @@ def _is_valid_worker_presence(value: bytes) -> bool:
     """Return True if a presence entry describes a plain worker node.
 
     The entry must not claim to be a cluster engine member or a master candidate. Its protocol version must be
-    compatible, because an incompatible version would keep other nodes from joining.
+    compatible, because an incompatible version would keep other nodes from joining. It must not claim copies of other
+    nodes' histories.
     """
-    protocol = _read_json_field(value, "protocol")
+    protocol, history = _read_json_field(value, "protocol"), _read_json_field(value, "history")
+    if isinstance(history, dict) and any(map(history.get, ("holds_copies", "copies", "absorbed"))):
+        return False
     return (
         _read_json_field(value, "is_member") is not True
         and _read_json_field(value, "type") in (None, "worker")

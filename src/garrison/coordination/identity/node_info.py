@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, to_builtins
 
+from garrison.coordination.identity.history_info import NO_HISTORY, HistoryInfo
 from garrison.core.errors import PeerError
 from garrison.core.rpc import Count, decode, encode
 
@@ -63,6 +64,7 @@ class NodeInfo:
 
     `alerts_deleted_until` is the same for alerts.
     """
+    history: HistoryInfo = NO_HISTORY
     kept_agents: Count = 0
     """The number of agents that the node still retains locally although the cluster engine lost them."""
     protocol: int = 1

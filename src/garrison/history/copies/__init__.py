@@ -1,1 +1,6 @@
-"""Copies of segments on another node and in an S3 bucket, so that the history survives its node."""
+"""Copies of a node's history on another node and in an S3 bucket. See docs/decisions/053-copies-of-alerts.md.
+
+    owner: `source`  ◀── calls, once a second ──  holder: `holder`, `mirror_client`, `segment_client`
+
+The holder pulls, so no node can write to another node's disk. `placement` chooses the holders, and `manifest` names gaps.
+"""

@@ -1,217 +1,287 @@
-"""Keeps history backups up to date: fetches the segments of the nodes in `<copy_from>`, and starts uploads to the S3
-bucket.
-
-The node that holds a copy pulls it, so no node can write to another node's disk.
-"""
+"""Keeps every alert on two nodes: announces this node's history, holds copies, refills an empty disk, and names gaps."""
 
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import logging
-import os
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Annotated
-
-import msgspec
-from msgspec import Meta, Struct
 
 from garrison.config.model import HistoryConfig
-from garrison.coordination.dispatcher import call_node, handler
+from garrison.coordination.identity.history_info import CopyInfo, HistoryInfo
+from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.link import ClusterLink
-from garrison.coordination.transfer import Chunk, Transfer
+from garrison.coordination.presence import ENTRY_TTL_S, Presence
 from garrison.core.clock import Clock
-from garrison.core.errors import GarrisonError, PeerError, Refused
+from garrison.core.entropy import Entropy
+from garrison.core.errors import GarrisonError, StoreError
 from garrison.core.log import printable
-from garrison.core.rpc import ChunkRequest, Count, Request, Via, max_length_constraint, rpc
-from garrison.core.tasks import Stop, run_periodically
-from garrison.history.folder_store import SegmentFolder, file_lock
-from garrison.history.keeper import run_history_child_process
-from garrison.history.segments import (
-    GONE,
-    KINDS,
-    MAX_SEGMENT_BYTES,
-    Kind,
-    Segment,
-    find_replaced_segments,
-    parse_segment_name,
-    select_active_segments,
-)
+from garrison.core.tasks import Stop, run_concurrently, run_periodically, start_task, wait_for_first
+from garrison.core.times import format_iso_time
+from garrison.history.copies.holder import CopyHolder
+from garrison.history.copies.identity_store import HistoryIdentity, load_identity, save_identity
+from garrison.history.copies.manifest import find_gaps, plan_coverage, plan_manifest
+from garrison.history.copies.manifest_store import ManifestStore
+from garrison.history.copies.placement import CopyMap
+from garrison.history.copies.ports import OutputPort
+from garrison.history.copies.segment_client import SegmentClient
+from garrison.history.copies.source import HistorySource
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.retention import get_retention_limits
+from garrison.history.search.coverage import Coverage, Gap
+from garrison.history.segments import KINDS
 
 log = logging.getLogger(__name__)
 
-COPY_INTERVAL_S = 60.0
-MAX_CHUNK_BYTES, PAGE_NAMES = 512 << 10, 5_000
-"""Limits of one response: bytes of a segment chunk, and segment names per page."""
-MAX_PAGES = 100
-"""Maximum number of pages read from another node's list of segments."""
-MAX_FILE_BYTES = 2 * MAX_SEGMENT_BYTES
-"""Maximum size of a copied segment file. It leaves room for a segment that does not compress."""
-
-SegmentName = Annotated[str, max_length_constraint(160)]
+RECONCILE_INTERVAL_S = 1.0
+MANIFEST_INTERVAL_S = 2.0
+SINGLE_COPY_NOTICE_S, SINGLE_COPY_WARNING_S = 10.0, 60.0
+"""Times without a complete copy after which the status shows a notice, and a warning."""
+GAP_WARNING_S = 86_400
+"""Time for which lost alerts are a warning. Then they are a notice, because no command can bring them back."""
+MAX_SHOWN_GAPS = 5
 
 
-class SegmentNames(Struct, frozen=True):
-    """One page of sorted segment names. The last page has fewer than PAGE_NAMES."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyDependencies:
+    """The parts of a node that the copies need."""
 
-    names: Annotated[tuple[SegmentName, ...], Meta(max_length=PAGE_NAMES)]
-
-
-class SegmentChunk(Struct, frozen=True):
-    """One chunk of a segment file, and the file's total size.
-
-    A 0.3.0 node sends no size, and marks the end with a short chunk.
-    """
-
-    data: Annotated[bytes, Meta(max_length=MAX_CHUNK_BYTES)]
-    size: Count = 0
-
-
-@rpc("history_segments", Via.CALL)
-class ListSegments(Request[SegmentNames], frozen=True):
-    """Requests one page of the names of a node's own segments, starting after the name `after`."""
-
-    kind: Kind
-    after: SegmentName = ""
-
-
-@rpc("history_piece", Via.CALL)
-class ReadSegment(ChunkRequest[SegmentChunk], frozen=True):
-    """Requests one chunk of a node's own segment file."""
-
-    kind: Kind
-    name: SegmentName
-    offset: Annotated[int, Meta(ge=0, le=MAX_FILE_BYTES)]
+    link: ClusterLink
+    presence: Presence
+    clock: Clock
+    entropy: Entropy
+    outputs: OutputPort
+    list_absent_nodes: Callable[[], Sequence[NodeInfo]]
+    is_restricted: Callable[[str], bool]
+    knows_nodes: Callable[[], bool]
+    """True once the known nodes and the restricted nodes are loaded."""
+    is_master: Callable[[], bool]
 
 
 class HistoryCopies:
-    """Serves this node's history segments to other nodes, fetches copies of their segments, and uploads to S3."""
+    """This node's part in the copies of all histories. `source` serves the requests of other nodes."""
 
-    def __init__(self, link: ClusterLink, logs: Path, config: HistoryConfig, clock: Clock) -> None:
-        self._link = link
+    def __init__(self, logs: Path, config: HistoryConfig, deps: CopyDependencies) -> None:
         self._logs = logs
         self._config = config
-        self._clock = clock
-        self._uploaded: set[Segment] | None = None
-        self.problems: list[str] = []
+        self._deps, self._clock, self._name = deps, deps.clock, deps.link.node_name
+        self._is_restricted = deps.is_restricted(self._name)
+        self.source = HistorySource(logs, deps.clock, deps.outputs)
+        self._holder = CopyHolder(deps.link, logs, config, deps.clock, deps.outputs)
+        self._manifest = ManifestStore(deps.link, deps.clock)
+        self._identity: HistoryIdentity | None = None
+        self._started_at = self._absorbed_at = self._get_time()
+        self._copied_at = deps.clock.monotonic()
+        """The last time at which this node's history had a complete copy, or needed none."""
+        self._disk_error = self._refill_error = ""
 
-    @handler
-    async def _list_segments(self, request: ListSegments) -> SegmentNames:
-        segments = await asyncio.to_thread(SegmentFolder(self._logs, request.kind).list_segments)
-        names = sorted(segment.name for segment in select_active_segments(segments))
-        return SegmentNames(tuple(name for name in names if name > request.after)[:PAGE_NAMES])
-
-    @handler
-    async def _read_segment_chunk(self, request: ReadSegment) -> SegmentChunk:
-        folder, segment = SegmentFolder(self._logs, request.kind), parse_segment_name(request.name)
-
-        def read_chunk() -> SegmentChunk:
-            if segment is None or not (request.offset or folder.verify_checksum(segment.as_sealed)):
-                raise Refused("the node has no such segment")
-            with (folder.path / segment.path).open("rb") as file:
-                file.seek(request.offset)
-                return SegmentChunk(
-                    file.read(request.length or MAX_CHUNK_BYTES), os.fstat(file.fileno()).st_size
-                )
-
-        try:
-            return await asyncio.to_thread(read_chunk)
-        except OSError as error:
-            raise Refused(f"the segment cannot be read: {error.strerror}") from error
+    def announce(self) -> None:
+        """Put the history and the copies into this node's metadata. Call this before the node enters the cluster."""
+        if self._identity is None:
+            try:
+                self._identity = load_identity(self._logs, self._name, self._deps.entropy, self._get_time())
+            except StoreError as error:
+                self._disk_error = str(error)
+                return
+        identity, config = self._identity, self._config
+        self.source.key = identity.key
+        history = HistoryInfo(
+            id=identity.id,
+            created_at=identity.created_at,
+            keeps_events=config.keeps_events,
+            wants_copy=config.has_copies,
+            holds_copies=config.has_copies and not self._is_restricted,
+            copies=() if self._is_restricted else self._holder.list_copies(),
+            absorbed=() if self._is_restricted else identity.absorbed,
+            absorbed_at=self._absorbed_at,
+        )
+        self._deps.presence.update_node_info(history=history)
 
     async def run(self, stop: Stop) -> None:
-        """Copy and upload new segments at least once a minute, until `stop` is set."""
-        await run_periodically(
-            self._clock,
-            min(COPY_INTERVAL_S, self._config.seal_after_s),
-            self.copy_new_segments,
-            stop,
-            name="history copies",
-        )
-
-    async def copy_new_segments(self) -> None:
-        """Fetch new segments from the configured nodes, upload this node's new segments to S3, and update `problems`."""
-        problems = []
-        for node in self._config.copy_from:
-            try:
-                for kind in KINDS if node != self._link.node_name else ():
-                    await self._fetch_missing_segments(SegmentFolder(self._logs, kind, node))
-            except (GarrisonError, OSError) as error:
-                reason = printable(str(error), 200)
-                problems.append(
-                    f"the copy of {node}'s history is behind: check that node and <copy_from> ({reason})"
-                )
-        problems += [
-            f"the history is not copied to its bucket: check <history><s3> ({error_message})"
-            for error_message in await self._upload_to_s3()
+        """Do this node's duties until `stop` is set."""
+        clock = self._clock
+        loops = [
+            self.source.release_outputs(self._list_own_holders, stop),
+            run_periodically(clock, RECONCILE_INTERVAL_S, self.reconcile, stop, name="copies"),
         ]
-        for problem in problems if len(problems) != len(self.problems) else ():
-            log.warning("%s", problem)
-        self.problems = problems
+        if not self._is_restricted:
+            loops += [
+                self._manifest.run(stop),
+                run_periodically(clock, MANIFEST_INTERVAL_S, self._save_manifest, stop, name="manifest"),
+                run_periodically(clock, RECONCILE_INTERVAL_S, self.refill, stop, name="refill"),
+            ]
+        work = start_task(run_concurrently(*loops, name="copies"), name="copies")
+        try:
+            await wait_for_first(work, stop.wait())  # a long refill must not delay the end
+        finally:
+            work.cancel()
+            await asyncio.wait([work])
+            await self._holder.shut_down()
+        if not work.cancelled():
+            work.result()
 
-    async def _upload_to_s3(self) -> list[str]:
-        if self._config.bucket is None:
-            return []
-        segments = await asyncio.to_thread(
-            lambda: {segment for kind in KINDS for segment in SegmentFolder(self._logs, kind).list_segments()}
-        )
-        if segments == self._uploaded:
-            return []
-        encoded_config = msgspec.json.encode(self._config.bucket)
-        errors = await run_history_child_process(
-            "copies.bucket_client", self._logs, self._link.node_name, request=encoded_config
-        )
-        self._uploaded = None if errors else segments
-        return errors[:1]
+    def _get_time(self) -> int:
+        return int(self._clock.now().timestamp())
 
-    async def _fetch_missing_segments(self, folder: SegmentFolder) -> None:
-        names = [""]
-        for _ in range(MAX_PAGES):
-            page = await call_node(self._link, folder.owner, ListSegments(folder.kind, names[-1]))
-            names += page.names
-            if len(page.names) < PAGE_NAMES:
-                break
+    def _map_cluster(self) -> CopyMap:
+        """Return the present histories and copies, without the claims of restricted nodes about others."""
+
+        def limit(node: NodeInfo) -> NodeInfo:
+            if not self._deps.is_restricted(node.name):
+                return node
+            return replace(node, history=replace(node.history, holds_copies=False, copies=(), absorbed=()))
+
+        deps = self._deps
+        return CopyMap(map(limit, deps.presence.list_live_nodes()), map(limit, deps.list_absent_nodes()))
+
+    def _sees_cluster(self) -> bool:
+        presence = self._deps.presence
+        return (
+            presence.settled.is_set() and self._deps.knows_nodes() and not presence.is_cut_off_from_cluster()
+        )
+
+    def is_mirrored(self, node: str) -> bool:
+        """Return True if `node` names its history, as all releases after 0.3.0 do."""
+        return bool(self._map_cluster().keys.get(node))
+
+    def _list_own_holders(self) -> list[str] | None:
+        if not self._deps.presence.settled.is_set():
+            return None
+        return list(self._map_cluster().copies.get(self.source.key, {}))
+
+    async def reconcile(self) -> None:
+        """Adjust the duties to the list of nodes, and announce the result."""
+        cluster = self._map_cluster()
+        try:
+            if not self._is_restricted:
+                await self._holder.reconcile(cluster if self._sees_cluster() else None)
+            if self._identity is not None:
+                await self._forget_live_histories(self._identity, cluster)
+                self._disk_error = ""
+        except (OSError, StoreError) as error:
+            self._disk_error = str(error)
+        self.announce()
+        best = cluster.find_best_copy(self.source.key)
+        if len(cluster.nodes) == 1 or (best is not None and best[1].is_complete and self._sees_cluster()):
+            self._copied_at = self._clock.monotonic()
+
+    async def _forget_live_histories(self, identity: HistoryIdentity, cluster: CopyMap) -> None:
+        """Withdraw the claim to a history whose node runs: this node is its clone, and was not renamed."""
+        absorbed = tuple(
+            copy
+            for copy in identity.absorbed
+            if not (
+                copy.node in cluster.live
+                and cluster.keys[copy.node] == copy.key
+                and cluster.live[copy.node].refreshed_at > self._started_at + ENTRY_TTL_S
+            )
+        )
+        if absorbed != identity.absorbed:
+            await self._save_identity(replace(identity, absorbed=absorbed))
+
+    async def _save_identity(self, identity: HistoryIdentity) -> None:
+        await asyncio.to_thread(save_identity, self._logs, identity)
+        self._identity = identity
+
+    async def _save_manifest(self) -> None:
+        if self._deps.is_master() and self._sees_cluster():
+            entries = self._manifest.entries
+            await self._manifest.save(
+                plan_manifest(entries, self._map_cluster(), self._config, self._get_time())
+            )
+
+    async def refill(self) -> None:
+        """Fetch a history that this node had on another disk, once its holder has sealed it."""
+        sources = self._map_cluster().list_refill_sources(self._name) if self._sees_cluster() else []
+        if not sources or not sources[0][1].is_sealed:
+            self._refill_error = ""
+            return
+        holder, copy = sources[0]
+        try:
+            await self._fetch_history(holder, copy)
+        except (GarrisonError, OSError) as error:
+            self._refill_error = printable(str(error), 200)
         else:
-            raise PeerError(f"the node has more than {MAX_PAGES * PAGE_NAMES} segments")
-        remote_segments = await asyncio.to_thread(
-            lambda: set(select_active_segments(filter(None, map(parse_segment_name, names))))
-        )
-        local_segments = set(await asyncio.to_thread(folder.list_segments))
-        for segment in sorted(remote_segments - local_segments, reverse=True):
-            if segment._replace(state=GONE) not in local_segments:
-                await asyncio.to_thread(
-                    folder.store_segment_copy, segment, await self._fetch_segment(folder, segment)
-                )
-        await asyncio.to_thread(_remove_replaced_copies, folder, remote_segments)
+            self._refill_error = ""
+            log.info("This node has refilled its history from the copy at %s.", holder)
 
-    async def _fetch_segment(self, folder: SegmentFolder, segment: Segment) -> bytes:
-        async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
-            request = ReadSegment(folder.kind, segment.name, offset, length=length)
-            chunk = await call_node(self._link, folder.owner, request, timeout_s)
-            has_more = len(chunk.data) == MAX_CHUNK_BYTES
-            return Chunk(chunk.data, chunk.size or offset + len(chunk.data) + has_more)
-
-        name = f"the history of {folder.owner}"
-        return await self._link.transfers.download(
-            Transfer(name=name, peer=folder.owner, move=fetch_chunk, max_bytes=MAX_FILE_BYTES)
-        )
-
-
-def _remove_replaced_copies(folder: SegmentFolder, remote_segments: set[Segment]) -> None:
-    """Delete the local copies of Parquet segments that the source node has merged into larger segments.
-
-    Also delete the tombstones of segments that the source node no longer has.
-    """
-    local_segments = set(folder.list_segments())
-    tombstones = [
-        segment
-        for segment in local_segments
-        if segment.state == GONE and segment.as_sealed not in remote_segments
-    ]
-    with file_lock(folder.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
-        for segment in (
-            (*tombstones, *find_replaced_segments(local_segments, remote_segments & local_segments))
-            if has_no_reader
-            else ()
+    async def _fetch_history(self, holder: str, copy: CopyInfo) -> None:
+        client = SegmentClient(self._deps.link, holder, self._name, copy.key)
+        for kind, pruned_until in zip(
+            KINDS, (copy.alerts_pruned_until, copy.events_pruned_until), strict=True
         ):
-            folder.remove(segment)
+            folder = SegmentFolder(self._logs, kind)
+            await client.refill(folder)
+            await asyncio.to_thread(folder.record_retention_deletion_time, pruned_until * 1000)
+        self.source.forget_open_files()
+        assert self._identity is not None
+        await self._save_identity(self._identity.with_absorbed(copy))
+        self._absorbed_at = self._get_time() + 1
+        self.announce()
+
+    # -- searches and status
+
+    def _find_gaps(self, cluster: CopyMap) -> list[Gap]:
+        at = self._get_time()
+        return find_gaps(
+            plan_manifest(self._manifest.entries, cluster, self._config, at), cluster, self._config, at
+        )
+
+    def plan_coverage(self) -> Coverage:
+        """Return the copies that a search may read, and the records that it cannot find."""
+        cluster = self._map_cluster()
+        return plan_coverage(cluster, self._find_gaps(cluster), is_cut_off=not self._sees_cluster())
+
+    def describe_state(self) -> tuple[list[str], list[str]]:
+        """Return the problems and the notices for this node's status, each in the form "problem: remedy"."""
+        cluster, problems, notices = self._map_cluster(), self._holder.list_problems(), list[str]()
+        if self._disk_error:
+            problems.append(
+                f"the copies of histories are not up to date: check the disk ({self._disk_error})"
+            )
+        for holder, _ in cluster.list_refill_sources(self._name)[:1]:
+            remedy = f"check both nodes ({self._refill_error})" if self._refill_error else "wait for its end"
+            problems.append(f"it refills its history from {holder}, and searches miss the rest: {remedy}")
+        single_s, holder = self._clock.monotonic() - self._copied_at, cluster.choose_holder(self._name)
+        if self._config.has_copies and single_s > SINGLE_COPY_NOTICE_S:
+            if holder and self._sees_cluster():
+                text = f"its newest alerts have only one copy: wait until {holder} has caught up, or see its status"
+                (problems if single_s > SINGLE_COPY_WARNING_S else notices).append(text)
+            else:
+                notices.append("its newest alerts have only one copy: start or add a node that holds copies")
+        if (best := cluster.find_best_copy(self.source.key)) is not None:
+            for kind, until in zip(
+                KINDS, (best[1].alerts_pruned_until, best[1].events_pruned_until), strict=True
+            ):
+                if until > self._get_time() - get_retention_limits(self._config, kind).max_age_s:
+                    notices.append(
+                        f"its {kind} until {format_iso_time(until * 1000)} have only one copy: "
+                        f"raise the limits of <history> on {best[0]}"
+                    )
+        notices += [
+            f"the history of the former node {copy.node} has only one copy: start or add a node that holds copies"
+            for holder, copy in cluster.list_lone_former_copies()
+            if holder == self._name and not cluster.choose_holder(holder)
+        ]
+        if self._deps.is_master():
+            self._describe_gaps(cluster, problems, notices)
+        return problems, notices
+
+    def _describe_gaps(self, cluster: CopyMap, problems: list[str], notices: list[str]) -> None:
+        gaps = sorted(self._find_gaps(cluster), key=lambda gap: (gap.kind, -gap.until))
+        for gap in gaps[:MAX_SHOWN_GAPS]:
+            # An operator who dismisses a node accepts its loss.
+            is_urgent = (
+                gap.kind == "alerts"
+                and gap.node in cluster.nodes
+                and gap.until > self._get_time() - GAP_WARNING_S
+            )
+            (problems if is_urgent else notices).append(
+                f"no running node has {gap.node}'s {gap.describe()}: "
+                "start the holder of their copy if it is down; searches of this period are partial"
+            )
+        if len(gaps) > MAX_SHOWN_GAPS:
+            notices.append(
+                f"the history has {len(gaps) - MAX_SHOWN_GAPS} more gaps: a search names those of its period"
+            )

@@ -17,6 +17,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.times import format_iso_time
 from garrison.history.search import merge
+from garrison.history.search.coverage import NO_COPIES, CopySource, Coverage
 from garrison.history.search.hints import (
     build_field_existence_search,
     build_free_text_hints,
@@ -37,6 +38,8 @@ from garrison.history.search.messages import (
 
 MAX_LINE_REQUESTS = 6
 """Maximum number of follow-up requests for alert lines that did not fit into the first responses."""
+MAX_CLOCK_SKEW_S = 86_400
+"""A search skips the copy of a former node if its period begins this long after the end of the copy."""
 UNKNOWN_NODE = 1730
 
 T = TypeVar("T", bound=SearchResult)
@@ -51,6 +54,14 @@ class SearchPort(Protocol):
 
     async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
         """Run the search request on `node` and return its result. Raises `GarrisonError` on failure."""
+        ...
+
+
+class CoveredSearchPort(SearchPort, Protocol):
+    """The `SearchPort` of a node, which also knows the copies."""
+
+    def get_coverage(self) -> Coverage:
+        """Return the copies that a search may read, and the records that it cannot find."""
         ...
 
 
@@ -113,15 +124,28 @@ class ClusterSearch:
         missing: Mapping[str, str],
         node: str = "",
         deletions: Iterable[Deletion] = (),
+        coverage: Coverage = NO_COPIES,
     ) -> None:
-        if node and node not in live and node not in missing:
+        known = {*live, *missing, *(gap.node for gap in coverage.gaps)}
+        if node and node not in known.union(source.copy.node for source in coverage.sources):
             raise Refused("Node does not exist", UNKNOWN_NODE)
         self.port = port
         self._live = live
         self._target_nodes = [name for name in live if node in ("", name)]
         self._missing = {name: text for name, text in missing.items() if node in ("", name)}
         self._deletions = [deletion for deletion in deletions if node in ("", deletion.node)]
-        self._copy_holders: dict[str, str] = {}
+        self._gaps = [gap for gap in coverage.gaps if node in ("", gap.node)]
+        self._refilling = [name for name in coverage.refilling if node in ("", name)]
+        self._sources: dict[str, CopySource] = {}
+        """The copies by the name under which their records appear: that of their node, or else their key."""
+        for source in coverage.sources:
+            name = source.copy.node
+            if node in ("", name):
+                is_taken = source.is_former and (name in live or name in missing or name in self._sources)
+                self._sources[source.copy.key if is_taken else name] = source
+        self._read_copies: dict[str, tuple[str, str]] = {}
+        """The holder and the key of each copy that the search reads."""
+        self._copy_hints: list[str] = []
         self.outcomes: dict[str, NodeOutcome] = {}
 
     def list_errors(self) -> list[str]:
@@ -129,54 +153,98 @@ class ClusterSearch:
         return [f"{node}: {outcome.fault}" for node, outcome in self.outcomes.items() if outcome.fault]
 
     async def search_node(
-        self, node: str, request: SearchRequest, reply_type: type[T], copy_holder: str = ""
+        self, node: str, request: SearchRequest, reply_type: type[T], copy: tuple[str, str] | None = None
     ) -> T:
-        """Search the records of `node`, on that node itself or on the node that holds a copy of its history."""
-        copy_holder = copy_holder or self._copy_holders.get(node, "")
-        if copy_holder:
-            request = replace(request, filter=replace(request.filter, owner=node))
-        reply = await self.port.search_node(copy_holder or node, request)
+        """Search the records of `node`, on that node itself or in a copy, which is given as holder and key."""
+        holder, key = copy or self._read_copies.get(node, (node, ""))
+        reply = await self.port.search_node(
+            holder, replace(request, filter=replace(request.filter, owner=key))
+        )
         if not isinstance(reply, reply_type):
             raise CoordinationError("a reply to another search request")
         return reply
 
-    async def search_all_nodes(self, request: SearchRequest, reply_type: type[Counted]) -> dict[str, Counted]:
+    async def search_all_nodes(
+        self, request: SearchRequest, reply_type: type[Counted], period: AlertFilter | None = None
+    ) -> dict[str, Counted]:
         """Send the request to all nodes concurrently, and return their replies by node.
 
-        Raises a node's error if no node replies.
+        `period` decides which gaps count; the default is the request's filter. Raises a node's error if no node
+        replies.
         """
+        period = period or request.filter
+        former = {
+            name: (source.holder, source.copy.key)
+            for name, source in self._sources.items()
+            if source.is_former and period.since <= source.copy.until + MAX_CLOCK_SKEW_S
+        }
+        self._read_copies, self._copy_hints = dict(former), []
         gathered = await gather_responses(
-            {node: self.search_node(node, request, reply_type) for node in self._target_nodes}
+            {node: self.search_node(node, request, reply_type) for node in (*self._target_nodes, *former)}
         )
         replies, failures = gathered.answers, gathered.failures
         silent = {
             node: f"the node did not answer: {failure}"
             for node, failure in failures.items()
-            if isinstance(failure, CoordinationError)
+            if isinstance(failure, CoordinationError) and node not in former
         }
         errors = {node: _describe_failure(error) for node, error in failures.items()} | silent | self._missing
+        holders = [node for node in self._live if node not in failures]
         for node in (*silent, *self._missing):
-            copy_searches = {
-                live_node: self.search_node(node, request, reply_type, live_node)
-                for live_node in self._live
-                if live_node not in failures
-            }
-            copies = (await gather_responses(copy_searches)).answers
-            until_ms, holder = max(
-                ((copy_reply.copied_until_ms, name) for name, copy_reply in copies.items()), default=(0, "")
-            )
-            if until_ms:
-                replies[node], self._copy_holders[node] = copies[holder], holder
-                errors[node] += (
-                    f"; its records until {format_iso_time(until_ms)} come from the copy at {holder}"
+            if stand_in := await self._search_stand_in(node, request, reply_type, holders):
+                replies[node], until_ms = stand_in
+                source = self._sources.get(node)
+                origin = (
+                    f"until {format_iso_time(until_ms)} come from the copy at {self._read_copies[node][0]}"
                 )
+                if source is not None and source.covers(period):
+                    del errors[node]
+                    self._copy_hints.append(
+                        f"{node}: it does not answer, so its {period.kind} {origin}; "
+                        "if it is only cut off, it has newer ones"
+                    )
+                elif source is not None and not source.copy.has_past:
+                    errors[node] += f"; only its newest records {origin}"
+                else:
+                    errors[node] += f"; its records {origin}"
         if failures and not replies:
             raise next(iter(failures.values()))
-        self.outcomes = {node: NodeOutcome(fault=message) for node, message in errors.items()}
+        faults = {node: [message] for node, message in errors.items()}
+        for node in self._refilling:
+            faults.setdefault(node, []).append("it has not refilled its history yet: try again later")
+        for gap in self._gaps:
+            if gap.affects(period):
+                faults.setdefault(gap.node, []).append(f"no running node has its {gap.describe()}")
+        self.outcomes = {node: NodeOutcome(fault="; ".join(texts)) for node, texts in faults.items()}
         for node, reply in replies.items():
-            texts = [errors.get(node), *_list_reply_errors(reply, request.filter)]
-            self.outcomes[node] = NodeOutcome(reply.matched, reply.damaged, "; ".join(filter(None, texts)))
+            texts = [*faults.get(node, ()), *_list_reply_errors(reply, request.filter)]
+            self.outcomes[node] = NodeOutcome(reply.matched, reply.damaged, "; ".join(texts))
         return replies
+
+    async def _search_stand_in(
+        self, node: str, request: SearchRequest, reply_type: type[Counted], holders: Sequence[str]
+    ) -> tuple[Counted, int] | None:
+        """Search a copy of a node that does not answer. Return the reply and the end of the copy in milliseconds.
+
+        The copies that `<copy_from>` makes with nodes of 0.3.0 are not announced, so all `holders` are asked for one.
+        """
+        source = self._sources.get(node)
+        copies = {source.holder: source.copy.key} if source is not None else dict.fromkeys(holders, node)
+        searches = {
+            holder: self.search_node(node, request, reply_type, (holder, key))
+            for holder, key in copies.items()
+            if holder in holders
+        }
+        replies = (await gather_responses(searches)).answers
+        ends = [
+            (source.get_end_time(request.filter.kind) * 1000 if source else reply.copied_until_ms, holder)
+            for holder, reply in replies.items()
+        ]
+        until_ms, holder = max(ends, default=(0, ""))
+        if not until_ms:
+            return None
+        self._read_copies[node] = holder, copies[holder]
+        return replies[holder], until_ms
 
     async def build_search_result_hints(
         self, alert_filter: AlertFilter, group_by: Sequence[str] = (), records: Sequence[Any] = ()
@@ -196,7 +264,7 @@ class ClusterSearch:
             gathered = await gather_responses(
                 {
                     node: self.search_node(node, probe, FoundAlerts)
-                    for node in {*self._target_nodes, *self._copy_holders}
+                    for node in {*self._target_nodes, *self._read_copies}
                 }
             )
             replies = gathered.answers.values()
@@ -215,11 +283,15 @@ class ClusterSearch:
             for deletion in self._deletions
             if deletion.kind == alert_filter.kind and alert_filter.since <= deletion.until
         ]
-        return hints + [
-            f"{node}: {outcome.damaged} lines in the files of this period are damaged and were not searched"
-            for node, outcome in self.outcomes.items()
-            if outcome.damaged
-        ]
+        return (
+            hints
+            + self._copy_hints
+            + [
+                f"{node}: {outcome.damaged} lines in the files of this period are damaged and were not searched"
+                for node, outcome in self.outcomes.items()
+                if outcome.damaged
+            ]
+        )
 
     async def fetch_page(
         self, alert_filter: AlertFilter, offset: int, limit: int

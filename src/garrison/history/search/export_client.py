@@ -48,7 +48,7 @@ async def export_matches(
     export formats have no way to mark a result as incomplete.
     """
     probe = FindAlerts(filter=replace(alert_filter, since=0.0, until=0.0), want=1)
-    nodes = list(await search.search_all_nodes(probe, FoundAlerts))
+    nodes = list(await search.search_all_nodes(probe, FoundAlerts, alert_filter))
     blocks = _fetch_json_line_blocks(search, nodes, alert_filter, allow_partial)
     if file_format == "jsonl":
         async for node, lines in blocks:

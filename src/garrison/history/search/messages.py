@@ -57,7 +57,7 @@ class AlertFilter(SearchMessage, frozen=True, kw_only=True):
     until: Moment
     kind: Kind = "alerts"
     owner: Annotated[str, Meta(max_length=128)] = ""
-    """The name of another node whose replicated history is searched.
+    """The key of the copy that is searched, or the name of a node of 0.3.0.
 
     If empty, the node that receives the request searches its own history.
     """

@@ -23,6 +23,7 @@ from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.rpc import ChunkRequest, Count, Request, Sha256, Via, max_length_constraint, rpc
 from garrison.core.tasks import Stop, run_concurrently
 from garrison.history.search.cluster_client import Deletion
+from garrison.history.search.coverage import NO_COPIES, Coverage
 from garrison.history.search.messages import (
     SEARCH_TIMEOUT_S,
     ExportRecords,
@@ -57,6 +58,7 @@ class SearchedNodes(Struct, frozen=True):
     live: list[str]
     missing: Mapping[str, str]
     deletions: Sequence[Deletion] = ()
+    coverage: Coverage = NO_COPIES
 
 
 @rpc("search", Via.CALL, REPLY_TIMEOUT_S)
@@ -127,6 +129,10 @@ class AlertSearch:
     async def run(self, stop: Stop) -> None:
         """Serve search requests until `stop` is set."""
         await run_concurrently(self._searches.run(stop), self._replies.run(stop), name="search")
+
+    def get_coverage(self) -> Coverage:
+        """Return the copies that a search may read, and the records that it cannot find."""
+        return self._nodes().coverage
 
     async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
         """Run the search request on `node` and return its result."""

@@ -125,7 +125,7 @@ class SearchService:
         copy = (
             SegmentFolder(self._logs, alert_filter.kind, alert_filter.owner) if alert_filter.owner else None
         )
-        if copy is not None and not os.path.isdir(copy.path):  # noqa: PTH112
+        if copy is not None and not os.path.isdir(copy.path.parent):  # noqa: PTH112
             raise Refused("this node has no such copy")
         try:
             if isinstance(request, ExportRecords):

@@ -10,7 +10,6 @@ import bz2
 import gzip
 import lzma
 import re
-import sys
 import tarfile
 import zipfile
 import zlib
@@ -21,13 +20,9 @@ from typing import IO, Any
 
 import orjson
 
+from garrison.core.zstd import zstd
 from garrison.vulnerabilities.feeds import csaf, microsoft, openvex, osv, scores, trackers
 from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord, UnusedEntry
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
 """Maximum size of one unpacked document of an advisory source. The documents about the kernel are the largest."""

@@ -63,7 +63,7 @@ class ReportDestination(Destination):
 
     async def _count_alerts_of_day(self, day: date, counts: DailyCounts) -> None:
         tests = [*make_filter_predicates(self._context.config.filter), counts.matches_filter]
-        with closing(AlertFileReader(AlertFiles(self._context.home.logs), OutputCursor(day))) as reader:
+        with closing(AlertFileReader(AlertFiles(self._context.logs), OutputCursor(day))) as reader:
             while (mark_and_lines := await asyncio.to_thread(reader.read, READ_BYTES)) and mark_and_lines[
                 0
             ].day == day:

@@ -1,0 +1,210 @@
+"""Keeps one copy up to date while its node runs: the open alert files each second, and the segments each minute."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import shutil
+from dataclasses import replace
+from typing import Any
+
+from garrison.config.model import HistoryConfig
+from garrison.coordination.dispatcher import call_node
+from garrison.coordination.identity.history_info import FOREVER, CopyInfo
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.transfer import Chunk, Transfer
+from garrison.core.clock import Clock
+from garrison.core.errors import GarrisonError, StoreError
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, Wakeup, run_concurrently, sleep_or_stop, wait_for_first
+from garrison.core.zstd import decompress_exactly
+from garrison.history.copies.copy_store import CopyStore, require_free_space
+from garrison.history.copies.ports import OutputPort
+from garrison.history.copies.rpc import OpenFile, ReadAlertFile, ReadTail, ReturnOutputs, Tail
+from garrison.history.copies.segment_client import SegmentClient
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.segments import KINDS, SEALED
+
+POLL_INTERVAL_S = 1.0
+SEGMENT_INTERVAL_S = 60.0
+SEGMENT_RETRY_S = 5.0
+MAX_LAG_S = 3.0
+"""A copy counts as incomplete when its node still answers this long after the newest state that the copy has."""
+MIN_STEP_BYTES, MAX_STEP_BYTES = 256 << 10, 8 << 20
+"""Bounds of the bytes that are fetched before they are written. Between them, a step is four transfer windows."""
+OVERLAP_BYTES = 1024
+"""Bytes that are fetched again and compared, so that a file that lost its end and grew again is noticed."""
+ROOM_CHECK_BYTES = 1 << 20
+"""The room for the mirror is checked again after this many bytes."""
+
+
+class HeldCopy:
+    """One copy on this node: its files, and its state in memory."""
+
+    def __init__(self, store: CopyStore, info: CopyInfo) -> None:
+        self.store = store
+        self.info = info
+        self.saved = info
+        """The state in `copy.json`."""
+        self.answered_at = -math.inf
+        """The monotonic time of the node's last answer."""
+
+    def update(self, **values: Any) -> None:
+        """Change members of the state."""
+        self.info = replace(self.info, **values)
+
+
+class MirrorClient:
+    """Pulls the history of a live node into its copy. `errors` holds the last failure of each loop."""
+
+    def __init__(
+        self, link: ClusterLink, copy: HeldCopy, config: HistoryConfig, clock: Clock, outputs: OutputPort
+    ) -> None:
+        self._link = link
+        self._copy, self._store, self._node = copy, copy.store, copy.info.node
+        self._config = config
+        self._clock = clock
+        self._outputs = outputs
+        self._tail: Tail | None = None
+        self._stored: str | None = None
+        """The version of the last tail whose files and cursors are stored."""
+        self._stored_files: set[OpenFile] = set()
+        self._stored_past = ""
+        self._has_delivered: bool | None = None
+        self._unchecked_bytes = ROOM_CHECK_BYTES
+        self._has_new_past = Wakeup()
+        self.errors: dict[str, str] = {}
+
+    async def run(self, stop: Stop) -> None:
+        """Pull until `stop` is set."""
+        await run_concurrently(self._poll_tail(stop), self._poll_segments(stop), name="mirror")
+
+    async def _poll_tail(self, stop: Stop) -> None:
+        while not stop.is_set():
+            began, has_more = self._clock.monotonic(), False
+            try:
+                has_more = await self.copy_tail()
+                self.errors.pop("tail", None)
+            except (GarrisonError, OSError) as error:
+                self.errors["tail"] = printable(str(error), 200)
+            # A short pause also after progress, so that a hostile node cannot keep this one busy.
+            pause_s = 0.02 if has_more else POLL_INTERVAL_S - (self._clock.monotonic() - began)
+            await sleep_or_stop(self._clock, max(pause_s, 0.02), stop)
+
+    async def _poll_segments(self, stop: Stop) -> None:
+        await self._has_new_past.wait(stop)
+        while not stop.is_set():
+            try:
+                await self.copy_segments()
+            except (GarrisonError, OSError) as error:
+                self.errors["segments"] = printable(str(error), 200)
+                await sleep_or_stop(self._clock, SEGMENT_RETRY_S, stop)
+            else:
+                self.errors.pop("segments", None)
+                interval_s = min(SEGMENT_INTERVAL_S, self._config.seal_after_s)
+                await wait_for_first(self._has_new_past.wait(stop), self._clock.sleep(interval_s))
+
+    async def copy_tail(self) -> bool:
+        """Fetch the new alerts and cursors, and return True if the next round is due at once."""
+        copy, asked_at = self._copy, self._clock.now().timestamp()
+        if self._has_delivered is None:
+            self._has_delivered = await asyncio.to_thread(self._store.takeover.exists)
+        request = ReadTail(copy.info.key, self._link.node_name, self._stored, self._has_delivered)
+        tail = await call_node(self._link, self._node, request)
+        previous, self._tail = self._tail, tail
+        if previous is None or previous.past != tail.past:
+            self._has_new_past.set()
+        self._record_answer()
+        is_new = tail.version != self._stored
+        has_files = not is_new or await self._copy_files(tail.files)
+        if previous is None or previous.outputs != tail.outputs or "tail" in self.errors:
+            await asyncio.to_thread(self._store.save_positions, tail.outputs)
+        if has_files:
+            self._stored = tail.version
+            self._record_progress(tail, asked_at)
+        if self._has_delivered:
+            positions = await asyncio.to_thread(self._outputs.read_takeover_positions, self._store)
+            await call_node(self._link, self._node, ReturnOutputs(copy.info.key, positions))
+            await asyncio.to_thread(self._store.end_takeover)
+            self._has_delivered = False
+        return not has_files or request.has_delivered or (is_new and tail.is_stopping)
+
+    def _record_answer(self) -> None:
+        self._copy.answered_at = self._clock.monotonic()
+        if (
+            abs(self._clock.now().timestamp() - self._copy.info.until) > MAX_LAG_S + 1
+        ):  # `until` is rounded down
+            self._copy.update(is_complete=False)
+
+    def _record_progress(self, tail: Tail, asked_at: float) -> None:
+        """Record that the copy has all open files as they were at `asked_at`."""
+        has_past = tail.past == self._stored_past and not tail.has_more_files
+        if has_past:
+            is_recent = self._clock.now().timestamp() - asked_at <= MAX_LAG_S
+            self._copy.update(until=int(asked_at), has_past=True, is_complete=is_recent)
+        elif not self._copy.info.has_past:
+            self._copy.update(until=int(asked_at))
+
+    async def _copy_files(self, files: tuple[OpenFile, ...]) -> bool:
+        """Fetch the newest file whole and one step of an older one. Return True if the mirror has all files."""
+        self._stored_files &= set(files)
+        for file in files:
+            if file not in self._stored_files:
+                offset = await asyncio.to_thread(self._store.find_resume_offset, file)
+                while offset is not None:
+                    offset = await self._copy_step(file, offset)
+                    if offset is not None and file != files[0]:
+                        return False
+                self._stored_files.add(file)
+        return True
+
+    async def _copy_step(self, file: OpenFile, offset: int) -> int | None:
+        """Fetch and store the next bytes of a file. Return the next offset, or None at its end."""
+        size_bytes, overlap_bytes = file.packed_bytes or file.size_bytes, min(offset, OVERLAP_BYTES)
+        step_bytes = min(
+            max(4 * self._link.transfers.window_bytes(self._node), MIN_STEP_BYTES), MAX_STEP_BYTES
+        )
+        begin, end = offset - overlap_bytes, min(size_bytes, offset + step_bytes)
+
+        async def fetch_chunk(position: int, length: int, timeout_s: float) -> Chunk:
+            request = ReadAlertFile(self._store.key, file, begin + position, length=length)
+            frame = await call_node(self._link, self._node, request, timeout_s)
+            self._record_answer()
+            return Chunk(decompress_exactly(frame, length), end - begin)
+
+        if self._unchecked_bytes >= ROOM_CHECK_BYTES:
+            await asyncio.to_thread(self._require_room, end - begin)
+            self._unchecked_bytes = 0
+        name, length = f"the alerts of {self._node}", max(0, end - begin)
+        data = await self._link.transfers.download(
+            Transfer(name=name, peer=self._node, move=fetch_chunk, max_bytes=length, size_bytes=length)
+        )
+        self._unchecked_bytes += max(len(data), 4096)
+        if not await asyncio.to_thread(self._store.write_chunk, file, begin, data, overlap_bytes):
+            return 0
+        return end if end < size_bytes else None
+
+    def _require_room(self, size_bytes: int) -> None:
+        require_free_space(self._store.logs, size_bytes)
+        allowed_bytes = shutil.disk_usage(self._store.logs).total * self._config.max_disk_percent // 100
+        if self._store.count_unsealed_bytes() + size_bytes > allowed_bytes:
+            raise StoreError("its open alert files", "they exceed <history><max_disk_percent>")
+
+    async def copy_segments(self) -> None:
+        """Fetch the new segments, and delete the mirrored files that they replace. `copy_tail` must have run."""
+        tail, copy, logs = self._tail, self._copy, self._store.logs
+        assert tail is not None
+        client, pruned_until = SegmentClient(self._link, self._node, self._node, copy.info.key), {}
+        for kind in KINDS if self._config.copies_events else KINDS[:1]:
+            pruned = await client.update_copy(SegmentFolder(logs, kind, copy.info.key))
+            pruned_until[kind] = max((segment.last_ms // 1000 + 1 for segment in pruned), default=0)
+            if kind == "alerts":
+                copy.update(alerts_pruned_until=pruned_until[kind])
+                self._stored_past = tail.past
+        if self._config.copies_events and copy.info.events_until != FOREVER:
+            events = await asyncio.to_thread(SegmentFolder(logs, "events", copy.info.key).list_segments)
+            last_ms = max((segment.last_ms for segment in events if segment.state == SEALED), default=0)
+            copy.update(events_until=last_ms // 1000, events_pruned_until=pruned_until["events"])
+        expired_ms = int(self._clock.now().timestamp() - self._config.alerts.max_age_s) * 1000
+        assert self._tail is not None
+        await asyncio.to_thread(self._store.delete_closed_files, self._tail.files, expired_ms)

@@ -1,0 +1,138 @@
+"""The requests with which a holder copies a history. Pure.
+
+`history` is the key of the wanted history. A node refuses another key, so a new disk never overwrites the old copy.
+"""
+
+from __future__ import annotations
+
+from datetime import date
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from garrison.alerts.rotation import ALERTS_JSON, DayFile
+from garrison.config.outputs.model import MAX_OUTPUTS
+from garrison.coordination.identity.history_info import HistoryKey, NodeName
+from garrison.coordination.transfer_window import MAX_CHUNK_BYTES
+from garrison.core.rpc import Acknowledged, ChunkRequest, Count, Request, Via, max_length_constraint, rpc
+from garrison.history.segments import MAX_SEGMENT_BYTES, Kind
+
+PAGE_NAMES = 5_000
+"""Maximum number of segment names in one response."""
+MAX_FILE_BYTES = 2 * MAX_SEGMENT_BYTES
+"""Maximum size of a copied segment file. It leaves room for a segment that does not compress."""
+MAX_OPEN_FILES = 2_000
+"""Maximum number of alert files that are mirrored. With more unsealed or undelivered files, the copy is incomplete."""
+
+SegmentName = Annotated[str, max_length_constraint(160)]
+Digest = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
+FileOffset = Annotated[int, Meta(ge=0, le=1 << 50)]
+
+
+class SegmentNames(Struct, frozen=True):
+    """One page of sorted segment names. The last page has fewer than PAGE_NAMES."""
+
+    names: Annotated[tuple[SegmentName, ...], Meta(max_length=PAGE_NAMES)]
+
+
+class SegmentChunk(Struct, frozen=True):
+    """One chunk of a segment file, and the file's total size.
+
+    A 0.3.0 node sends no size, and marks the end with a short chunk.
+    """
+
+    data: Annotated[bytes, Meta(max_length=MAX_CHUNK_BYTES)]
+    size: Count = 0
+
+
+@rpc("history_segments", Via.CALL)
+class ListSegments(Request[SegmentNames], frozen=True):
+    """Requests one page of segment names, starting after the name `after`.
+
+    `history` names the node's own history or one of its copies. Without it, the node lists its own segments.
+    """
+
+    kind: Kind
+    after: SegmentName = ""
+    history: HistoryKey | None = None
+
+
+@rpc("history_piece", Via.CALL)
+class ReadSegment(ChunkRequest[SegmentChunk], frozen=True):
+    """Requests one chunk of a segment file that `ListSegments` has named."""
+
+    kind: Kind
+    name: SegmentName
+    offset: Annotated[int, Meta(ge=0, le=MAX_FILE_BYTES)]
+    history: HistoryKey | None = None
+
+
+class OpenFile(Struct, frozen=True):
+    """An alert file that is still written, not fully sealed, or not fully delivered.
+
+    `source` and `size_bytes` are those of `SourceLogFile`. `packed_bytes` is the size of a compressed file, or else 0.
+    """
+
+    day: date
+    part: Annotated[int, Meta(ge=0, le=999_999)]
+    source: Digest
+    size_bytes: FileOffset
+    packed_bytes: FileOffset = 0
+
+    @property
+    def path(self) -> str:
+        """The path of the uncompressed file, relative to `logs/`."""
+        return DayFile(stream=ALERTS_JSON, day=self.day, part=self.part).path
+
+
+class OutputPosition(Struct, frozen=True):
+    """The cursor of one output. `destination` is a digest of its kind and address. Only outputs decode `cursor`."""
+
+    name: Annotated[str, Meta(pattern=r"\A[^\x00-\x1f\x7f-\x9f]{1,256}\Z")]
+    destination: Digest
+    cursor: Annotated[bytes, Meta(max_length=64 << 10)]
+
+
+OutputPositions = Annotated[tuple[OutputPosition, ...], Meta(max_length=MAX_OUTPUTS)]
+
+
+class Tail(Struct, frozen=True):
+    """The unsealed end of a history: its open alert files, newest first, and the cursors of its outputs."""
+
+    files: Annotated[tuple[OpenFile, ...], Meta(max_length=MAX_OPEN_FILES)]
+    outputs: OutputPositions
+    past: Digest
+    """A digest of the sealed ranges of all other alert files. After a change, the holder must list the segments again."""
+    version: Digest
+    """A digest of the members above."""
+    has_more_files: bool = False
+    is_stopping: bool = False
+    """True while the node waits for the holder's confirmation before it ends."""
+
+
+@rpc("history_tail", Via.CALL)
+class ReadTail(Request[Tail], frozen=True):
+    """Requests the unsealed end of a history. `stored` is the version that the holder has completely."""
+
+    history: HistoryKey
+    holder: NodeName
+    stored: Digest | None = None
+    has_delivered: bool = False
+    """True if the holder ran the node's outputs, and is about to send `ReturnOutputs`."""
+
+
+@rpc("alert_file_piece", Via.CALL)
+class ReadAlertFile(ChunkRequest[bytes], frozen=True):
+    """Requests one chunk of an alert file. The response is a Zstandard frame."""
+
+    history: HistoryKey
+    file: OpenFile
+    offset: FileOffset
+
+
+@rpc("return_outputs", Via.CALL)
+class ReturnOutputs(Request[Acknowledged], frozen=True):
+    """Tells a returned node how far the holder has delivered its alerts."""
+
+    history: HistoryKey
+    outputs: OutputPositions

@@ -1,0 +1,64 @@
+"""The copies that a search may read, and the periods for which no node has the records. Pure."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from garrison.coordination.identity.history_info import CopyInfo
+from garrison.core.times import format_iso_time
+from garrison.history.search.messages import AlertFilter
+from garrison.history.segments import Kind
+
+
+class Gap(Struct, frozen=True):
+    """A period for which the alerts or events of `node` are lost, in seconds since 1970."""
+
+    node: str
+    kind: Kind
+    since: int
+    until: int
+
+    def affects(self, period: AlertFilter) -> bool:
+        """Return True if a search for this kind and period may miss records."""
+        return period.kind == self.kind and period.since < self.until + 1 and period.until >= self.since
+
+    def describe(self) -> str:
+        """Return the kind and the period, such as `alerts from … to …`."""
+        return (
+            f"{self.kind} from {format_iso_time(self.since * 1000)} to {format_iso_time(self.until * 1000)}"
+        )
+
+
+class CopySource(Struct, frozen=True):
+    """The best copy of one history.
+
+    Every search reads the copy of a former history. Other copies stand in for a node that does not answer.
+    """
+
+    holder: str
+    copy: CopyInfo
+    is_former: bool = False
+
+    def covers(self, period: AlertFilter) -> bool:
+        """Return True if the copy has all records of this kind and period."""
+        copy = self.copy
+        if period.kind == "events":
+            has_end, pruned_until = period.until < copy.events_until, copy.events_pruned_until
+        else:
+            has_end, pruned_until = copy.is_complete, copy.alerts_pruned_until
+        return copy.has_past and has_end and not 0 < pruned_until >= period.since
+
+    def get_end_time(self, kind: Kind) -> int:
+        """Return the time up to which the copy has alerts or events."""
+        return self.copy.until if kind == "alerts" else min(self.copy.until, self.copy.events_until)
+
+
+class Coverage(Struct, frozen=True):
+    """The copies and gaps of a cluster. `refilling` names the nodes that still fetch their former history."""
+
+    sources: tuple[CopySource, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+    refilling: tuple[str, ...] = ()
+
+
+NO_COPIES = Coverage()

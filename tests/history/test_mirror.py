@@ -1,0 +1,192 @@
+"""A holder mirrors the alert files of another node, in one process and on a fake clock."""
+
+from __future__ import annotations
+
+import gzip
+from datetime import date
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from garrison.config.model import HistoryConfig
+from garrison.coordination.dispatcher import Dispatcher, call_node
+from garrison.coordination.identity.history_info import CopyInfo
+from garrison.coordination.transfer import Transfers
+from garrison.core.clock import SystemClock
+from garrison.core.errors import PeerError, Refused, StoreError
+from garrison.core.zstd import compress_quickly, decompress_exactly
+from garrison.history.copies import copy_store, mirror_client
+from garrison.history.copies.copy_store import CopyStore
+from garrison.history.copies.mirror_client import HeldCopy, MirrorClient
+from garrison.history.copies.rpc import ReadTail
+from garrison.history.copies.sealer import seal_mirror
+from garrison.history.copies.source import HistorySource
+from garrison.history.folder_store import SegmentFolder
+from garrison.outputs.cursor import FileMark, OutputCursor
+from tests.history.search.written import NOON
+from tests.history.test_copies import DirectLink
+from tests.history.written import seal_all, times_of, write_alerts
+from tests.support.clock import FakeClock
+from tests.support.played import played
+
+KEY, DAY_S = "m2-0123456789abcdef", 86_400
+
+
+class NoOutputs:
+    def list_positions(self) -> tuple[()]:
+        return ()
+
+    def find_undelivered_files(self) -> dict[Path, str]:
+        return {}
+
+
+class Pair:
+    """The node m2 and its holder."""
+
+    def __init__(self, folder: Path) -> None:
+        self.own, self.held, self.clock = folder / "own", folder / "held", FakeClock()
+        self.held.mkdir()
+        self.link: Any = DirectLink()
+        self.link.transfers = Transfers(SystemClock())
+        outputs: Any = NoOutputs()
+        self.source = HistorySource(self.own, self.clock, outputs)
+        self.source.key = KEY
+        Dispatcher(self.link, self.link, self.clock).add(self.source)
+        self.copy = HeldCopy(CopyStore(self.held, KEY), CopyInfo(key=KEY, node="m2"))
+        self.copy.store.create(self.copy.info)
+        self.client = MirrorClient(self.link, self.copy, HistoryConfig(), self.clock, outputs)
+
+    async def catch_up(self) -> list[float]:
+        """Copy everything, and return the times of the alerts in the copy."""
+        self.source.forget_open_files()
+        for _ in range(100):
+            if not await self.client.copy_tail():
+                break
+        await self.client.copy_segments()
+        await self.client.copy_tail()
+        return times_of(self.held, owner=KEY)
+
+    def list_mirrored_files(self) -> list[Path]:
+        return list(self.copy.store.mirror.glob("alerts/*/*/*"))
+
+
+@played
+async def test_copy_has_each_alert_once_while_its_file_grows_is_sealed_and_is_closed(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON)
+    assert await pair.catch_up() == [NOON]
+    write_alerts(pair.own, NOON + 1)
+    with path.open("ab") as file:
+        file.write(b'{"timestamp":"half a li')
+    assert await pair.catch_up() == [NOON, NOON + 1]
+    assert pair.list_mirrored_files()[0].read_bytes() == path.read_bytes().rpartition(b"\n")[0] + b"\n"
+    seal_all(pair.own)
+    write_alerts(pair.own, NOON + DAY_S)
+    assert await pair.catch_up() == [NOON, NOON + 1, NOON + DAY_S]
+    assert len(pair.list_mirrored_files()) == 1 and pair.copy.info.is_complete
+    assert list(seal_mirror(pair.held, KEY)) == [] and pair.copy.store.delete_mirrored_files()
+    assert times_of(pair.held, owner=KEY) == [NOON, NOON + 1, NOON + DAY_S]
+
+
+@played
+async def test_file_that_was_compressed_before_the_copy_had_its_end_is_fetched_in_steps(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mirror_client, "MAX_STEP_BYTES", 300)
+    pair, times = Pair(tmp_path), [NOON + second for second in range(200)]
+    path = write_alerts(pair.own, times[0])
+    await pair.catch_up()
+    write_alerts(pair.own, *times[1:])
+    path.with_suffix(".json.gz").write_bytes(gzip.compress(path.read_bytes()))
+    path.unlink()
+    write_alerts(pair.own, NOON + DAY_S)
+    assert await pair.catch_up() == [*times, NOON + DAY_S]
+    assert sorted(file.suffix for file in pair.list_mirrored_files()) == [".gz", ".json"]
+
+
+@pytest.mark.parametrize("new_alerts", [0, 5])
+@played
+async def test_alerts_that_a_power_failure_cut_off_are_set_aside_and_not_overwritten(
+    tmp_path: Path, new_alerts: int
+) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    former = path.read_bytes()
+    await pair.catch_up()
+    path.write_bytes(former.splitlines(keepends=True)[0])
+    later = [NOON + 10 + second for second in range(new_alerts)]
+    for at in later:
+        write_alerts(pair.own, at)
+    assert await pair.catch_up() == [NOON, *later]
+    assert [file.read_bytes() for file in pair.copy.store.diverged.iterdir()] == [former]
+
+
+@played
+async def test_copy_is_incomplete_until_it_has_the_sealed_past(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON - DAY_S)
+    seal_all(pair.own)
+    path.unlink()
+    write_alerts(pair.own, NOON)
+    await pair.client.copy_tail()
+    assert times_of(pair.held, owner=KEY) == [NOON] and not (
+        pair.copy.info.has_past or pair.copy.info.is_complete
+    )
+    assert await pair.catch_up() == [NOON - DAY_S, NOON] and pair.copy.info.is_complete
+
+
+@played
+async def test_copy_becomes_incomplete_while_the_disk_of_its_holder_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, NOON)
+    await pair.catch_up()
+    monkeypatch.setattr(mirror_client, "ROOM_CHECK_BYTES", 0)
+    usage = copy_store.shutil.disk_usage(tmp_path)._replace(free=1)
+    monkeypatch.setattr(copy_store.shutil, "disk_usage", lambda path: usage)
+    write_alerts(pair.own, NOON + 1)
+    pair.copy.update(until=pair.copy.info.until - 10)
+    with pytest.raises(StoreError, match="nearly full"):
+        await pair.client.copy_tail()
+    assert not pair.copy.info.is_complete
+
+
+@played
+async def test_segment_that_the_retention_of_the_holder_deleted_is_announced_as_pruned(
+    tmp_path: Path,
+) -> None:
+    pair = Pair(tmp_path)
+    write_alerts(pair.own, NOON)
+    [segment] = seal_all(pair.own)
+    await pair.catch_up()
+    SegmentFolder(pair.held, "alerts", KEY).set_segment_state(segment, "gone")
+    assert await pair.catch_up() == [] and pair.copy.info.alerts_pruned_until == NOON + 1
+
+
+@played
+async def test_node_with_another_disk_refuses_the_holder_of_its_former_history(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    with pytest.raises(Refused, match="another history"):
+        await call_node(pair.link, "m2", ReadTail("m2-former", "m1"))
+    with pytest.raises(Refused, match="Invalid request"):
+        await call_node(pair.link, "m2", ReadTail("../etc", "m1"))
+
+
+@pytest.mark.parametrize("frame", [compress_quickly(bytes(1 << 24)), compress_quickly(b"x"), b"no frame"])
+def test_chunk_that_unpacks_to_another_size_raises_peer_error(frame: bytes) -> None:
+    with pytest.raises(PeerError):
+        decompress_exactly(frame, 100)
+
+
+def test_returned_cursor_advances_only_in_files_with_the_same_first_line() -> None:
+    day = date(2026, 11, 25)
+    ahead, behind, replaced, unread = (FileMark(day, part, 100, 7) for part in range(4))
+    own = OutputCursor(day, (replace_offset(ahead, 10), replace_offset(behind, 200), FileMark(day, 2, 10, 8)))
+    merged = own.advanced_by(OutputCursor(day, (ahead, behind, replaced, unread)))
+    assert [mark.offset for mark in merged.marks] == [100, 200, 10, 100]
+
+
+def replace_offset(mark: FileMark, offset: int) -> FileMark:
+    return FileMark(mark.day, mark.part, offset, mark.head)

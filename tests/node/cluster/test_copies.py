@@ -1,0 +1,203 @@
+"""Real nodes lose their disks, and no alert is lost: neither in searches nor in outputs."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import socket
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.chaos.stage import Machine, end_engine
+from tests.outputs.peers import HttpReceiver, http_answer
+from tests.support.cluster import Cluster, cluster
+from tests.support.ports import free_port
+
+pytestmark = pytest.mark.long
+
+SECTIONS = """<ossec_config>
+  <remote><connection>syslog</connection><port>{port}</port><protocol>tcp</protocol>
+    <local_ip>{address}</local_ip><allowed-ips>127.0.0.0/8</allowed-ips></remote>
+  <output><type>webhook</type><hook_url>{url}</hook_url><group>visits</group></output>
+</ossec_config>"""
+RULE = """<group name="visits,"><rule id="100900" level="3"><program_name>shop</program_name>
+<description>A visit</description></rule></group>"""
+"""A rule without memory, so that each alert is written by the node that got its line."""
+
+
+class Site:
+    """A cluster whose nodes take syslog and send their alerts to one webhook, which refuses them at first."""
+
+    def __init__(self, nodes: Cluster, webhook: HttpReceiver) -> None:
+        self.nodes, self.webhook, self._port = nodes, webhook, free_port()
+        self.refuse_alerts()
+        for name in nodes.nodes:
+            self.configure(name)
+
+    def configure(self, name: str) -> None:
+        (self.nodes[name].home / "etc/rules/visits.xml").write_text(RULE)
+        with (self.nodes[name].home / "etc/ossec.conf").open("a") as file:
+            file.write(
+                SECTIONS.format(port=self._port, address=self.nodes[name].address, url=self.webhook.url)
+            )
+
+    def refuse_alerts(self) -> None:
+        self.webhook.answers = [http_answer(503, header="Retry-After: 1")] * 10_000
+
+    def accept_alerts(self) -> None:
+        self.webhook.requests, self.webhook.answers = [], []
+
+    def count_deliveries(self) -> Counter[str]:
+        """Return how often the webhook got the alert of each visitor."""
+        return Counter(json.loads(body)["full_log"].split()[-1] for _, _, body in list(self.webhook.requests))
+
+    def raise_alerts(self, name: str, count: int, prefix: str = "") -> None:
+        with socket.create_connection((self.nodes[name].address, self._port)) as link:
+            for number in range(count):
+                link.sendall(f"<38>Dec 10 06:55:46 gate shop[7]: visitor {prefix}{name}-{number}\n".encode())
+
+    def search(self, name: str) -> tuple[int, bool]:
+        """Return the number of alerts that a search on this node finds, and whether it is complete."""
+        done = self.nodes.try_garrison(name, "search", "visitor", "--by", "agent.id", "--json")
+        self.last_answer = done.stdout + done.stderr
+        if done.returncode > 1:
+            return 0, False
+        return sum(group["count"] for group in json.loads(done.stdout)["groups"]), done.returncode == 0
+
+    def wait_for_search(self, name: str, count: int, *, is_complete: bool = True) -> None:
+        try:
+            self.nodes.wait(
+                lambda: self.search(name) == (count, is_complete), 90, f"{count} alerts at {name}"
+            )
+        except AssertionError as error:
+            raise AssertionError(self.last_answer) from error
+
+    def list_sources(self, asked: str) -> list[dict[str, Any]]:
+        return list(self.nodes.ask(asked, "searched_nodes")["coverage"]["sources"])
+
+    def wait_for_copy(self, name: str, holder: str, alerts: int) -> None:
+        """Wait until the holder's mirror has the alerts, and the node knows that its copy is complete."""
+
+        def is_copied() -> bool:
+            files = self.nodes[holder].home.glob(f"logs/history/copies/{name}-*/mirror/alerts/*/*/*.json")
+            return sum(file.read_bytes().count(b"visitor") for file in files) >= alerts and any(
+                (source["holder"], source["copy"]["node"], source["copy"]["is_complete"])
+                == (holder, name, True)
+                for source in self.list_sources(holder)
+            )
+
+        self.nodes.wait(is_copied, what=f"the copy of {name} at {holder}")
+
+    def list_copies(self, name: str) -> list[str]:
+        """Return the nodes that have a copy of this node, once for each copy."""
+        states = self.nodes.folder.glob(f"*/logs/history/copies/{name}-*/copy.json")
+        return sorted(state.parents[4].name for state in states)
+
+    def destroy(self, name: str) -> None:
+        node = self.nodes[name]
+        node.kill()
+        end_engine(Machine(name, node.address, node.home, []))
+        self.nodes.wait(lambda: shutil.rmtree(node.home, ignore_errors=True) or not node.home.exists())
+
+    def replace(self, name: str, kind: str) -> None:
+        self.nodes.add(name, self.nodes[name].address, kind)
+        self.configure(name)
+        self.nodes.start(name)
+
+    def show_status(self, name: str) -> str:
+        return " ".join(self.nodes.try_garrison(name, "cluster", "status").stdout.split())
+
+
+@contextmanager
+def site_of(folder: Path, masters: int, workers: int = 0) -> Iterator[Site]:
+    with HttpReceiver() as webhook, cluster(folder, masters=masters, workers=workers, start=False) as nodes:
+        site = Site(nodes, webhook)
+        nodes.start()
+        yield site
+
+
+def test_search_and_webhook_get_all_alerts_after_the_disk_of_a_member_is_replaced(tmp_path: Path) -> None:
+    with site_of(tmp_path, masters=3) as site:
+        nodes = site.nodes
+        for name in nodes.nodes:
+            site.raise_alerts(name, 200)
+        site.wait_for_copy("m2", "m3", 200)
+        site.destroy("m2")
+        site.wait_for_search("m1", 600)
+        assert "come from the copy at m3" in site.last_answer
+
+        site.accept_alerts()
+        nodes.wait(lambda: len(site.count_deliveries()) == 600, 90, "all alerts at the webhook")
+        assert site.search("m3") == (600, True)
+
+        site.replace("m2", "master")
+        site.raise_alerts("m2", 5, "new")
+        site.wait_for_search("m2", 605)
+        nodes.wait(
+            lambda: len(site.list_sources("m1")) == 3 and site.list_copies("m2") == ["m3"], 90, "one copy"
+        )
+        assert site.search("m1") == (605, True)
+        assert Counter(site.count_deliveries().values()) == {1: 605}
+        assert "no running node has m2's events from" in site.show_status("m1")
+        assert "m2's alerts" not in site.show_status("m1")
+
+
+def test_returning_node_skips_delivered_alerts_and_dismissed_node_stays_searchable(tmp_path: Path) -> None:
+    with site_of(tmp_path, masters=1, workers=2) as site:
+        nodes = site.nodes
+        site.raise_alerts("w1", 50)
+        site.wait_for_copy("w1", "w2", 50)
+        site.raise_alerts("w1", 50, "last")
+        nodes.wait(lambda: nodes.ask("w1", "status")["alerts"] >= 100)
+        nodes["w1"].stop()
+        site.accept_alerts()
+        nodes.wait(lambda: len(site.count_deliveries()) == 100, what="the takeover")
+        assert "it is down, and searches use its copy at w2" in site.show_status("m1")
+        nodes.start("w1")
+        site.raise_alerts("w1", 1, "back")
+        nodes.wait(lambda: "backw1-0" in site.count_deliveries(), what="the output of w1")
+        assert Counter(site.count_deliveries().values()) == {1: 101}
+
+        site.wait_for_copy("w1", "w2", 101)
+        nodes["w1"].stop()
+        nodes.wait(lambda: nodes.try_garrison("m1", "cluster", "dismiss", "w1").returncode == 0)
+        nodes.wait(
+            lambda: any(copy["has_past"] for copy in read_states(nodes["m1"].home, "w1")), what="two copies"
+        )
+        site.wait_for_search("m1", 101)
+        nodes["w2"].stop()
+        site.wait_for_search("m1", 101)
+
+
+def read_states(home: Path, name: str) -> list[dict[str, Any]]:
+    return [json.loads(path.read_text()) for path in home.glob(f"logs/history/copies/{name}-*/copy.json")]
+
+
+def test_only_master_is_refilled_from_its_worker_and_a_loss_without_copy_is_named(tmp_path: Path) -> None:
+    with site_of(tmp_path, masters=1, workers=1) as site:
+        nodes = site.nodes
+        site.raise_alerts("m1", 30)
+        site.raise_alerts("w1", 20)
+        site.wait_for_copy("m1", "w1", 30)
+        site.destroy("m1")
+        site.wait_for_search("w1", 50, is_complete=False)
+        site.accept_alerts()
+        site.replace("m1", "master")
+        nodes.garrison("m1", "cluster", "recover")
+        site.wait_for_search("m1", 50)
+        nodes.wait(lambda: len(site.count_deliveries()) == 50, what="all alerts at the webhook")
+
+        site.wait_for_copy("w1", "m1", 20)
+        nodes["w1"].stop()
+        nodes["m1"].stop()
+        shutil.rmtree(nodes["w1"].home)
+        shutil.rmtree(nodes["m1"].home / "logs/history/copies")
+        nodes.start("m1")
+        site.replace("w1", "worker")
+        nodes.wait(lambda: "no running node has w1's alerts from" in site.show_status("m1"), what="the gap")
+        assert site.search("m1") == (30, False) and "no running node has its alerts from" in site.last_answer
