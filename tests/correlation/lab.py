@@ -33,10 +33,17 @@ class Session:
         return self
 
     def send(
-        self, sender: str, action: str, address: str = ADDRESS, *, user: str = "ana", event_id: bytes = b""
+        self,
+        sender: str,
+        action: str,
+        address: str = ADDRESS,
+        *,
+        user: str = "ana",
+        event_id: bytes = b"",
+        at: float = 0.0,
     ) -> None:
         line = Line(0, sender, f"Dec 26 10:00:00 door badge[7]: {action} user={user} from={address}")
-        decoded = self.analyzer.decode(line.to_arrival(self.clock.now().timestamp(), event_id))
+        decoded = self.analyzer.decode(line.to_arrival(at or self.clock.now().timestamp(), event_id))
         assert decoded is not None
         self.session.begin_batch()
         if verdict := self.session.evaluate(0, decoded):

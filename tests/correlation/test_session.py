@@ -205,3 +205,30 @@ def test_a_node_that_is_not_the_master_refuses_a_report() -> None:
 def test_arbitrary_bytes_as_a_report_raise_peer_error(data: bytes) -> None:
     with pytest.raises(PeerError):
         make_master(FakeClock()).session.execute(Receive("x", data, None))
+
+
+@played
+async def test_no_checkpoint_is_taken_of_an_agent_whose_event_waits_for_a_decision() -> None:
+    clock = FakeClock()
+    worker = Session("w", clock).load("001")
+    worker.send("001", "refused")
+    worker.send("001", "tampered")
+    assert worker.save() == [], "a replay would else take the waiting event as written"
+    await exchange(worker, make_master(clock))
+    assert worker.list_rules() == [TAMPERED] and len(worker.save()) == 1
+
+
+@played
+async def test_a_replayed_line_without_a_number_counts_once_and_a_new_equal_line_counts() -> None:
+    clock = FakeClock()
+    former, journaled_at = Session("a", clock).load("001"), clock.now().timestamp()
+    await clock.advance(1)
+    for _ in range(5):
+        former.send("001", "refused")
+    await clock.advance(0.5)
+    node = Session("b", clock).load("001", former.save())
+    for _ in range(5):
+        node.send("001", "refused", at=journaled_at)
+    assert node.list_rules() == []
+    node.send("001", "refused")
+    assert node.list_rules() == [BRUTE_FORCE]

@@ -44,6 +44,8 @@ from tests.support.clock import SeededEntropy
 NODES = ("n1", "n2", "n3")
 FAULTS = ("none", "move", "restart", "kill", "kill analyzer", "lost disk", "partition")
 FLUSH_S, SETTLE_S = 0.05, 17.0
+RECONNECT_S = 3.0
+"""The simulated watches resume within this time after the engine is back."""
 
 R = TypeVar("R")
 
@@ -53,11 +55,11 @@ class AlertFiles:
 
     format_failures = 0
 
-    def __init__(self, on_verdict: Callable[[Verdict], None]) -> None:
+    def __init__(self, on_verdict: Callable[[Verdict, bytes], None]) -> None:
         self.written: Callable[[int], None] = lambda count: None
         self.is_dead = False
         self._on_verdict = on_verdict
-        self._buffered: list[Verdict] = []
+        self._buffered: list[tuple[Verdict, bytes]] = []
         self._analyzed = 0
 
     @property
@@ -67,10 +69,13 @@ class AlertFiles:
     def has_room(self) -> bool:
         return True
 
+    def is_healthy(self) -> bool:
+        return True
+
     def write(self, verdicts: list[tuple[Verdict, bytes]]) -> list[bytes | None]:
         if verdicts and not self._buffered:
             asyncio.get_running_loop().call_later(FLUSH_S, self._write_buffered)
-        self._buffered += [verdict for verdict, _ in verdicts]
+        self._buffered += verdicts
         return [None] * len(verdicts)
 
     def spool_for_history(self, events: Iterable[object]) -> None:
@@ -87,8 +92,8 @@ class AlertFiles:
     def _write_buffered(self) -> None:
         buffered, self._buffered = self._buffered, []
         if not self.is_dead:
-            for verdict in buffered:
-                self._on_verdict(verdict)
+            for verdict, event_id in buffered:
+                self._on_verdict(verdict, event_id)
             self.written(self._analyzed)
 
 
@@ -206,9 +211,15 @@ class Cluster:
         self.delays_s: list[float] = []
         """The time from the last event of a count across agents to its alert."""
         self.excused: set[str] = set()
+        self._written_ids: set[tuple[bytes, int]] = set()
         self._deliveries: list[tuple[float, str, Line]] = []
 
-    def record_verdict(self, verdict: Verdict) -> None:
+    def record_verdict(self, verdict: Verdict, event_id: bytes) -> None:
+        """Keep a verdict. A line without a receipt comes again, and outputs drop that repeat by the event's id."""
+        if event_id and verdict.rule is not None:
+            if (event_id, verdict.rule.id) in self._written_ids:
+                return
+            self._written_ids.add((event_id, verdict.rule.id))
         self.verdicts.append(verdict)
         if verdict.correlation_key:
             self.delays_s.append(SimClock(self.loop).now().timestamp() - verdict.event.at)
@@ -224,7 +235,7 @@ class Cluster:
 
     async def _play(self, lines: list[Line], fault: str) -> None:
         for name in NODES:
-            self._start(name)
+            self.start_node(name)
         await asyncio.sleep(3.0)
         began, tasks = self.loop.time(), TaskSet("world")
         tasks.start(self._disturb(fault, lines), name="fault")
@@ -237,13 +248,13 @@ class Cluster:
             await asyncio.sleep(0.05 if pending else 0.5)
         assert not len(tasks) and not any(agent.unsent or agent.unconfirmed for agent in self.agents.values())
 
-    def _start(self, name: str) -> None:
+    def start_node(self, name: str) -> None:
         node = self.nodes[name] = Node(self, name)
         self.hub.up |= {name} & set(self.hub.members)
         self.hub.changed()
         self.loop.spawn(node.owner, node.run(), name=name)
 
-    def _run_on(self, node: Node, work: Callable[..., object], *arguments: object) -> None:
+    def run_on(self, node: Node, work: Callable[..., object], *arguments: object) -> None:
         self.loop.call_soon(work, *arguments, context=node.owner.context)
 
     def _pick_open_node(self) -> Node:
@@ -257,25 +268,38 @@ class Cluster:
         arrival, journal = line.to_arrival(node.get_time()), self.journals[node.name]
         journal.append(arrival)
         self._deliveries.append((self.loop.time(), node.name, line))
-        self._run_on(node, node.submit, arrival, journal)
+        self.run_on(node, node.submit, arrival, journal)
 
     def _serve(self, agent: Agent) -> None:
         if agent.node is not None and not agent.node.is_open:
             agent.node, agent.returns_at = None, self.loop.time() + self.chance.uniform(0.05, 0.25)
         if agent.node is None and self.loop.time() >= agent.returns_at:
             node = agent.node = self._pick_open_node()
-            self._run_on(
+            self.run_on(
                 node, node.statuses.record_startup, agent.id, f"{self.chance.getrandbits(32)}", "v4.14.7"
             )
             again = [arrival._replace(at=node.get_time()) for arrival in agent.unconfirmed]
             agent.unconfirmed = deque(again)
             for arrival in again:
-                self._run_on(node, node.submit, arrival, agent.unconfirmed)
+                self.run_on(node, node.submit, arrival, agent.unconfirmed)
+        elif (
+            agent.node is not None
+            and (status := agent.node.statuses.get(agent.id))
+            and status.node != agent.node.name
+        ):
+            # Two quick moves gave two sessions one epoch. A real node reclaims the agent that answers there.
+            self.run_on(
+                agent.node,
+                agent.node.statuses.record_startup,
+                agent.id,
+                f"{self.chance.getrandbits(32)}",
+                "v4.14.7",
+            )
         while agent.node is not None and agent.unsent:
             line, event_id = agent.unsent.popleft()
             agent.unconfirmed.append(line.to_arrival(agent.node.get_time(), event_id))
             self._deliveries.append((self.loop.time(), agent.node.name, line))
-            self._run_on(agent.node, agent.node.submit, agent.unconfirmed[-1], agent.unconfirmed)
+            self.run_on(agent.node, agent.node.submit, agent.unconfirmed[-1], agent.unconfirmed)
 
     # -- faults
 
@@ -309,22 +333,40 @@ class Cluster:
         if fault == "lost disk":
             shutil.rmtree(self.folder / node.name)
             self.journals[node.name].clear()
+        left_at = self.loop.time()
         await asyncio.sleep(self.chance.uniform(0.5, 8.0))
-        self._start(node.name)
+        self.start_node(node.name)
+        if self.hub.members == (node.name,):  # without the only master, no node reaches another
+            await asyncio.sleep(RECONNECT_S)
+            self._excuse_moves_since(left_at)
 
     def _excuse_last_two_seconds(self, node: Node) -> None:
         """The promise leaves out the events that this node received in the last two seconds."""
         since = self.loop.time() - 2.0
         self.excused |= {line.key for at, name, line in self._deliveries if at >= since and name == node.name}
 
+    def _excuse_moves_since(self, since: float) -> None:
+        """A node that is cut off cannot fetch the counts of an agent that comes to it."""
+        nodes: dict[str, str] = {}
+        moved: set[str] = set()
+        for at, name, line in self._deliveries:
+            if (
+                at >= since
+                and line.sender in AGENTS
+                and (line.sender in moved or nodes.get(line.sender, name) != name)
+            ):
+                moved.add(line.sender)
+                self.excused.add(line.key)
+            nodes[line.sender] = name
+
     def _kill_analyzer(self, node: Node) -> None:
         self._excuse_last_two_seconds(node)
         node.files.is_dead = True
         node.start_analyzer()
-        self._run_on(node, node.replay)
+        self.run_on(node, node.replay)
         for agent in self.agents.values():
             for arrival in agent.unconfirmed if agent.node is node else ():
-                self._run_on(node, node.submit, arrival, agent.unconfirmed)
+                self.run_on(node, node.submit, arrival, agent.unconfirmed)
 
     async def _cut_off(self, node: Node, lines: list[Line]) -> None:
         self.hub.network.split([node.name], [name for name in NODES if name != node.name])
@@ -333,6 +375,7 @@ class Cluster:
         await asyncio.sleep(self.chance.uniform(2.0, 10.0))
         self.hub.network.heal()
         self.hub.changed()
+        await asyncio.sleep(RECONNECT_S)
         # Attacks on one agent are found by its node alone. Those that span the cut are excused.
         senders = {line.key: {other.sender for other in lines if other.key == line.key} for line in lines}
         cut = {

@@ -18,6 +18,9 @@ from tests.equivalence.scenario import (
 from tests.simulation.world import find_memory_folder
 from tests.support.reference import ROOT
 
+TAMPERED = 100115
+"""The rule with `ignore` that counts nothing. No fault may hide its alert."""
+
 EXACT_FAULTS = ("none", "move", "drain")
 """Faults that must cause no extra alert. After the others, the promise is "twice rather than never"."""
 
@@ -60,8 +63,13 @@ def compare_alerts(
 ) -> Outcome:
     """Return the outcome of one run. `excused` are the keys of the attacks that the fault may hide."""
     lacking, extra = expected - seen, seen - expected
+    # A count with `ignore` has no key, so any excused attack may be its own.
     missed = Counter(
-        {alert: count for alert, count in lacking.items() if not alert[1] or alert[1] not in excused}
+        {
+            (rule, key): count
+            for (rule, key), count in lacking.items()
+            if not (key in excused if key else excused and rule != TAMPERED)
+        }
     )
     outcome = Outcome(1, expected.total(), missed.total(), (lacking - missed).total(), extra.total())
     if missed or (extra and fault in EXACT_FAULTS):

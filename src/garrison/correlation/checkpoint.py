@@ -29,6 +29,12 @@ FULL_BYTES = 200 << 10
 MAX_AGENT_TOKENS, MAX_SHARED_TOKENS = 64, 16_000
 """The last counted events that a rewrite names again, and the most that one checkpoint names."""
 
+KEPT_CHECKPOINTS = 3
+"""A rewrite for a busy agent names the events of about this many checkpoints."""
+
+MAX_VALUE_BYTES = 128 << 10
+"""The most memory that an agent's loaded entry may claim, except a window, whose size is calculated."""
+
 MIN_REWRITE_BYTES, ROW_BYTES = 8 << 10, 100
 """The length of a chain from which a rewrite pays, and the storage that each checkpoint takes besides its data."""
 
@@ -96,7 +102,8 @@ class ScopeLog:
     """Writes and reads the checkpoints of one scope. `repeats` has the tokens that the loaded checkpoints named."""
 
     __slots__ = (
-        "_chain_bytes", "_max_tokens", "_rewrite_left", "_rewritten_bytes", "_table", "_tokens", "_unsaved_tokens",
+        "_chain_bytes", "_max_tokens", "_resaves_tokens",
+        "_rewrite_left", "_rewritten_bytes", "_table", "_tokens", "_unsaved_tokens",
         "damaged", "is_loaded", "repeats", "scope", "unsaved", "waits_until",
     )  # fmt: skip
 
@@ -111,6 +118,7 @@ class ScopeLog:
         self._table = table
         self._max_tokens = MAX_SHARED_TOKENS if name == SHARED else MAX_AGENT_TOKENS
         self._tokens: list[int] = []
+        self._resaves_tokens = False
         self._unsaved_tokens = self._chain_bytes = self._rewritten_bytes = self._rewrite_left = 0
 
     def note_counted(self, token: int) -> None:
@@ -122,6 +130,12 @@ class ScopeLog:
                 del self._tokens[:MAX_SHARED_TOKENS]
 
     # -- saving
+
+    def request_rewrite(self) -> None:
+        """Begin a rewrite with the next checkpoint."""
+        if entry := next(iter(self.scope.entries), None):
+            self._rewrite_left, self._rewritten_bytes, self._chain_bytes = 0, 0, MIN_REWRITE_BYTES + 1
+            self.scope.changed[entry.key] = self._table.changed_scopes[self.scope] = None
 
     def take_checkpoint(self, timestamp: float) -> Checkpoint:
         """Return the oldest changes. Others may be left in `scope.changed`."""
@@ -166,15 +180,16 @@ class ScopeLog:
                 if isinstance(entry.value, Window):
                     entry.value.unsaved = REWRITE
         self._rewrite_left, self._chain_bytes = len(self.scope.changed), 0
-        self._unsaved_tokens = max(self._unsaved_tokens, self._max_tokens)
+        self._resaves_tokens = True
 
     def _encode(self, entries: list[tuple[Any, ...]]) -> bytes:
         """Name the counted events only once all their changes are saved."""
         tokens: list[int] = []
-        if not self.scope.changed and self._unsaved_tokens:
-            tokens = self._tokens[-min(self._unsaved_tokens, MAX_SHARED_TOKENS) :]
-            self._unsaved_tokens = 0
-            del self._tokens[: -self._max_tokens]
+        if not self.scope.changed:
+            first = 0 if self._resaves_tokens else max(0, len(self._tokens) - self._unsaved_tokens)
+            tokens = self._tokens[first:][-MAX_SHARED_TOKENS:]
+            del self._tokens[: -max(self._max_tokens, KEPT_CHECKPOINTS * self._unsaved_tokens)]
+            self._unsaved_tokens, self._resaves_tokens = 0, False
         data = messages.encode((tokens, entries))
         if len(data) <= MAX_CHECKPOINT_BYTES:
             return data
@@ -199,7 +214,7 @@ class ScopeLog:
             tokens += changes.tokens
             for saved in changes.entries:
                 _apply_change(stored, saved, events)
-        self.repeats = frozenset(tokens)
+        self.repeats = self.repeats.union(tokens)
         self._tokens[:0] = tokens[-self._max_tokens :]
         self._rewritten_bytes, self._rewrite_left = self._chain_bytes // 2, 0
         for key, saved in stored.items():
@@ -230,7 +245,9 @@ class ScopeLog:
                 return
             present = None  # it is from the files of `memory_store`, which may be older
         value: Any = saved.value
-        size, expires_at = saved.size, saved.expires_at
+        size, expires_at, sender = saved.size, saved.expires_at, saved.sender
+        if self.scope.name.isdigit():  # a restricted node must not charge another agent's share
+            size, sender = min(size, MAX_VALUE_BYTES), self.scope.name.encode()
         if isinstance(saved, _Window):
             value = _build_window(key, saved, events, present.value if present else None)
             size, expires_at = value.size, max(expires_at, present.expires_at if present else 0.0)
@@ -239,7 +256,7 @@ class ScopeLog:
         elif isinstance(saved, _Series):
             value = AlertSeries(0.0, 0)
             value.alerted_at, value.seen_at, value.level, value.count, value.reminds_at = saved.value
-        table.put(key, value, saved.sender, size, timestamp, expires_at, saved.worth)
+        table.put(key, value, sender, size, timestamp, expires_at, saved.worth)
         if (entry := table.get_entry(key)) is not None:
             entry.written_at = min(timestamp, saved.written_at)
             table.move_to_scope(entry, self.scope)

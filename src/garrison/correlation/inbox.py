@@ -13,6 +13,8 @@ from hashlib import blake2b
 
 import msgspec
 
+from garrison.analysis.event import STATIC_FIELDS
+from garrison.analysis.sharing import Fact
 from garrison.correlation.messages import Report, ReportedEvent, ReportedFact
 from garrison.correlation.outbox import MAX_OUTBOX_BYTES, Item, to_item
 
@@ -76,7 +78,7 @@ class Inbox:
     ) -> int:
         """Take the new items of a report, and return the number of the first that is still missing.
 
-        With `only_agents`, the node is restricted. It then has no say about times, or about alerts that need no repeat.
+        With `only_agents`, the node is restricted. It can then neither hold up other nodes nor mark an alert as written.
         """
         session = session_key(node, report.session)
         reporter = self._reporters.pop(session, None) or _Reporter(report.first)
@@ -92,25 +94,30 @@ class Inbox:
                 break
             reporter.received = number + 1
             reported = _decode_item(encoded)
-            if reported is not None and only_agents is None:
-                item = to_item(
-                    reported, min(max(0.0, reported.at + offset_s), timestamp + MAX_CLOCK_OFFSET_S), now
-                )
-                reporter.backlog_at = item.at if report.has_more else 0.0
-            elif (
-                isinstance(reported, ReportedFact)
-                and reported.event.agent_id in (only_agents or ())
-                and self._spend(node, now)
+            if reported is None or not (
+                only_agents is None or self._admit_restricted(node, reported, only_agents, now)
             ):
-                item = to_item(reported, timestamp, now)
-                item.raised, item.token = None, session_key(node, item.token)
-            else:
                 self.refused += 1
                 continue
+            item = to_item(
+                reported, min(max(0.0, reported.at + offset_s), timestamp + MAX_CLOCK_OFFSET_S), now
+            )
+            if only_agents is None:
+                reporter.backlog_at = item.at if report.has_more else 0.0
+            elif isinstance(item.content, Fact):
+                # A forged `extra` could make the alert unwritable after the count is spent.
+                item.raised, item.token, item.content.event.extra = None, session_key(node, item.token), None
             self._push(item, session, number)
         return reporter.received
 
-    def _spend(self, node: str, now: float) -> bool:
+    def _admit_restricted(
+        self, node: str, reported: ReportedFact | ReportedEvent, agents: set[bytes], now: float
+    ) -> bool:
+        """Return True for a well-formed fact about one of `agents`, within the node's budget."""
+        if not isinstance(reported, ReportedFact) or reported.event.agent_id not in agents:
+            return False
+        if not reported.event.static.keys() <= set(STATIC_FIELDS):
+            return False
         left, spent_at = self._budgets.get(node, (RESTRICTED_BURST, now))
         left = min(RESTRICTED_BURST, left + (now - spent_at) * RESTRICTED_PER_S)
         self._budgets[node] = (left - (left >= 1), now)

@@ -13,8 +13,10 @@ import asyncio
 import logging
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Annotated, TypeVar
+from itertools import islice
+from typing import Annotated, Any, TypeVar
 
 from msgspec import Meta, Struct
 from msgspec.structs import replace
@@ -22,11 +24,20 @@ from msgspec.structs import replace
 from garrison.coordination.dispatcher import call_node, gather_responses, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import GarrisonError, PeerError, StoreError
+from garrison.core.errors import GarrisonError, PeerError, Refused, StoreError
 from garrison.core.rpc import Acknowledged, Name, Request, Via, rpc
 from garrison.core.tasks import Stop, Wakeup, sleep_or_stop, wait_for_first
 from garrison.correlation.checkpoint import ROW_BYTES
-from garrison.correlation.messages import SHARED, Checkpoint, IsHolding, Load, LoadedScope, Save, ScopeName
+from garrison.correlation.messages import (
+    SHARED,
+    Checkpoint,
+    IsHolding,
+    Load,
+    LoadedScope,
+    RewriteAll,
+    Save,
+    ScopeName,
+)
 from garrison.correlation.ports import ClusterView, SessionPort
 from garrison.correlation.store import PAGE_BYTES, PAGE_ROWS, CheckpointStore, Head, Number, Row
 
@@ -38,8 +49,14 @@ HOLDING_POLL_S = 0.02
 MAX_CLAIMED = 1_000
 """Scopes in one claim."""
 
-MAX_FETCHED_PAGES = 1_000
-"""Pages of checkpoints that one claim reads from one node."""
+MAX_FETCHED_PAGES, MAX_RESTRICTED_PAGES, RESTRICTED_FETCH_S = 1_000, 8, 2.0
+"""Pages of checkpoints that one claim reads from a trusted node, and the pages and the time for a restricted one."""
+
+CLAIM_RETRIES, CLAIM_RETRY_S = 8, 0.2
+"""Further tries at a node that is busy, or that does not know yet that an agent has moved to a restricted node."""
+
+MERGE_WITHIN_S = 86_400.0
+"""Time for which the memory that a claim could not get is asked for again."""
 
 MAX_SAVES = 64
 """Commands with which one round collects checkpoints. Further changes wait for the next round."""
@@ -60,10 +77,18 @@ Scopes = Annotated[list[ScopeName], Meta(max_length=MAX_CLAIMED)]
 Rows = Annotated[list[Row], Meta(max_length=PAGE_ROWS)]
 
 
+class NodeRequest(Request[T], frozen=True):
+    """A request whose handler needs its sender. A gateway passes it on only if both members are true to its caller."""
+
+    node: Name
+    is_restricted: bool
+
+
 class Heads(Struct, frozen=True):
-    """The end of each claimed chain that a node has."""
+    """The end of each claimed chain that a node has. `is_partial` if it withholds some from a restricted node."""
 
     heads: Annotated[dict[ScopeName, Head], Meta(max_length=MAX_CLAIMED)]
+    is_partial: bool = False
 
 
 class Page(Struct, frozen=True):
@@ -74,28 +99,25 @@ class Page(Struct, frozen=True):
 
 
 @rpc("claim_memory", Via.CALL, CLAIM_TIMEOUT_S)
-class ClaimMemory(Request[Heads], frozen=True):
+class ClaimMemory(NodeRequest[Heads], frozen=True):
     """Asks a node to save and give up the scopes `owned`, and for its chains of those and of `visited`."""
 
-    node: Name
     owned: Scopes
     visited: Scopes
 
 
 @rpc("read_memory", Via.CALL, 10.0)
-class ReadMemory(Request[Page], frozen=True):
+class ReadMemory(NodeRequest[Page], frozen=True):
     """Reads the checkpoints of scopes, behind a scope and version."""
 
-    node: Name
     scopes: Scopes
     after: tuple[Annotated[str, Meta(max_length=300)], Number]
 
 
 @rpc("copy_memory", Via.CALL, 10.0)
-class CopyMemory(Request[Acknowledged], frozen=True):
+class CopyMemory(NodeRequest[Acknowledged], frozen=True):
     """Stores a node's checkpoints on its backup node."""
 
-    node: Name
     rows: Rows
 
 
@@ -133,6 +155,11 @@ class MemorySync:
         """The term in which this node counts for the cluster, while it owns the scope SHARED."""
         self.durable: dict[int, int] = {}
         """The number before which the facts of each session are on two nodes."""
+        self.incomplete: dict[str, tuple[int, float]] = {}
+        """Owned scopes whose claim may have missed a chain: the epoch that it loaded, and its time."""
+        self.claiming: set[str] = set()
+        """The scopes whose claim is under way. The caller of `claim` keeps this set."""
+        self._replaced = 0
         self.store_error = self.copy_error = ""
         self.incomplete_claims = 0
         """Scopes that were loaded although their newest memory may be on a node that did not answer."""
@@ -141,6 +168,10 @@ class MemorySync:
         """Note that the analyzer began anew, without any memory."""
         self.owned.clear()
         self.visited.clear()
+
+    def is_claimed(self, scope: str) -> bool:
+        """Return True if this node owns the scope, or is claiming it."""
+        return scope in self.owned or scope in self.claiming
 
     def should_own(self, scope: str) -> bool:
         """Return True if this node is the one that may continue the scope's chain."""
@@ -154,46 +185,90 @@ class MemorySync:
         """Load the newest memory of these scopes into the analyzer. Raises `GarrisonError` without an analyzer."""
         own_name = self._link.node_name
         owned = {scope for scope in scopes if self.should_own(scope)}
-        offers = await self._collect_heads(scopes, owned)
+        offers, is_complete = await self._collect_heads(scopes, owned)
         chains, holders = await self._fetch_newest(scopes, offers)
         async with self._lock:
             adopted: list[Row] = []
             for scope in owned:
-                newest = max(
-                    (heads[scope] for heads in offers.values() if scope in heads), default=Head(0, 0)
+                heads = [heads[scope] for heads in offers.values() if scope in heads]
+                newest, rows = max(heads, default=Head(0, 0)), chains.get(scope, [])
+                epoch = max(newest.epoch, self._get_fencing_epoch(scope))
+                is_continued = (
+                    holders.get(scope) == own_name and offers[own_name][scope] == newest and newest.is_own
                 )
-                rows, own_head = chains.get(scope, []), offers[own_name].get(scope)
-                epoch = newest.epoch
-                if not (
-                    holders.get(scope) == own_name and own_head and own_head.is_own and own_head >= newest
-                ):
-                    epoch = max(epoch + 1, self._get_fencing_epoch(scope))
+                if not is_continued or epoch > newest.epoch:
+                    epoch = max(epoch, newest.epoch + 1)
                     adopted += [replace(row, epoch=epoch) for row in rows]
-                self.owned[scope] = _Chain(epoch, newest.version)
-            self.visited = (self.visited | set(scopes)) - self.owned.keys()
+                self.owned[scope] = _Chain(epoch, max([newest.version, *(row.version for row in rows)]))
+                if not is_complete or (heads and not (rows and _rank(rows[-1]) >= _rank(newest))):
+                    self.incomplete_claims += 1
+                    if scope != SHARED:
+                        self.incomplete[scope] = (rows[-1].epoch if rows else 0, self._clock.monotonic())
+            self.visited.update(scope for scope in scopes if scope != SHARED)
+            self.visited -= owned
             if SHARED in owned:
                 self.term, self.durable = term, {}
             await self._append(adopted, {row.scope for row in adopted})
             for command in self._build_loads(
-                [scope for scope in scopes if scope != SHARED or scope in owned], chains, term
+                [scope for scope in scopes if scope != SHARED or scope in owned], chains
             ):
-                await self._session.execute(command)
+                await self._session.execute(replace(command, term=term))
 
-    async def _collect_heads(self, scopes: Sequence[str], owned: set[str]) -> dict[str, dict[str, Head]]:
-        """Return the chains of each node that answers, this one first. The others release the scopes `owned`."""
-        own_name = self._link.node_name
-        request = ClaimMemory(own_name, sorted(owned), sorted(set(scopes) - owned))
-        requests = {name: request for name, _ in self._view.list_peers()}
+    async def merge_missed(self) -> None:
+        """Add the memory that claims could not get, once the nodes answer. Raises `GarrisonError` without an analyzer."""
+        now = self._clock.monotonic()
+        self.incomplete = {
+            scope: missed
+            for scope, missed in self.incomplete.items()
+            if scope in self.owned and now - missed[1] < MERGE_WITHIN_S
+        }
+        missed_epochs = {scope: epoch for scope, (epoch, _) in islice(self.incomplete.items(), MAX_CLAIMED)}
+        if not missed_epochs or not self._link.is_connected():
+            return
+        epochs = {
+            scope: range(epoch + 1, self.owned[scope].epoch + 1) for scope, epoch in missed_epochs.items()
+        }
+        offers, is_complete = await self._collect_heads(list(epochs), set())
+        if not is_complete:
+            return
+        # Each former owner has kept its own chain, unless a copy of this node's has replaced it.
+        del offers[self._link.node_name]
+        offers = {
+            node: {
+                scope: head
+                for scope, head in heads.items()
+                if head.is_own and head.epoch in epochs.get(scope, ())
+            }
+            for node, heads in offers.items()
+        }
+        chains, _ = await self._fetch_newest(list(epochs), offers)
+        async with self._lock:
+            for command in self._build_loads([scope for scope in chains if scope in self.owned], chains):
+                await self._session.execute(replace(command, is_rewritten=True))
+        for scope in epochs:
+            self.incomplete.pop(scope, None)
+
+    async def _collect_heads(
+        self, scopes: Sequence[str], owned: set[str]
+    ) -> tuple[dict[str, dict[str, Head]], bool]:
+        """Return the chains of each node that answers, this one first. The others release the scopes `owned`.
+
+        The flag is True if each node or its backup node has answered.
+        """
+        own_name, is_restricted = self._link.node_name, self._view.is_restricted()
+        request = ClaimMemory(own_name, is_restricted, sorted(owned), sorted(set(scopes) - owned))
+        peers = [name for name, _ in self._view.list_peers()]
         restricted: dict[str, list[str]] = defaultdict(list)
         for scope in request.owned:
             if node := self._view.get_former_restricted_node(scope):
                 restricted[node].append(scope)
-        requests |= {node: ClaimMemory(own_name, agents, []) for node, agents in restricted.items()}
+        requests = dict.fromkeys(peers, request)
+        requests |= {
+            node: ClaimMemory(own_name, is_restricted, agents, []) for node, agents in restricted.items()
+        }
         gathered = await gather_responses(
-            {node: call_node(self._link, node, asked) for node, asked in requests.items()}
+            {node: self._ask_for_heads(node, asked) for node, asked in requests.items()}
         )
-        if requests and not gathered.answers:
-            self.incomplete_claims += len(scopes)
         offers = {own_name: await self._try_store(self._store.read_heads, scopes) or {}}
         for node, response in gathered.answers.items():
             heads = response.heads
@@ -201,14 +276,36 @@ class MemorySync:
                 heads = {
                     scope: heads[scope]
                     for scope in restricted[node]
-                    if scope in heads and self._is_plausible(scope, heads[scope].epoch, heads[scope].version)
+                    if scope in heads and self._is_plausible(scope, heads[scope])
                 }
             offers[node] = heads
-        return offers
+        ring = sorted(peers if is_restricted else [own_name, *peers])
+        answered = {
+            own_name,
+            *(node for node, response in gathered.answers.items() if not response.is_partial),
+        }
+        is_complete = all(
+            answered & {node, backup} for node, backup in zip(ring, ring[1:] + ring[:1], strict=True)
+        )
+        return offers, is_complete
 
-    def _is_plausible(self, scope: str, epoch: int, version: int) -> bool:
+    async def _ask_for_heads(self, node: str, request: ClaimMemory) -> Heads:
+        for _ in range(CLAIM_RETRIES):
+            with suppress(Refused):
+                response = await call_node(self._link, node, request)
+                if not (response.is_partial and request.is_restricted):
+                    return response
+            await self._clock.sleep(CLAIM_RETRY_S)
+        return await call_node(self._link, node, request)
+
+    def _is_plausible(self, scope: str, place: Head | Row) -> bool:
         """Return False for numbers with which a restricted node would leave no room for the agent's later nodes."""
-        return epoch <= self._view.locate_agent(scope)[1] + MAX_EPOCH_LEAD and version < 1 << 40
+        is_ordered = isinstance(place, Head) or place.base <= place.version
+        return (
+            is_ordered
+            and place.epoch <= self._view.locate_agent(scope)[1] + MAX_EPOCH_LEAD
+            and place.version < 1 << 40
+        )
 
     def _get_fencing_epoch(self, scope: str) -> int:
         return self._view.get_master_epoch() if scope == SHARED else self._view.locate_agent(scope)[1]
@@ -239,27 +336,35 @@ class MemorySync:
                 log.warning(
                     "The memory of %d agents could not be read from %s: %s", len(wanted[node]), node, error
                 )
-                self.incomplete_claims += len(wanted[node])
                 del offers[node]
         return chains, holders
 
     async def _fetch(self, node: str, scopes: list[str]) -> list[Row]:
-        rows: list[Row] = []
-        asked = set(scopes)
-        for _ in range(MAX_FETCHED_PAGES):
-            request = ReadMemory(
-                self._link.node_name, scopes, (rows[-1].scope, rows[-1].version) if rows else ("", 0)
-            )
-            is_local = node == self._link.node_name
-            page = await (
-                self._read_page(scopes, request.after) if is_local else call_node(self._link, node, request)
-            )
+        own_name, asked, rows = self._link.node_name, set(scopes), list[Row]()
+        is_trusted = node == own_name or node in dict(self._view.list_peers())
+        deadline = self._clock.monotonic() + RESTRICTED_FETCH_S
+        for _ in range(MAX_FETCHED_PAGES if is_trusted else MAX_RESTRICTED_PAGES):
+            after = (rows[-1].scope, rows[-1].version) if rows else ("", 0)
+            if node == own_name:
+                page = await self._read_page(scopes, after)
+            else:
+                timeout_s = None if is_trusted else max(0.1, deadline - self._clock.monotonic())
+                page = await call_node(
+                    self._link,
+                    node,
+                    ReadMemory(own_name, self._view.is_restricted(), scopes, after),
+                    timeout_s,
+                )
             rows += page.rows
             if not (page.has_more and page.rows):
-                return [row for row in rows if row.scope in asked]
-        raise PeerError(f"more than {MAX_FETCHED_PAGES} pages of checkpoints")
+                return [
+                    row
+                    for row in rows
+                    if row.scope in asked and (is_trusted or self._is_plausible(row.scope, row))
+                ]
+        raise PeerError("too many pages of checkpoints")
 
-    def _build_loads(self, scopes: Sequence[str], chains: dict[str, list[Row]], term: int) -> Iterator[Load]:
+    def _build_loads(self, scopes: Sequence[str], chains: dict[str, list[Row]]) -> Iterator[Load]:
         loaded: list[LoadedScope] = []
         size = 0
         for scope in scopes:
@@ -267,34 +372,36 @@ class MemorySync:
             checkpoints: list[bytes] = []
             for row in chains.get(scope, ()):
                 if size + len(row.data) > PAGE_BYTES:
-                    yield Load([*loaded, LoadedScope(scope, name, checkpoints, False)], term)
+                    yield Load([*loaded, LoadedScope(scope, name, checkpoints, False)])
                     loaded, checkpoints, size = [], [], 0
                 checkpoints.append(row.data)
                 size += len(row.data) + ROW_BYTES
             loaded.append(LoadedScope(scope, name, checkpoints, True))
-        yield Load(loaded, term)
+        yield Load(loaded)
 
     @handler
     async def _release_and_list_heads(self, request: ClaimMemory) -> Heads:
-        owned = self._keep_permitted(request.node, request.owned)
+        owned = self._keep_permitted(request, request.owned)
         try:
             await self.release(owned)
         except GarrisonError as error:
             log.debug("The analyzer did not release %d scopes: %s", len(owned), error)
-        scopes = [*owned, *self._keep_permitted(request.node, request.visited)]
-        return Heads(await asyncio.to_thread(self._store.read_heads, scopes[:MAX_CLAIMED]))
+        scopes = [*owned, *self._keep_permitted(request, request.visited)]
+        heads = await asyncio.to_thread(self._store.read_heads, scopes[:MAX_CLAIMED])
+        return Heads(heads, is_partial=len(owned) < len(request.owned))
 
     @handler
     async def _read_checkpoints(self, request: ReadMemory) -> Page:
-        return await self._read_page(self._keep_permitted(request.node, request.scopes), request.after)
+        return await self._read_page(self._keep_permitted(request, request.scopes), request.after)
 
     async def _read_page(self, scopes: list[str], after: tuple[str, int]) -> Page:
         return Page(*await asyncio.to_thread(self._store.read_chains, scopes, after, self._get_timestamp()))
 
-    def _keep_permitted(self, node: str, scopes: list[str]) -> list[str]:
+    def _keep_permitted(self, request: NodeRequest[Any], scopes: list[str]) -> list[str]:
         """A restricted node reaches the memory of its own host, and of the agents that connected to it last."""
-        if not self._view.is_restricted(node):
+        if not request.is_restricted:
             return scopes
+        node = request.node
         return [
             scope for scope in scopes if scope == f"000@{node}" or self._view.locate_agent(scope)[0] == node
         ]
@@ -306,6 +413,10 @@ class MemorySync:
 
         Raises `GarrisonError` without an analyzer.
         """
+
+        scopes = [scope for scope in scopes if self.is_claimed(scope)]
+        if not scopes:
+            return
 
         async def wait_for_events() -> None:
             await self._session.wait_for_backlog()
@@ -322,6 +433,10 @@ class MemorySync:
         Raises `GarrisonError` without an analyzer.
         """
         async with self._lock:
+            if self._replaced != self._store.replaced:  # the file was damaged, and is empty now
+                await self._session.execute(RewriteAll())
+                self._replaced, self._stored_position, self._backup = self._store.replaced, 0, ("", "")
+                self._uncopied.clear()
             rows: list[Row] = []
             saves = 0
             try:
@@ -365,18 +480,15 @@ class MemorySync:
             self._unstored, self._stored_position = [], position
             self._has_rows.set()
         elif sum(len(row.data) for row in self._unstored) > MAX_UNSTORED_BYTES:
-            self._unstored = []
+            self._unstored, self._replaced = [], -1  # the chains have gaps now, so rewrite them
 
     async def _try_store(self, work: Callable[..., T], *arguments: object) -> T | None:
-        replaced = self._store.replaced
         try:
             result = await asyncio.to_thread(work, *arguments)
         except StoreError as error:
             if not self.store_error:
                 log.error("The memory of detection cannot be saved, and a restart will lose it: %s", error)
             self.store_error = error.reason
-            if self._store.replaced != replaced:
-                self._copied_position = 0
             return None
         self.store_error = ""
         return result
@@ -435,22 +547,22 @@ class MemorySync:
                 self._store.read_own, position, self._get_timestamp()
             )
             if rows:
-                await call_node(self._link, backup[0], CopyMemory(self._link.node_name, rows))
+                await call_node(
+                    self._link, backup[0], CopyMemory(self._link.node_name, self._view.is_restricted(), rows)
+                )
             self._backup, self._copied_position = backup, position
 
     @handler
     async def _store_copies(self, request: CopyMemory) -> Acknowledged:
         rows = request.rows
-        if self._view.is_restricted(request.node):
-            permitted = set(self._keep_permitted(request.node, list({row.scope for row in rows})))
-            rows = [
-                row
-                for row in rows
-                if row.scope in permitted and self._is_plausible(row.scope, row.epoch, row.version)
-            ]
-        await asyncio.to_thread(self._store.add_copies, rows, self._get_timestamp())
+        if request.is_restricted:
+            permitted = set(self._keep_permitted(request, list({row.scope for row in rows})))
+            rows = [row for row in rows if row.scope in permitted and self._is_plausible(row.scope, row)]
+        await asyncio.to_thread(
+            self._store.add_copies, rows, self._get_timestamp(), is_restricted=request.is_restricted
+        )
         return Acknowledged()
 
 
-def _rank(head: Head) -> tuple[int, int]:
+def _rank(head: Head | Row) -> tuple[int, int]:
     return head.epoch, head.version

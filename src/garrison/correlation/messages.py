@@ -200,6 +200,12 @@ class Load(Command[None], frozen=True):
 
     scopes: list[LoadedScope]
     term: int = 0
+    is_rewritten: bool = False
+    """True if the checkpoints are no part of this node's chains, which must then take up their entries."""
+
+
+class RewriteAll(Command[None], frozen=True):
+    """Saves all entries again, because the stored checkpoints are lost."""
 
 
 class Checkpoint(Struct, frozen=True, array_like=True, gc=False):
@@ -237,7 +243,7 @@ class IsHolding(Command[bool], frozen=True):
     agents: list[str]
 
 
-AnyCommand = IsHolding | Poll | Confirm | Receive | Load | Save
+AnyCommand = RewriteAll | IsHolding | Poll | Confirm | Receive | Load | Save
 
 encode = msgspec.msgpack.Encoder().encode
 

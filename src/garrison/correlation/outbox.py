@@ -82,14 +82,16 @@ class Outbox:
         self._items.append(item)
         self._size += item.size
 
-    def is_full(self) -> bool:
-        """Return True if `drop_excess` has work."""
+    def make_room(self) -> bool:
+        """Forget the oldest items that the master has, down to MAX_OUTBOX_BYTES. Return True if it is still full."""
+        while self._size > MAX_OUTBOX_BYTES and self._first < self._received:
+            self._pop()
         return self._size > MAX_OUTBOX_BYTES
 
     def drop_excess(self) -> None:
         """Drop the oldest items beyond MAX_OUTBOX_BYTES. Those that the master lacks count as `dropped`."""
-        while self.is_full():
-            self.dropped += self._first >= self._received
+        while self.make_room():
+            self.dropped += 1
             self._pop()
 
     def _pop(self) -> Item:

@@ -36,8 +36,8 @@ class ClusterView(Protocol):
         """Return the live nodes that detect alone, because of their release or their settings."""
         ...
 
-    def is_restricted(self, node: str) -> bool:
-        """Return True for a node with an issued identity. Raises `ClusterUnavailable` until that is known."""
+    def is_restricted(self) -> bool:
+        """Return True if this node has an issued identity."""
         ...
 
     def get_master(self) -> str | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections import Counter
 from collections.abc import Coroutine, Iterator
 from contextlib import suppress
@@ -19,7 +20,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.log import printable
-from garrison.core.rpc import Count, Name, Request, Via, rpc
+from garrison.core.rpc import Count, Via, rpc
 from garrison.core.tasks import (
     Stop,
     TaskSet,
@@ -29,7 +30,7 @@ from garrison.core.tasks import (
     wait_for_first,
 )
 from garrison.correlation.inbox import session_key
-from garrison.correlation.memory_sync import MAX_CLAIMED, MemorySync
+from garrison.correlation.memory_sync import MAX_CLAIMED, MemorySync, NodeRequest
 from garrison.correlation.messages import (
     MAX_REPORT_ITEMS,
     SHARED,
@@ -48,8 +49,11 @@ from garrison.correlation.store import CheckpointStore
 BUSY_POLL_S, MIN_POLL_S = 0.1, 0.02
 """Time between two polls while something waits in the session, and the shortest, which gathers claims into batches."""
 
-MAX_CLAIMS_AT_ONCE = 16
+MAX_CLAIMS_AT_ONCE = 2
 """Claims that are under way. Further agents gather into larger batches meanwhile."""
+
+MERGE_INTERVAL_S = 2.0
+"""Time between two tries to fetch the memory that a claim could not get."""
 
 SAVE_INTERVAL_S, SWEEP_INTERVAL_S = 1.0, 600.0
 """Time between two checkpoints, and between two searches for expired ones."""
@@ -57,8 +61,11 @@ SAVE_INTERVAL_S, SWEEP_INTERVAL_S = 1.0, 600.0
 REPORT_TIMEOUT_S = 4.0
 """Time for one report. It is longer than the session waits, so that a backlog also crosses a slow link."""
 
-FINISH_TIMEOUT_S = 3.0
-"""Time for each step of an orderly end: the last events, the last report, and the last copy."""
+FINISH_TIMEOUT_S = 10.0
+"""Time for an orderly end: the last events, the last report, and the last copy."""
+
+LAST_RECEIPTS_S = 0.8
+"""A master that ends waits this long, so that other nodes hear which facts it has counted, and repeat no alert."""
 
 PROBLEM_SHOWN_S, COPY_PATIENCE_S = 3_600.0, 15.0
 """Time for which the status names a loss, and for which it ignores a failing copy, as after the death of a node."""
@@ -75,6 +82,8 @@ LOSSES = {
     "incomplete_claims": "the earlier counts of {} agents could not be fetched from the other nodes: "
     "check the links between the nodes",
     "unsaved_entries": "{} counts are too large to follow their agent to another node: lower the frequency of their rule",
+    "replaced_stores": "its file of saved counts was damaged {} times, and began anew: "
+    "check the disk of queue/correlation",
     "damaged_checkpoints": "{} saved counts were damaged and are skipped: check the disks of the nodes",
 }
 """The status message for each kind of loss."""
@@ -83,10 +92,9 @@ log = logging.getLogger(__name__)
 
 
 @rpc("report_facts", Via.CALL, REPORT_TIMEOUT_S)
-class ReportFacts(Request[Receipt], frozen=True):
+class ReportFacts(NodeRequest[Receipt], frozen=True):
     """Passes a `messages.Report` of a node's session to the master. It has facts of these agents."""
 
-    node: Name
     session: Count
     agents: Annotated[list[Word], Meta(max_length=MAX_REPORT_ITEMS)]
     report: bytes
@@ -121,7 +129,8 @@ class CorrelationService:
         """The background tasks that are under way, by kind."""
         self._polling = asyncio.Lock()
         self._is_ending = False
-        self._swept_at = self._copied_at = clock.monotonic()
+        self._swept_at = self._copied_at = self._merged_at = clock.monotonic()
+        self._reported_at = -math.inf
         self._totals: dict[str, int] = {}
         self._losses: dict[str, tuple[int, float]] = {}
 
@@ -138,6 +147,11 @@ class CorrelationService:
         if agent_id in self.memory.owned or agent_id in self.memory.visited:
             self._moved.add(agent_id)
             self.wake()
+
+    def notify_agent_arrived(self, agent_id: str) -> None:
+        """Fetch the memory of an agent from another node at once, because that node may be about to stop."""
+        self._claims[agent_id] = None
+        self.wake()
 
     def notify_agent_removed(self, agent_id: str) -> None:
         """Delete an agent's memory, so that a new agent with its id does not inherit it."""
@@ -164,8 +178,16 @@ class CorrelationService:
 
     async def finish(self) -> None:
         """Pass on the last facts and checkpoints, so that an orderly end loses nothing. `run` must still be running."""
-        await wait_for_first(self._session.wait_for_backlog(), self._clock.sleep(FINISH_TIMEOUT_S))
-        self._is_ending, deadline = True, self._clock.monotonic() + FINISH_TIMEOUT_S
+        finished = await wait_for_first(self._hand_over(), self._clock.sleep(FINISH_TIMEOUT_S))
+        if not finished.result():
+            log.warning(
+                "The last counts may not be saved: a disk, the analyzer or another node does not answer."
+            )
+
+    async def _hand_over(self) -> bool:
+        """Return False if the analyzer or the disk is unavailable."""
+        await wait_for_first(self._session.wait_for_backlog(), self._clock.sleep(FINISH_TIMEOUT_S / 4))
+        self._is_ending, deadline = True, self._clock.monotonic() + FINISH_TIMEOUT_S / 4
         try:
             await self._poll()
             while (
@@ -175,26 +197,29 @@ class CorrelationService:
                 await self._poll()
             await self.memory.save([SHARED])
             await self.memory.save()
-        except GarrisonError as error:
-            log.warning("The last second of the memory of detection is not saved: %s", error)
-        await wait_for_first(self.memory.copy(), self._clock.sleep(FINISH_TIMEOUT_S))
+        except GarrisonError:
+            return False
+        await self.memory.copy()
+        if self._clock.monotonic() - self._reported_at < LAST_RECEIPTS_S:
+            await self._clock.sleep(LAST_RECEIPTS_S)
+        return not self.memory.store_error
 
     # -- polling
 
     async def _poll(self) -> None:
         has_peers = bool(self._view.list_reporting_nodes())
-        is_restricted = self._view.is_restricted(self._link.node_name)
+        is_restricted = self._view.is_restricted()
         async with self._polling:
             polled = await self._session.execute(Poll(has_peers, is_restricted, not self._busy["report"]))
         if polled.session != self._polled.session:
             self.memory.forget_session()
-            self._totals = {"incomplete_claims": self.memory.incomplete_claims}
+            self._totals = {kind: self._totals.get(kind, 0) for kind in self._list_own_losses()}
         if polled.is_alone and not self._polled.is_alone:
             log.warning("The master does not answer, so this node counts across agents alone.")
         elif self._polled.is_alone and not polled.is_alone:
             log.info("Counts across agents are shared again.")
         self._polled = polled
-        self._record_losses({**asdict(polled.figures), "incomplete_claims": self.memory.incomplete_claims})
+        self._record_losses(asdict(polled.figures) | self._list_own_losses())
         self._claims |= dict.fromkeys(polled.claims)
         if polled.report:
             self._start("report", self._send_report(polled))
@@ -233,10 +258,15 @@ class CorrelationService:
             batch = list(islice(self._claims, MAX_CLAIMED))
             for scope in batch:
                 del self._claims[scope]
-            self._start("claim", self._claim(batch))
+            if batch := [scope for scope in batch if not memory.is_claimed(scope)]:
+                memory.claiming.update(batch)
+                self._start("claim", self._claim(batch))
 
     async def _claim(self, scopes: list[str]) -> None:
-        await self.memory.claim(scopes)
+        try:
+            await self.memory.claim(scopes)
+        finally:
+            self.memory.claiming.difference_update(scopes)
         self._moved.update(scopes)  # their status may have changed meanwhile
 
     async def _change_role(self) -> None:
@@ -256,6 +286,9 @@ class CorrelationService:
         if removed or now - self._swept_at >= SWEEP_INTERVAL_S:
             self._swept_at = now
             await self.memory.delete(removed)
+        if self.memory.incomplete and now - self._merged_at >= MERGE_INTERVAL_S and not self._busy["merge"]:
+            self._merged_at = now
+            self._start("merge", self.memory.merge_missed())
         if not self.memory.copy_error:
             self._copied_at = now
 
@@ -265,7 +298,9 @@ class CorrelationService:
         master = self._view.get_master()
         if master is None or master == self._link.node_name:
             return
-        request = ReportFacts(self._link.node_name, polled.session, polled.agents, polled.report)
+        request = ReportFacts(
+            self._link.node_name, self._view.is_restricted(), polled.session, polled.agents, polled.report
+        )
         try:
             receipt = await call_node(self._link, master, request)
         except GarrisonError as error:
@@ -275,21 +310,25 @@ class CorrelationService:
 
     @handler
     async def _receive_report(self, request: ReportFacts) -> Receipt:
-        if not self.memory.should_own(SHARED):
+        session, memory = session_key(request.node, request.session), self.memory
+        self._reported_at = self._clock.monotonic()
+        if self._is_ending and SHARED not in memory.owned and session in memory.durable:
+            last = memory.durable.pop(session)
+            return Receipt(memory.term, last, last)
+        if not memory.should_own(SHARED):
             raise Refused("this node is not the master", NOT_COUNTING)
         only_agents = None
-        if self._view.is_restricted(request.node):
+        if request.is_restricted:
             only_agents = [
                 agent for agent in request.agents if self._view.locate_agent(agent)[0] == request.node
             ]
         receipt = await self._session.execute(Receive(request.node, request.report, only_agents))
-        is_present_term = receipt.term == self.memory.term
-        durable = (
-            self.memory.durable.get(session_key(request.node, request.session), 0) if is_present_term else 0
-        )
-        return replace(receipt, durable=durable)
+        return replace(receipt, durable=memory.durable.get(session, 0) if receipt.term == memory.term else 0)
 
     # -- status
+
+    def _list_own_losses(self) -> dict[str, int]:
+        return {"incomplete_claims": self.memory.incomplete_claims, "replaced_stores": self._store.replaced}
 
     def _record_losses(self, totals: dict[str, int]) -> None:
         now = self._clock.monotonic()

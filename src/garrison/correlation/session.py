@@ -13,6 +13,7 @@ master counts them later. An alert may then come twice.
 from __future__ import annotations
 
 import logging
+import zlib
 from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from hashlib import blake2b
@@ -45,6 +46,9 @@ MAX_SAVED_BYTES, MAX_CLAIMS = 256 << 10, 10_000
 
 MAX_RECENT_TOKENS = 50_000
 """Facts in each of two generations by which a repeated one is recognized."""
+
+MAX_JOURNAL_LEAD_S = 2
+"""A replayed line without a number is recognized if it was counted this long after the journal took it."""
 
 MAX_ID_DIGITS = 10
 """A location that names any other agent id counts as one of this node's own host."""
@@ -119,6 +123,7 @@ class DetectionSession:
         self._wake = wake
         self._id = 1 + entropy.below(1 << 52)
         self._now = self._reported_at = clock.monotonic()
+        self._started_at = clock.now().timestamp()
         self._unanswered_since: float | None = None
         self._has_peers, self._is_restricted = True, False
         self._is_alone = self._is_polled_soon = self._is_urgent = False
@@ -132,6 +137,7 @@ class DetectionSession:
         self._outbox = Outbox(self._id)
         self._inbox: Inbox | None = None
         """Set while this session counts for the cluster."""
+        self._last_counted: dict[int, int] = {}
         self._shared = ScopeLog(SHARED, self._table)
         self._alone = Scope("alone")
         self._issued, self._counted = _RecentCounts(), _RecentCounts()
@@ -264,25 +270,30 @@ class DetectionSession:
         if self._forced_scope is not None:
             self._table.scope = self._forced_scope
             return True
-        if (
-            event.agent_id != LOCAL_AGENT
-            and event.agent_id.isdigit()
-            and len(event.agent_id) <= MAX_ID_DIGITS
-        ):
-            scope_log = self._require_loaded(event.agent_id.decode())
-        elif not event.is_from_network():
-            scope_log = self._require_loaded(self._own_host)
+        if event.agent_id != LOCAL_AGENT or not event.is_from_network():
+            scope_log = self._require_loaded(self._name_scope(event))
         elif self._inbox is not None and not self._has_peers and not self._forwarded:
             scope_log = self._shared
         else:
             raise _NeedsMaster
         self._table.scope = scope_log.scope
         arrival = self._arrival
-        token = _hash(arrival.id) if arrival.id else int(arrival.at * 1e6)
-        if token in scope_log.repeats:
-            return False
-        scope_log.note_counted(token)
-        return True
+        if arrival.id:
+            token = _hash(arrival.id)
+            is_repeat = token in scope_log.repeats
+        else:
+            token = (int(arrival.at) & 0x3FFFFFFF) << 32 | zlib.crc32(arrival.message)
+            is_repeat = arrival.at < self._started_at and any(
+                token + (delay_s << 32) in scope_log.repeats for delay_s in range(MAX_JOURNAL_LEAD_S + 1)
+            )
+        if not is_repeat:
+            scope_log.note_counted(token)
+        return not is_repeat
+
+    def _name_scope(self, event: Event) -> str:
+        agent = event.agent_id
+        is_agent = agent != LOCAL_AGENT and agent.isdigit() and len(agent) <= MAX_ID_DIGITS
+        return agent.decode() if is_agent else self._own_host
 
     def _require_loaded(self, name: str) -> ScopeLog:
         scope_log = self._logs.get(name)
@@ -375,7 +386,7 @@ class DetectionSession:
             delay_s = REORDER_S if self._has_peers and not is_last else 0.0
             for item in self._inbox.take_due(self._now, self._table.now, delay_s):
                 self._count_once(item)
-        elif self._is_alone or self._outbox.is_full():
+        elif self._is_alone or self._outbox.make_room():
             for item in self._outbox.take_uncounted():
                 self._count(item, self._alone)
             self._outbox.drop_excess()
@@ -399,10 +410,9 @@ class DetectionSession:
             )
             for index, fact in enumerate(facts):
                 event, fact.token = fact.event, item.token + index
-                if scope is self._alone or len(facts) > 1 or fact is not item.content:
-                    fact.event = (
-                        event.copy()
-                    )  # its own verdict is not written yet, or the master needs it too
+                if scope is self._alone or fact is not item.content:
+                    # Its own verdict is not written yet, or the master needs it too.
+                    fact.event = event.copy()
                 fact.event.mark, self._table.scope = 0, scope
                 verdict = self._analyzer.count_fact(fact)
                 fact.event = event
@@ -454,6 +464,9 @@ class DetectionSession:
                 result = self._receive(command)
             case messages.Load():
                 self._load(command)
+            case messages.RewriteAll():
+                for scope_log in (self._shared, *self._logs.values()):
+                    scope_log.request_rewrite()
             case messages.IsHolding(agents=agents):
                 result = any(agent.encode() in self._held for agent in agents)
             case messages.Save():
@@ -563,6 +576,8 @@ class DetectionSession:
             scope_log.damaged = 0
             if scope_log.repeats:
                 self._loaded_at.append((self._now, scope_log))
+            if command.is_rewritten:
+                scope_log.request_rewrite()
             if name == SHARED:
                 self._begin_counting(command.term)
         self._resume_all()
@@ -578,17 +593,26 @@ class DetectionSession:
     def _save(self, release: list[str]) -> messages.Saved:
         if SHARED in release and self._inbox is not None:
             self._count_due_items(is_last=True)
+            self._last_counted = self._inbox.list_counted()
             self._figures["refused_facts"] += self._inbox.refused
             self._inbox = None
         changed = self._table.changed_scopes
         changed.pop(self._alone, None)
         self._alone.changed.clear()
-        names = release or [scope.name for scope in changed]
+        # An event that waits for a decision has changed its scope, and its alert is not written yet.
+        asking = {
+            self._name_scope(queue[0].decoded.event) for queue in self._held.values() if queue[0].question
+        }
+        names = release or [scope.name for scope in changed if scope.name not in asking]
         logs = [self._shared if name == SHARED else self._logs.get(name) for name in names]
         checkpoints, has_more = self._take_checkpoints(filter(None, logs))
         for name in () if has_more else release:
             self._forget(name)
-        counted = {} if self._inbox is None or has_more or release else self._inbox.list_counted()
+        counted: dict[int, int] = {}
+        if SHARED in release and not has_more:
+            counted, self._last_counted = self._last_counted, {}
+        elif self._inbox is not None and not has_more and not release:
+            counted = self._inbox.list_counted()
         return messages.Saved(checkpoints, has_more, counted)
 
     def _take_checkpoints(self, logs: Iterable[ScopeLog]) -> tuple[list[Checkpoint], bool]:
@@ -599,9 +623,8 @@ class DetectionSession:
             self._table.changed_scopes.pop(scope_log.scope, None)
             while scope_log.is_loaded and scope_log.scope.changed:
                 if size > MAX_SAVED_BYTES:
-                    self._table.changed_scopes[scope_log.scope] = (
-                        None  # last, so that a flood delays no other scope
-                    )
+                    # It goes to the end, so that a flood delays no other scope.
+                    self._table.changed_scopes[scope_log.scope] = None
                     return checkpoints, True
                 checkpoints.append(scope_log.take_checkpoint(self._table.now))
                 size += len(checkpoints[-1].data) + ROW_BYTES

@@ -18,7 +18,7 @@ from typing import Annotated, Any
 
 from msgspec import Meta, Struct
 
-from garrison.core.errors import StoreError
+from garrison.core.errors import Refused, StoreError
 from garrison.core.files import make_folder
 from garrison.correlation.checkpoint import MAX_TTL_S, ROW_BYTES
 from garrison.correlation.messages import MAX_CHECKPOINT_BYTES, ScopeName
@@ -29,6 +29,11 @@ PAGE_BYTES, PAGE_ROWS = MAX_CHECKPOINT_BYTES, 2_000
 MAX_STORE_BYTES = 2 << 30
 """The size of the file. Writes fail beyond it, and the status says so."""
 
+MAX_RESTRICTED_BYTES = 256 << 20
+"""The part of the file for the copies of all restricted nodes."""
+
+_COPY, _OWN, _RESTRICTED = range(3)
+
 Number = Annotated[int, Meta(ge=0, le=1 << 60)]
 
 _SCHEMA = f"""
@@ -37,7 +42,7 @@ PRAGMA synchronous = NORMAL;
 PRAGMA max_page_count = {MAX_STORE_BYTES // 4096};
 CREATE TABLE IF NOT EXISTS checkpoints (
     id INTEGER PRIMARY KEY AUTOINCREMENT, scope TEXT NOT NULL, epoch INTEGER NOT NULL, version INTEGER NOT NULL,
-    base INTEGER NOT NULL, expires_at REAL NOT NULL, data BLOB NOT NULL, is_own INTEGER NOT NULL,
+    base INTEGER NOT NULL, expires_at REAL NOT NULL, data BLOB NOT NULL, origin INTEGER NOT NULL,
     UNIQUE (scope, version)
 );
 """
@@ -73,6 +78,7 @@ class CheckpointStore:
         self._path = path
         self._database: sqlite3.Connection | None = None
         self._lock = threading.Lock()
+        self._restricted_bytes = MAX_RESTRICTED_BYTES
         self.replaced = 0
 
     @contextmanager
@@ -121,21 +127,31 @@ class CheckpointStore:
         """Add checkpoints of this node, after deleting the chains `replaces`. Return the position behind them."""
         with self._transaction() as database:
             database.executemany("DELETE FROM checkpoints WHERE scope = ?", [(scope,) for scope in replaces])
-            _insert(database, rows, timestamp, is_own=True)
+            _insert(database, rows, timestamp, _OWN)
             return int(database.execute("SELECT coalesce(max(id), 0) FROM checkpoints").fetchone()[0])
 
-    def add_copies(self, rows: Sequence[Row], timestamp: float) -> None:
+    def add_copies(self, rows: Sequence[Row], timestamp: float, *, is_restricted: bool = False) -> None:
         """Add the checkpoints of another node, except those of an older epoch than the stored one."""
         with self._transaction() as database:
+            if is_restricted:
+                self._charge_restricted(database, sum(len(row.data) + ROW_BYTES for row in rows))
             heads = _read_heads(database, {row.scope for row in rows})
             newest = {scope: head.epoch for scope, head in heads.items()}
             for row in rows:
                 newest[row.scope] = max(row.epoch, newest.get(row.scope, 0))
             outdated = [(scope,) for scope, head in heads.items() if head.epoch < newest[scope]]
             database.executemany("DELETE FROM checkpoints WHERE scope = ?", outdated)
-            _insert(
-                database, [row for row in rows if row.epoch == newest[row.scope]], timestamp, is_own=False
-            )
+            kept = [row for row in rows if row.epoch == newest[row.scope]]
+            _insert(database, kept, timestamp, _RESTRICTED if is_restricted else _COPY)
+
+    def _charge_restricted(self, database: sqlite3.Connection, size: int) -> None:
+        """Raise `Refused` if the copies of restricted nodes would exceed their part. They are summed only near it."""
+        if self._restricted_bytes + size > MAX_RESTRICTED_BYTES:
+            query = "SELECT total(length(data) + ?) FROM checkpoints WHERE origin = ?"
+            self._restricted_bytes = int(database.execute(query, (ROW_BYTES, _RESTRICTED)).fetchone()[0])
+            if self._restricted_bytes + size > MAX_RESTRICTED_BYTES:
+                raise Refused("the room for the counts of restricted nodes is full")
+        self._restricted_bytes += size
 
     def read_chains(
         self, scopes: Iterable[str], after: tuple[str, int], timestamp: float
@@ -153,7 +169,7 @@ class CheckpointStore:
 
     def read_own(self, position: int, timestamp: float) -> tuple[list[Row], int, bool]:
         """Return a page of this node's checkpoints behind `position`, the position behind it, and True if more follow."""
-        query = f"SELECT {_COLUMNS}, id FROM checkpoints WHERE id > ? AND is_own ORDER BY id LIMIT ?"
+        query = f"SELECT {_COLUMNS}, id FROM checkpoints WHERE id > ? AND origin = {_OWN} ORDER BY id LIMIT ?"
         with self._transaction() as database:
             positions = [position]
 
@@ -176,19 +192,19 @@ class CheckpointStore:
 
 
 def _read_heads(database: sqlite3.Connection, scopes: Iterable[str]) -> dict[str, Head]:
-    query = "SELECT epoch, version, is_own FROM checkpoints WHERE scope = ? ORDER BY version DESC LIMIT 1"
+    query = "SELECT epoch, version, origin FROM checkpoints WHERE scope = ? ORDER BY version DESC LIMIT 1"
     return {
-        scope: Head(head[0], head[1], bool(head[2]))
+        scope: Head(head[0], head[1], head[2] == _OWN)
         for scope in scopes
         if (head := database.execute(query, (scope,)).fetchone()) is not None
     }
 
 
-def _insert(database: sqlite3.Connection, rows: Sequence[Row], timestamp: float, *, is_own: bool) -> None:
+def _insert(database: sqlite3.Connection, rows: Sequence[Row], timestamp: float, origin: int) -> None:
     database.executemany(
-        f"INSERT OR IGNORE INTO checkpoints ({_COLUMNS}, is_own) VALUES (?, ?, ?, ?, ?, ?, ?)",
+        f"INSERT OR IGNORE INTO checkpoints ({_COLUMNS}, origin) VALUES (?, ?, ?, ?, ?, ?, ?)",
         [
-            (row.scope, row.epoch, row.version, row.base, timestamp + row.ttl_s, row.data, is_own)
+            (row.scope, row.epoch, row.version, row.base, timestamp + row.ttl_s, row.data, origin)
             for row in rows
         ],
     )

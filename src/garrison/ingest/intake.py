@@ -214,7 +214,7 @@ class EventIntake:
         received, self._received = self._received, {}
         self._received_bytes = self._received_frames = 0
         self._reports.is_batching = True
-        now, at = self._host.now(), self._host.unix_time()
+        now, at = self._host.now(), self._received_at  # as in the journal, so that a replay is recognized
         try:
             for peer, envelopes in received.items():
                 try:

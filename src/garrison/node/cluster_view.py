@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import ClusterUnavailable
 from garrison.correlation.service import CorrelationService
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
@@ -17,6 +16,7 @@ class DetectionClusterView:
         self._name = context.node_name
         self._has_cluster = not context.config.cluster.disabled
         self._data = data
+        self._restricted: set[str] = set()
         self._former_restricted_nodes: dict[str, str] = {}
 
     def notify_of_changes(self, service: CorrelationService) -> None:
@@ -29,6 +29,8 @@ class DetectionClusterView:
             if before and after.node == self._name and self._data.restricted_nodes.is_restricted(before.node):
                 self._former_restricted_nodes[after.id] = before.node
             service.notify_agent_moved(after.id)
+            if before and before.node and after.node == self._name:
+                service.notify_agent_arrived(after.id)
 
         self._data.lease.add_holder_listener(lambda holder: service.wake())
         self._data.presence.add_change_listener(service.memory.notify_peers_changed)
@@ -39,11 +41,17 @@ class DetectionClusterView:
 
     def list_peers(self) -> list[tuple[str, str]]:
         """Return the name and the instance of each other live, trusted node that shares its detection, by name."""
-        identities = self._data.restricted_nodes
+        identities, nodes = self._data.restricted_nodes, self._list_other_nodes()
+        # A revoked node has no identity any more, and its presence lasts some seconds longer.
+        self._restricted = {
+            node.name
+            for node in nodes
+            if node.name in self._restricted or identities.is_restricted(node.name)
+        }
         return sorted(
             (node.name, node.instance)
-            for node in self._list_other_nodes()
-            if node.shares_detection and identities.is_caught_up and not identities.is_restricted(node.name)
+            for node in nodes
+            if node.shares_detection and identities.is_caught_up and node.name not in self._restricted
         )
 
     def list_reporting_nodes(self) -> list[str]:
@@ -54,13 +62,9 @@ class DetectionClusterView:
         """Return the live nodes that detect alone, because of their release or their settings."""
         return [node.name for node in self._list_other_nodes() if not node.shares_detection]
 
-    def is_restricted(self, node: str) -> bool:
-        """Return True for a node with an issued identity. Raises `ClusterUnavailable` until that is known."""
-        if node == self._name:
-            return self._data.is_restricted
-        if not self._data.restricted_nodes.is_caught_up:
-            raise ClusterUnavailable("the identities are not known here yet")
-        return self._data.restricted_nodes.is_restricted(node)
+    def is_restricted(self) -> bool:
+        """Return True if this node has an issued identity."""
+        return self._data.is_restricted
 
     def get_master(self) -> str | None:
         """Return the node that counts for the cluster. A node without a cluster needs no lease for that."""

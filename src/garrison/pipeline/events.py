@@ -6,19 +6,22 @@ result of `submit_events` applies backpressure: the servers stop reading until `
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.analysis.sharing import SharingAnalyzer
-from garrison.correlation.messages import Command, Saved
-from garrison.correlation.session import DetectionSession
+from garrison.core.errors import Refused
+from garrison.core.tasks import start_task
+from garrison.correlation.messages import Checkpoint, Command, Receive, Save, Saved
+from garrison.correlation.session import NOT_COUNTING, DetectionSession
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, decode_events, to_event_tuple
 from garrison.pipeline.progress import WrittenEvents
@@ -31,6 +34,9 @@ log = logging.getLogger(__name__)
 
 LOG_INTERVAL_S = 60.0
 """Time between two log lines about slow or undecodable events."""
+
+FLUSH_TIMEOUT_S = 1.0
+"""Time for which checkpoints wait for their alerts to be written. They wait for the next round then."""
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")
@@ -89,6 +95,8 @@ class EventPipeline:
         session: DetectionSession | None = None,
     ) -> None:
         self._session = session
+        self._withheld: list[Checkpoint] = []
+        self._flushing: asyncio.Task[None] | None = None
         self._analyzer = analyzer
         self._orders = active_responses
         self._now = now
@@ -121,14 +129,40 @@ class EventPipeline:
     async def execute(self, command: Command[_Out]) -> _Out:
         """Pass a command to the session, and write the alerts that follow from it. Return the command's result.
 
-        Checkpoints are returned only when the alerts of their events are in the files, because a replay trusts them.
+        A report of another node raises `Refused` while the outputs are full, so that its sender keeps it.
         """
         assert self._session is not None
+        if isinstance(command, Receive) and not self._outputs.has_room():
+            raise Refused("the master cannot write alerts now", NOT_COUNTING)
+        if isinstance(command, Save) and self._withheld:
+            if not command.release and not await self._flush():
+                return cast(_Out, Saved([], False, {}))
+            checkpoints, self._withheld = self._withheld, []
+            return cast(_Out, Saved(checkpoints, True, {}))
         result = self._session.execute(command)
         self._write_session_verdicts(self._session)
-        if isinstance(result, Saved) and result.checkpoints and self._outputs.pending_bytes:
-            await self._outputs.flush()
+        if isinstance(result, Saved) and isinstance(command, Save):
+            return cast(_Out, await self._withhold_until_written(result, is_release=bool(command.release)))
         return result
+
+    async def _withhold_until_written(self, saved: Saved, *, is_release: bool) -> Saved:
+        """Return checkpoints only when the alerts of their events are in the files, because a replay trusts them."""
+        if not (saved.checkpoints or saved.counted) or await self._flush():
+            return saved
+        if is_release:  # the next owner cannot wait
+            return Saved(saved.checkpoints, saved.has_more, {})
+        self._withheld = saved.checkpoints
+        return Saved([], False, {})
+
+    async def _flush(self) -> bool:
+        """Return True if all alerts so far are in their files. A disk that hangs counts as a failure."""
+        if not self._outputs.pending_bytes:
+            return True
+        if self._flushing is None or self._flushing.done():
+            self._flushing = start_task(self._outputs.flush(), name="flush")
+            await asyncio.wait([self._flushing], timeout=FLUSH_TIMEOUT_S)
+            return self._flushing.done() and self._outputs.is_healthy()
+        return False
 
     def finish_waiting_events(self) -> None:
         """Analyze the events that still wait for other nodes. Call this before the outputs end."""
@@ -171,9 +205,9 @@ class EventPipeline:
         """Return True if the alert outputs can accept more events."""
         return self._outputs.has_room()
 
-    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes], at: float = 0.0) -> bool:
         """Analyze the lines of a syslog sender, with `sender` as their location. Return False if the outputs are full."""
-        at = self._now()
+        at = at or self._now()
         location = sender.encode()
         return self.submit_agentless_events([("2", location, line, at, b"") for line in lines])
 

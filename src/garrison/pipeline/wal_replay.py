@@ -57,7 +57,7 @@ class ReplayTarget(Protocol):
     `EventPipeline` implements it.
     """
 
-    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes], at: float = 0.0) -> bool: ...
     def submit_agentless_events(self, events: Sequence[Event]) -> bool: ...
     def call_when_written(self, callback: Callable[[], None]) -> None: ...
     def has_room(self) -> bool: ...
@@ -114,8 +114,9 @@ class EventJournals:
 
         Return False if the journal or the outputs are full.
         """
-        self._syslog.append(sender, self._clock.now().timestamp(), lines, is_sealed=False)
-        has_room = self._analysis.submit_syslog_lines(sender, lines)
+        at = self._clock.now().timestamp()  # a replay is recognized by this time
+        self._syslog.append(sender, at, lines, is_sealed=False)
+        has_room = self._analysis.submit_syslog_lines(sender, lines, at)
         self._analysis.call_when_written(partial(self._syslog.release_up_to, self._syslog.position))
         return has_room and self._syslog.has_room()
 

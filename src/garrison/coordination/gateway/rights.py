@@ -48,14 +48,14 @@ It needs them for its own agents and for `cluster_control`.
 
 
 SIGNED_COMMANDS = frozenset({"report_facts", "claim_memory", "read_memory", "copy_memory"})
-"""The commands of the shared detection. Their member `node` must name the caller, whose rights the handler checks."""
+"""The commands of the shared detection. They must name the caller as restricted, and the handler checks its rights."""
 
 
 def may_call(node: str, command: str, data: bytes) -> bool:
     """Return True if the restricted node `node` may send this request to another node."""
-    return command in CALLABLE_COMMANDS or (
-        command in SIGNED_COMMANDS and _read_json_field(data, "node") == node
-    )
+    if command in SIGNED_COMMANDS:
+        return _read_json_field(data, "node") == node and _read_json_field(data, "is_restricted") is True
+    return command in CALLABLE_COMMANDS
 
 
 def may_read_bucket(bucket: str) -> bool:

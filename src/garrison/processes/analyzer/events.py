@@ -191,12 +191,12 @@ class AnalyzerEvents:
         self._send_and_retain(batch)
         return len(events)
 
-    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+    def submit_syslog_lines(self, sender: str, lines: Sequence[bytes], at: float = 0.0) -> bool:
         """Send lines from a syslog sender to the analyzer.
 
         Return False if the caller should wait for room before it sends more.
         """
-        timestamp, location = self._clock.now().timestamp(), sender.encode()
+        timestamp, location = at or self._clock.now().timestamp(), sender.encode()
         return self.submit_agentless_events([("2", location, line, timestamp, b"") for line in lines])
 
     def submit_agentless_events(self, events: Sequence[Event]) -> bool:
