@@ -145,6 +145,7 @@ SEQUENCES: dict[str, tuple[str, list[Any], list[int | None]]] = {
     "if_matched_group": (rule(101, "<if_matched_group>g,</if_matched_group>", 'level="9" frequency="2"'), ["a", "b"], [100, 101]),
     "if_matched_regex": (child(101, "<if_matched_regex>^b</if_matched_regex>"), ["a", "b", "c"], [100, 100, 101]),
     "global_frequency": (rule(101, "<if_matched_sid>100</if_matched_sid><same_field>tier</same_field><global_frequency/>", 'level="9" frequency="2"'), [{"text": log(tier="db"), "agent": "001"}, {"text": log(tier="db"), "agent": "002"}], [100, 101]),
+    "distinct": (rule(101, "<if_matched_sid>100</if_matched_sid><distinct>tier</distinct>", 'level="9" frequency="3"'), [log(tier="a"), log(tier="a"), log(tier="b"), "none", log(tier="b"), log(tier="c"), log(tier="d")], [100, 100, 100, 100, 100, 101, 100]),
     "if_level": (child(101, "<match>a</match>", 'level="7"') + rule(102, "<if_level>7</if_level>", 'level="3"'), ["a", "b"], [102, 100]),
     "ignore": (child(101, "", 'level="9" ignore="60"'), ["a", 59, "b", 1, "c"], [101, 100, 101]),
     "check_diff": (child(101, "<check_diff/>"), ["a", "a", "b"], [100, 100, 101]),

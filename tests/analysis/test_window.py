@@ -8,7 +8,7 @@ import random
 import pytest
 
 from garrison.analysis.source import Thresholds
-from tests.analysis.lab import BASE, Lab, child, rule
+from tests.analysis.lab import BASE, Lab, child, rule, told
 
 
 def counted(number: int, attributes: str = 'level="10"', inside: str = "", sid: int = 100) -> str:
@@ -361,3 +361,22 @@ def test_bounded_correlation_windows_fire_the_same_rules_as_a_model_that_keeps_a
         assert [log.decode().partition(": ")[2] for log in verdict.previous] == previous, step
         if expected == 100:
             history.append({**fields, "at": lab.at, "mark": 0, "text": text})
+
+
+@pytest.mark.parametrize(
+    "inside",
+    [
+        "<if_sid>100</if_sid><distinct>host</distinct>",
+        "<if_matched_sid>100</if_matched_sid><distinct/>",
+        "<if_matched_sid>100</if_matched_sid><distinct>a, b</distinct>",
+        "<if_matched_sid>100</if_matched_sid><distinct>a</distinct><different_srcip/>",
+    ],
+)
+def test_a_distinct_option_that_cannot_count_is_an_error(inside: str) -> None:
+    assert any("error" in line and "<distinct>" in line for line in told(rule(101, inside)))
+
+
+def test_a_distinct_count_keeps_a_quiet_host_beside_a_busy_one() -> None:
+    lab = Lab(counted(101, 'level="9" frequency="3"', "<distinct>host</distinct><global_frequency/>"))
+    agents = ["001", *["002"] * 200, "001", "003"]
+    assert [lab.id("x", agent=agent) for agent in agents] == [100] * 202 + [101]

@@ -119,8 +119,45 @@ def _badge(action: str, user: str, address: str = "10.1.1.1") -> str:
     return f"Dec 26 10:00:00 door badge[7]: {action} user={user} from={address}"
 
 
-def _sshd(result: str, address: str) -> str:
-    return f"Dec 26 10:00:00 host sshd[7]: {result} password for root from {address} port 4711 ssh2"
+def _sshd(result: str, address: str, user: str = "root", host: str = "host") -> str:
+    return f"Dec 26 10:00:00 {host} sshd[7]: {result} password for {user} from {address} port 4711 ssh2"
+
+
+def _logon(event_id: int, address: str, user: str, host: str, **data: str) -> str:
+    event = sigma.windows(event_id, "Security", TargetUserName=user, IpAddress=address, **data)
+    return event.replace(">ws1<", f">{host}<")
+
+
+def _draw_fleet_attacks(
+    chance: random.Random, addresses: Iterator[str], accounts: Iterator[str]
+) -> Iterator[list[tuple[str, str]]]:
+    """Yield the attacks that the starter rules 204910 to 204917 find. Some agents read the logs of two hosts."""
+
+    def draw_hosts(count: int) -> list[tuple[str, str]]:
+        return chance.sample([(agent, f"host{agent}{suffix}") for agent in AGENTS for suffix in "ab"], count)
+
+    for count in (5, 4):  # then one too few
+        address = next(addresses)
+        yield [(agent, _sshd("Failed", address, f"u{count}", host)) for agent, host in draw_hosts(count)]
+    address = next(addresses)
+    yield [(agent, _logon(4625, address, "eve", host)) for agent, host in draw_hosts(8)]
+    account, hosts = next(accounts), enumerate(draw_hosts(10))
+    yield [(agent, _sshd("Failed", f"10.4.0.{number}", account, host)) for number, (agent, host) in hosts]
+    account, hosts = next(accounts), enumerate(draw_hosts(10))
+    yield [
+        (agent, _logon(4625, f"10.5.0.{number}", account, host, SubStatus="0xc000006a"))
+        for number, (agent, host) in hosts
+    ]
+    address, (attacked, other) = next(addresses), chance.sample(AGENTS, 2)
+    yield [(attacked, _sshd("Failed", address, "eve"))] * 8 + [
+        (other, _logon(4624, address, "eve", "dc", LogonType="10"))
+    ]
+    address, (attacked, other) = next(addresses), chance.sample(AGENTS, 2)
+    yield [(attacked, _logon(4625, address, "eve", "dc"))] * 8 + [(other, _sshd("Accepted", address))]
+    account = next(accounts)
+    yield [(agent, _sshd("Accepted", "10.6.0.1", account, host)) for agent, host in draw_hosts(10)]
+    account = next(accounts)
+    yield [(agent, _logon(4624, "10.6.0.2", account, host, LogonType="10")) for agent, host in draw_hosts(10)]
 
 
 def _draw_attacks(chance: random.Random) -> Iterator[list[tuple[str, str]]]:
@@ -155,6 +192,7 @@ def _draw_attacks(chance: random.Random) -> Iterator[list[tuple[str, str]]]:
         account = next(accounts)
         steps = zip(chance.sample(AGENTS, len(kinds)), kinds, strict=True)
         yield [(agent, sigma.windows(Kind=kind, User=account, Host=agent)) for agent, kind in steps]
+    yield from _draw_fleet_attacks(chance, addresses, accounts)
 
 
 def list_alert_keys(program: Program, verdicts: Iterable[Verdict]) -> Iterator[AlertKey]:

@@ -41,6 +41,17 @@ def test_stored_events_are_read_back_unchanged_and_in_arrival_order(tmp_path: Pa
         assert (reader.count_records(), reader.count_records([]), reader.read_errors) == (27, 0, [])
 
 
+def test_the_age_of_a_late_event_is_read_back_and_a_log_cannot_set_it(tmp_path: Path) -> None:
+    (late, verdict), forged = arrived(alert(NOON)), arrived(alert(NOON))
+    forged[1].event.dynamic.append((b"garrison.age_ms", b"5000"))
+    events = [(late._replace(age_s=240.5), verdict), forged]
+    spool(tmp_path, events)
+    seal_all(tmp_path)
+    spool(tmp_path, events)
+    with HistoryReader(tmp_path, "events", NOON, NOON + 9) as reader:
+        assert [event.age_s for batch in reader.iter_event_batches() for event in batch] == [240.5, 0] * 2
+
+
 def test_the_same_log_stored_as_an_alert_and_as_an_event_has_equal_history_column_values(
     tmp_path: Path,
 ) -> None:

@@ -19,7 +19,7 @@ from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.wal_replay import EventJournals
-from garrison.wire.receipts import split_sequence_number
+from garrison.wire.receipts import encode_age, split_sequence_number
 from tests.ingest.lab import DB, WEB
 from tests.ingest.test_receipts import numbered
 from tests.support.clock import FakeClock
@@ -149,7 +149,7 @@ def test_event_resent_after_a_restart_is_deduplicated_only_if_its_alert_was_writ
 
 
 def test_an_event_submitted_through_the_api_is_quarantined_if_it_crashes_the_node(tmp_path: Path) -> None:
-    upload = [("1", b"API-Webhook", line(number), 1e9, b"") for number in range(2)]
+    upload = [("1", b"API-Webhook", line(number), 1e9, b"", 0.0) for number in range(2)]
     Home(tmp_path).logs.mkdir()
 
     async def play() -> None:
@@ -167,3 +167,19 @@ def test_an_event_submitted_through_the_api_is_quarantined_if_it_crashes_the_nod
     asyncio.run(play())
     assert alerted(tmp_path) == [line(1), line(1)] and not Home(tmp_path).event_journal.exists()
     assert [row["queue"] for row in read_rows(Home(tmp_path).fatal_events)] == ["1"]
+
+
+def test_a_replayed_event_keeps_its_age_and_its_repeat_with_a_higher_age_is_dropped(tmp_path: Path) -> None:
+    failure = b"1:log:Dec 10 06:55:46 h sshd[1]: Failed password for ana from 203.0.113.9 port 1 ssh2"
+    events = [failure] * 8 + [b"1:log:" + line(0)]
+
+    async def play() -> None:
+        NodeRun(tmp_path).read(
+            *[numbered(n, encode_age(240 - 22 * n) + event) for n, event in enumerate(events)]
+        )
+        second = NodeRun(tmp_path)
+        await second.replay()
+        await second.receive(numbered(8, encode_age(500) + events[8]))
+
+    asyncio.run(play())
+    assert [row["rule"]["id"] for row in read_rows(Home(tmp_path).alerts_json)] == ["200104", "200125"]

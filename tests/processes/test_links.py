@@ -128,7 +128,7 @@ def test_a_peer_that_does_not_read_is_disconnected() -> None:
 
 
 def event(number: int, size: int = 10) -> event_batch.Event:
-    return ("1", b"[001] (web01) any->/x", b"%d " % number + b"y" * size, 1.0, b"")
+    return ("1", b"[001] (web01) any->/x", b"%d " % number + b"y" * size, 1.0, b"", 0.0)
 
 
 class Room:

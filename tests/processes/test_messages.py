@@ -160,6 +160,7 @@ EVENT = st.tuples(
     st.binary(max_size=90),
     st.floats(0, 2e9),
     st.binary(max_size=30),
+    st.floats(0, 1e6),
 )
 
 
@@ -174,9 +175,9 @@ def test_an_encoded_event_batch_decodes_to_the_same_events(events: list[event_ba
     "batch",
     [
         [],
-        [("1", b"", b"", 0.0, b"")] * (event_batch.MAX_EVENTS + 1),
-        [("12", b"", b"", 0.0, b"")],
-        [("1", "", b"", 0.0, b"")],
+        [("1", b"", b"", 0.0, b"", 0.0)] * (event_batch.MAX_EVENTS + 1),
+        [("12", b"", b"", 0.0, b"", 0.0)],
+        [("1", "", b"", 0.0, b"", 0.0)],
     ],
 )
 def test_empty_oversized_or_wrongly_typed_event_batch_is_rejected(batch: list[Any]) -> None:

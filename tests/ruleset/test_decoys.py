@@ -95,6 +95,9 @@ def test_ips_threat_log_keeps_its_level_when_the_request_url_contains_login_succ
 BLOCKED_PACKETS = {200652, 204061}
 """These rules report packets that reached nobody. A sweep would raise an alert for each address of a network."""
 
+MANY_HOSTS = {204911, 204913, 204917}
+"""These rules raise one alert for all hosts."""
+
 
 def test_every_throttled_rule_alerts_again_for_a_different_target_host() -> None:
     """Each sample runs twice, the second time against another victim."""
@@ -104,7 +107,7 @@ def test_every_throttled_rule_alerts_again_for_a_different_target_host() -> None
         messages, options = expanded(sample), (sample.get("every_s", 1.0), sample.get("queue", "1"))
         first = judge_all(messages, *options)[-1]
         victim = first.event.static.get("dstip") or first.event.by_name.get(b"win.system.computer")
-        if victim and first.is_alert and sample["rule"] not in BLOCKED_PACKETS:
+        if victim and first.is_alert and sample["rule"] not in BLOCKED_PACKETS | MANY_HOSTS:
             other = victim[:-1] + (b"7" if victim.endswith(b"8") else b"8")
             again = [(place, re.sub(re.escape(victim) + rb"\b", other, text)) for place, text in messages]
             verdicts = judge_all(messages + again, *options)[len(messages) :]

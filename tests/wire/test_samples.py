@@ -351,3 +351,10 @@ def test_encoded_enrollment_replies_decode_to_the_agent_key_or_the_error_text() 
 def test_an_enrollment_reply_with_an_invalid_key_is_refused(key: str) -> None:
     with pytest.raises(PeerError):
         enroll_line.decode_reply(f"OSSEC K:'{key}'".encode())
+
+
+def test_only_a_late_event_carries_an_age_and_an_invalid_age_is_no_age() -> None:
+    ages = [receipts.encode_age(age_s) for age_s in (-5, 0.9, 240, 1e9)]
+    assert ages == [b"", b"", b"#@0003a980", b"#@ffffffff"]
+    assert receipts.split_age(b"#@0003a980" + EVENT) == (240.0, EVENT)
+    assert receipts.split_age(b"#@-003a980" + EVENT) == (0.0, b"#@-003a980" + EVENT)

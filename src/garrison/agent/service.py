@@ -103,7 +103,7 @@ class AgentRun:
         self._log = AgentLog(logger, clock)
         self._store = AgentStore(home)
         self._link = AgentLink(self._store.counters, entropy, self._log.write)
-        self._spool = AgentSpool(self._store.spool, entropy, self._log.write)
+        self._spool = AgentSpool(self._store.spool, clock, entropy, self._log.write)
         self._task_set = TaskSet("agent")
         self._ended = asyncio.Event()
         self._outcome = RunOutcome.STOPPED
@@ -215,7 +215,7 @@ class AgentRun:
             log=self._log.write,
             hostname=socket.gethostname(),
             offer=self._driver.enqueue_event,
-            room=self._driver.free_event_slots,
+            room=self._driver.free_log_slots,
         )
         positions, cursor = self._spool.stored or (self._saved, self._saved_cursor)
         collector = LogCollector(dependencies, positions, cursor, self._saved_patterns)

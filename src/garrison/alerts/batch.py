@@ -93,6 +93,8 @@ class RecordBatch:
         alert = self._lines.encode_alert(verdict, alert_id)
         if event_id:
             alert = b'%b,"event_id":"%b"}\n' % (alert[:-2], event_id)
+        if verdict.log_span_s:
+            alert = b'%b,"log_span_seconds":%d}\n' % (alert[:-2], verdict.log_span_s)
         if verdict.correlation_key:
             alert = b'%b,"correlation":%b}\n' % (alert[:-2], _encode_correlation(verdict))
         self._tally.record_accepted_alert(verdict.level, verdict.event.at)

@@ -21,6 +21,9 @@ from garrison.alerts.line import MAX_AGENT_BYTES, MAX_CACHE_ENTRIES
 from garrison.alerts.render import should_archive
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Event, RuleInfo, Verdict
 
+AGE_FIELD = "garrison.age_ms"
+"""The member of `d` that holds the age of a late event. It is no column, so that all releases read the same files."""
+
 
 class SpoolLineEncoder:
     """Encodes analyzed events as JSON lines for the history spool. Their sequence numbers continue after `sequence`."""
@@ -37,7 +40,7 @@ class SpoolLineEncoder:
         if len(sources) + len(rules) > MAX_CACHE_ENTRIES:
             sources.clear()
             rules.clear()
-        for (queue, origin, message, at, _), verdict in events:
+        for (queue, origin, message, at, _, age_s), verdict in events:
             event, rule = verdict.event, verdict.rule
             source = sources.get(origin) or self._encode_agent_and_location(origin, event)
             if source is None:
@@ -56,8 +59,8 @@ class SpoolLineEncoder:
                 row["c"], row["b"] = event.decoder.name, event.decoder.parent
             if rule is not None:
                 row["r"], row["s"] = rules.get(rule) or self._encode_rule(verdict, rule), verdict.description
-            if event.dynamic or event.extra:
-                row["d"] = _decoded_fields(event)
+            if event.dynamic or event.extra or age_s:
+                row["d"] = _decoded_fields(event, age_s)
             elif event.static:
                 row["d"] = event.static
             try:
@@ -90,14 +93,19 @@ def _to_orjson_fragment(value: Any) -> orjson.Fragment:
     return orjson.Fragment(encode_json(value))
 
 
-def _decoded_fields(event: Event) -> dict[str, Any] | orjson.Fragment:
+def _decoded_fields(event: Event, age_s: float) -> dict[str, Any] | orjson.Fragment:
     """Return the event's decoded fields by their dotted names.
 
     If a name occurs twice, the first value wins, as in an alert.
     """
+    fields: dict[str, Any]
     if event.extra is not None:
-        return _to_orjson_fragment({f"syscheck.{name}": value for name, value in event.extra.items()})
-    fields = dict(event.static)
-    for name, value in event.dynamic:
-        fields.setdefault(name.decode("utf-8", "replace"), value)
-    return fields
+        fields = {f"syscheck.{name}": value for name, value in event.extra.items()}
+    else:
+        fields = dict(event.static)
+        for name, value in event.dynamic:
+            fields.setdefault(name.decode("utf-8", "replace"), value)
+        fields.pop(AGE_FIELD, None)  # a log cannot make itself late
+    if age_s:
+        fields[AGE_FIELD] = str(round(age_s * 1000))
+    return fields if event.extra is None else _to_orjson_fragment(fields)

@@ -80,9 +80,12 @@ class ActiveResponseSelector:
         self._responses_by_rule: dict[RuleInfo, tuple[ResponseConfig, ...]] = {}
 
     def find_triggered_responses(self, verdict: Verdict) -> tuple[ResponseConfig, ...]:
-        """Return the active responses that the verdict's rule triggers; usually there are none."""
+        """Return the active responses that the verdict's rule triggers; usually there are none.
+
+        A count of logs whose own times do not fit into the rule's time frame triggers none.
+        """
         rule_info = verdict.rule
-        if rule_info is None or not verdict.is_recorded or not self._bindings:
+        if rule_info is None or not verdict.is_recorded or not self._bindings or verdict.log_span_s:
             return ()
         responses = self._responses_by_rule.get(rule_info)
         if responses is None:

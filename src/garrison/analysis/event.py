@@ -20,6 +20,9 @@ FROM_NETWORK: Final = "2"
 OTLP_LOCATION: Final = b"otlp/"
 """Prefix of the location of events received over OTLP. The names of their source follow the prefix."""
 
+MAX_LATE_EVENTS: Final = 64
+"""Late events that one count across agents keeps beyond those that its rule needs. The oldest go first."""
+
 STATIC_FIELDS = (
     "protocol",
     "action",
@@ -45,6 +48,7 @@ class Arrival(NamedTuple):
     `queue` is its one-character kind (`1` log line, `2` network syslog, `8` file integrity ...). `location` is
     unescaped: `[001] (web01) 10.0.0.5->/var/log/auth.log` from an agent, any other text from this host.
     `at` is the time of receipt in seconds since 1970. Only the numbered events of Garrison agents have an `id`.
+    A late event of such an agent was read `age_s` seconds before its receipt.
     """
 
     queue: str
@@ -52,6 +56,7 @@ class Arrival(NamedTuple):
     message: bytes
     at: float
     id: bytes = b""
+    age_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,6 +122,10 @@ class Event:
 
     Composite rules of this level or lower stop at this event when they search back through earlier events.
     """
+    age_s: float = 0.0
+    """The time by which the event is late. Rules count it at `at - age_s`, the time of its reading."""
+    log_span_s: int = 0
+    """Set when a composite rule fires on this event; see `Verdict.log_span_s`."""
     extra: Mapping[str, Any] | None = None
     """The `syscheck` object of a file integrity event, ready for output; None for all other events."""
     forwarded: ForwardedAlert | None = None
@@ -177,9 +186,16 @@ class Event:
         self.extra = extra
         self.forwarded = forwarded
         self.is_first_seen = is_first_seen
+        self.age_s = 0.0
+        self.log_span_s = 0
         self.replaced = 0
         self.lacks_fields = False
         self.refusal = None
+
+    @property
+    def read_at(self) -> float:
+        """The time by which rules count the event, in seconds since 1970 on this node's clock."""
+        return self.at - self.age_s
 
     def is_from_network(self) -> bool:
         """Return True for an event of a syslog or OTLP sender, which has no agent."""
@@ -220,6 +236,7 @@ class Event:
             is_first_seen=self.is_first_seen,
         )
         copy.replaced, copy.lacks_fields, copy.refusal = self.replaced, self.lacks_fields, self.refusal
+        copy.age_s, copy.log_span_s = self.age_s, self.log_span_s
         return copy
 
 
@@ -303,6 +320,11 @@ class Verdict:
     """The senders of the logs in `previous`, if a count across agents raised this verdict."""
     correlation_key: bytes = b""
     """Hex digits that identify the alert of a count across agents. A repeat after a failover has the same ones."""
+    log_span_s: int = 0
+    """The span of the counted logs' own times, if it exceeds the rule's time frame; else 0.
+
+    Such a verdict orders no active response.
+    """
 
     def __init__(
         self,
@@ -321,6 +343,7 @@ class Verdict:
         is_added: bool = False,
         counted_senders: tuple[bytes, ...] = (),
         correlation_key: bytes = b"",
+        log_span_s: int = 0,
     ) -> None:
         self.event = event
         self.rule = rule
@@ -336,6 +359,7 @@ class Verdict:
         self.is_added = is_added
         self.counted_senders = counted_senders
         self.correlation_key = correlation_key
+        self.log_span_s = log_span_s
 
     @property
     def is_secondary(self) -> bool:

@@ -233,8 +233,8 @@ class Accumulator:
             return
         key = (_FIELDS, event.hostname, event.decoder.name, identity)
         earlier: tuple[float, dict[str, bytes]] | None = self._table.get(key)
-        stored_at, stored_fields = earlier or (event.at, {})
-        if event.at - stored_at > MAX_ACCUMULATED_AGE_S:
+        stored_at, stored_fields = earlier or (event.read_at, {})
+        if event.read_at - stored_at > MAX_ACCUMULATED_AGE_S:
             stored_fields = {}
         for name in _ACCUMULATED:
             value = event.static.get(name)
@@ -245,7 +245,7 @@ class Accumulator:
         size = names_bytes + VALUE_BYTES * (8 + len(stored_fields)) + sum(map(len, stored_fields.values()))
         self._table.put(
             key,
-            (event.at, stored_fields),
+            (event.read_at, stored_fields),
             event.sender_id(),
             size,
             event.at,
@@ -269,10 +269,12 @@ class IgnorePeriods:
             return None
         return None if token != 0 and token == period[1] else period[0]
 
-    def start(self, key: Key, period_s: int, sender: bytes, timestamp: float, token: int = 0) -> None:
-        """Begin a period at `timestamp`."""
-        value = (int(timestamp), token)
-        self._table.put(key, value, sender, 4 * VALUE_BYTES, timestamp, timestamp + period_s + 1, MAX_WORTH)
+    def start(
+        self, key: Key, period_s: int, sender: bytes, timestamp: float, token: int = 0, age_s: float = 0.0
+    ) -> None:
+        """Begin a period at `timestamp`, which lies `age_s` in the past."""
+        value, now = (int(timestamp), token), timestamp + age_s
+        self._table.put(key, value, sender, 4 * VALUE_BYTES, now, now + period_s + 1, MAX_WORTH)
 
 
 def make_ignore_key(rule_id: int, checksum: int, sender: bytes = b"") -> Key:

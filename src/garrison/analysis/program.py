@@ -122,6 +122,8 @@ class Correlation:
     same_fields: tuple[bytes, ...] = ()
     different_fields: tuple[bytes, ...] = ()
     crosses_agents: bool = False
+    distinct: bytes = b""
+    """The field of `<distinct>`: each of its values counts once."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -133,7 +135,7 @@ class Search:
 
     `counts_alone` is True for a rule with `<throttle>`. Such a rule neither marks events as already counted nor skips
     marked events, and an event that it matches still counts for its parent rule. One such rule therefore never delays
-    another.
+    another. A rule with `<distinct>` counts alone too, and only the events that pass its own conditions.
     """
 
     window: int | None

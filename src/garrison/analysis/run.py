@@ -364,7 +364,7 @@ class Analyzer:
             program_name=header.program_name,
             header_host=header_host,
         )
-        event.replaced = replaced
+        event.replaced, event.age_s = replaced, raw_event.age_s
         return event
 
     def _build_verdict(self, event: Event, rule: Rule, rule_walk: RuleWalk) -> Verdict:
@@ -376,14 +376,14 @@ class Analyzer:
         previous: tuple[bytes, ...] = ()
         if rule_walk.previous:
             previous = tuple([rule_walk.previous[position] for position in sorted(rule_walk.previous)])
-        is_recorded = rule.info.level > 0
+        is_recorded, log_span_s = rule.info.level > 0, event.log_span_s
         if is_recorded and rule.ignore_s and self._is_ignored_else_start_period(event, rule):
             if self._is_log_test:
                 is_recorded = False
             elif rule_walk.parent is None:
                 return Verdict(event=event)
             else:
-                rule, previous = rule_walk.parent, ()
+                rule, previous, log_span_s = rule_walk.parent, (), 0
         info = rule.info
         verdict = Verdict(
             event=event,
@@ -392,6 +392,7 @@ class Analyzer:
             fired_times=fired,
             previous=previous,
             previous_log=rule_walk.previous_log,
+            log_span_s=log_span_s,
         )
         if is_recorded:
             self._add_to_windows(event, rule, rule_walk)
@@ -424,12 +425,12 @@ class Analyzer:
         In the log test, an expired period is only cleared.
         """
         key, periods = self._make_ignore_key(event, rule), self.state.ignore_periods
-        if periods.find_start(key, rule.ignore_s, event.at) is not None:
+        if periods.find_start(key, rule.ignore_s, event.read_at) is not None:
             return True
         if self._is_log_test and self.state.table.get(key) is not None:
             self.state.table.remove(key)
         else:
-            periods.start(key, rule.ignore_s, event.sender_id(), event.at)
+            periods.start(key, rule.ignore_s, event.sender_id(), event.read_at, age_s=event.age_s)
         return False
 
     def _reset_hourly_counters(self, timestamp: float) -> None:

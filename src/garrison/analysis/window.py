@@ -6,18 +6,23 @@ key. Pure.
 An event enters only the windows of rules that count it. A search reads no more events than its rule's `frequency`, so a
 window keeps no more. Other traffic therefore cannot push an event out before its `timeframe` ends. Wazuh differs:
 all its rules and agents share one list of `memory_size` events.
-Source: docs/protocol/rules.md 5.1, 5.3 to 5.5.
+
+Events count by the time of their reading. After an outage each agent sends its backlog in turn, so a window across
+agents sorts late events in, and keeps them until an event comes that is not late.
+Source: docs/protocol/rules.md 5.1, 5.3 to 5.5; docs/decisions/054-late-events.md.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from typing import Any, Final
 
-from garrison.analysis.event import LOCAL_AGENT, Event
+from garrison.analysis.event import LOCAL_AGENT, MAX_LATE_EVENTS, Event
+from garrison.analysis.log_times import find_excess_span
 from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic, retention_priority
-from garrison.analysis.program import Correlation, Program, Rule, Search
+from garrison.analysis.program import Correlation, Program, Rule, Search, Test
+from garrison.analysis.rules.conditions import field_getter
 
 MAX_PREVIOUS_LOGS: Final = 11
 """Maximum number of earlier logs included in one alert, as in Wazuh 4.x."""
@@ -30,7 +35,7 @@ This and WINDOW_BYTES were measured by `benchmarks/detection_memory.py`.
 """
 
 Values = tuple[bytes | None, ...]
-"""The event field values that a rule's `different_*` options compare.
+"""The event field values that a rule's `different_*` options compare, or the one value of `<distinct>`.
 
 None stands for a missing field, which differs from every value.
 """
@@ -48,11 +53,13 @@ class RecordedEvent:
     """An earlier event stored for correlation, shared by all windows that count it.
 
     `at` is in whole seconds since 1970; `mark` is the level of the composite rule that has already counted the event.
+    `log_span_s` is that of the event's own verdict.
     """
 
-    __slots__ = ("at", "log", "mark", "sender", "serial")
+    __slots__ = ("at", "log", "log_span_s", "mark", "sender", "serial")
 
-    def __init__(self, serial: int, at: int, sender: bytes, log: bytes, mark: int) -> None:
+    def __init__(self, serial: int, at: int, sender: bytes, log: bytes, mark: int, log_span_s: int) -> None:
+        self.log_span_s = log_span_s
         self.serial = serial
         self.sender = sender
         self.at = at
@@ -80,6 +87,26 @@ class Window:
         if self.unsaved != REWRITE:
             self.unsaved += 1
 
+    def insert_by_time(self, recorded_event: RecordedEvent, values: Values) -> None:
+        """Add a late event behind all that are not newer."""
+        place = len(self.events)
+        while place and self.events[place - 1][0].at > recorded_event.at:
+            place -= 1
+        self.events.insert(place, (recorded_event, values))
+        self.size += _estimate_recorded_event_bytes(recorded_event, values)
+        self.unsaved = REWRITE
+
+    def drop_oldest(self) -> None:
+        """Remove the first event."""
+        self.size -= _estimate_recorded_event_bytes(*self.events.pop(0))
+
+    def drop_equal(self, values: Values) -> None:
+        """Remove the events that have these values."""
+        for place in reversed(range(len(self.events))):
+            if self.events[place][1] == values:
+                self.size -= _estimate_recorded_event_bytes(*self.events.pop(place))
+                self.unsaved = REWRITE
+
 
 class WindowPlan:
     """The settings of the correlation windows that composite rules with identical searches share.
@@ -87,9 +114,24 @@ class WindowPlan:
     Each window retains up to `depth` events for `timeframe_s` seconds.
     """
 
-    __slots__ = ("completed_by", "correlation", "depth", "search", "timeframe_s", "topic")
+    __slots__ = (
+        "completed_by",
+        "correlation",
+        "depth",
+        "get_distinct",
+        "search",
+        "tests",
+        "timeframe_s",
+        "topic",
+    )
 
-    def __init__(self, topic: Topic, search: Search) -> None:
+    def __init__(self, topic: Topic, search: Search, tests: tuple[Test, ...]) -> None:
+        distinct = search.correlation.distinct
+        self.get_distinct: Callable[[Event], bytes | None] | None = None
+        if distinct:
+            self.get_distinct = _get_host if distinct == b"host" else field_getter(distinct)
+        self.tests = tests if distinct else ()
+        """The conditions that an event must pass to be counted."""
         self.topic = topic
         self.search = search
         self.correlation = search.correlation
@@ -118,7 +160,17 @@ class WindowPlan:
             if value is None:
                 return None
             key.append(value)
-        return tuple(key)
+        return None if self.get_distinct is not None and not self.get_distinct(event) else tuple(key)
+
+    def get_values(self, event: Event) -> Values:
+        """Return the event's values that the search compares with those of other events."""
+        if self.get_distinct is not None:
+            return (self.get_distinct(event),)
+        return _get_different_option_values(self.correlation, event)
+
+    def counts(self, event: Event) -> bool:
+        """Return True if the event passes `tests`."""
+        return not self.tests or all(test(event) for test in self.tests)
 
 
 class EarlierEvents:
@@ -147,7 +199,7 @@ class EarlierEvents:
             topic = _build_window_key_prefix(program, rule, search, suffix)
             plan = by_topic.get(topic)
             if plan is None:
-                plan = by_topic[topic] = WindowPlan(topic, search)
+                plan = by_topic[topic] = WindowPlan(topic, search, rule.tests)
                 if search.window is None:
                     self._plans_for_all_events.append((plan, rule.is_fallback))
                 else:
@@ -165,11 +217,14 @@ class EarlierEvents:
             feeds += tuple([window for window in parent.feeds if window not in feeds])
         plans: list[WindowPlan] = []
         for window in feeds:
-            plans += self._plans_by_window[window]
+            for plan in self._plans_by_window[window]:
+                if plan.counts(event):
+                    plans.append(plan)
         for plan, is_fallback in self._plans_for_all_events:
             pattern = plan.search.pattern
             if (is_fallback or not matched_rule.is_fallback) and (pattern is None or pattern.test(event.log)):
-                plans.append(plan)
+                if plan.counts(event):
+                    plans.append(plan)
         return plans
 
     def add_to_windows(self, event: Event, plans: list[WindowPlan]) -> None:
@@ -177,7 +232,9 @@ class EarlierEvents:
         if not plans:
             return
         serial = self._table.next_serial()
-        sighting = RecordedEvent(serial, int(event.at), event.sender_id(), event.full_log, event.mark)
+        sighting = RecordedEvent(
+            serial, int(event.read_at), event.sender_id(), event.full_log, event.mark, event.log_span_s
+        )
         self._last_event, self._last_sighting = event, sighting
         for plan in plans:
             self._add_to_window(plan, event, sighting)
@@ -189,13 +246,11 @@ class EarlierEvents:
         window: Window | None = self._table.get(key)
         if window is None:
             window = Window(key)
-        events, values = window.events, _get_different_option_values(window_plan.correlation, event)
-        window.append(recorded_event, values)
-        earliest = recorded_event.at - window_plan.timeframe_s
-        while events[0][0].at < earliest or (not values and len(events) > window_plan.depth):
-            window.size -= _estimate_recorded_event_bytes(*events.pop(0))
-        if values and len(events) % (2 * window_plan.depth) == 0:
-            _drop_events_no_rule_can_count(window, window_plan.depth)
+        values = window_plan.get_values(event)
+        if event.age_s and window_plan.correlation.crosses_agents:
+            _insert_late_event(window, window_plan, recorded_event, values)
+        else:
+            _append_event(window, window_plan, recorded_event, values)
         expires_at, priority = (
             event.at + window_plan.timeframe_s + 1,
             retention_priority(len(window.events), window_plan.depth),
@@ -220,12 +275,16 @@ class EarlierEvents:
         for index in range(min(shown, MAX_PREVIOUS_LOGS)):
             previous_logs.setdefault(index, counted[index].log)
         self.counted_senders = tuple([sighting.sender for sighting in counted[:shown]])
+        event.log_span_s = max(event.log_span_s, _find_log_span(search, counted, event))
         plan = self._plans[search]
         key = plan.get_window_key(event) or ()
         if not search.counts_alone:
             event.mark = rule_level
             if search.needed:
-                counted[0].mark = rule_level
+                for sighting in (
+                    counted if event.age_s else counted[:1]
+                ):  # a later event may sort in among them
+                    sighting.mark = rule_level
                 self._table.get(key).unsaved = REWRITE
                 self._table.mark_changed(key)
         elif search.needed:
@@ -252,26 +311,90 @@ class EarlierEvents:
 
         Stop at an event that a rule of `rule_level` or higher has already counted.
         """
-        counted: list[RecordedEvent] = []
-        key = self._plans[search].get_window_key(event)
+        plan = self._plans[search]
+        key = plan.get_window_key(event)
         window: Window | None = None if key is None else self._table.get(key)
         if window is None:
-            return counted
-        first = last = int(event.at)
-        event_values = _get_different_option_values(search.correlation, event)
-        for sighting, values in reversed(window.events):
-            # Late events stand behind newer ones. All counted events must lie within one time frame.
-            if not last - search.timeframe_s <= sighting.at <= first + search.timeframe_s:
-                continue
-            if event_values and not _all_values_differ(event_values, values):
-                continue
-            if sighting.mark >= rule_level and not search.counts_alone:
+            return []
+        at, values, events = int(event.read_at), plan.get_values(event), window.events
+        if not (event.age_s and search.correlation.crosses_agents):
+            return _count_back(events, search, rule_level, at, values)
+        # The time frame may end at a late event or after it. A rule that follows one match needs that match first.
+        end = len([entry for entry in events if entry[0].at <= at])
+        counted = _count_back(events[:end], search, rule_level, at, values)
+        while search.needed and len(counted) <= search.needed and end < len(events):
+            end += 1
+            if events[end - 1][0].at > at + search.timeframe_s:
                 break
-            counted.append(sighting)
-            first, last = min(first, sighting.at), max(last, sighting.at)
-            if len(counted) > search.needed:
-                break
+            counted = _count_back(events[:end], search, rule_level, at, values)
         return counted
+
+
+def _count_back(
+    events: list[tuple[RecordedEvent, Values]], search: Search, rule_level: int, at: int, event_values: Values
+) -> list[RecordedEvent]:
+    """Return the last of `events` that count together with an event of the second `at`, newest first."""
+    counted: list[RecordedEvent] = []
+    counted_values: list[Values] = []
+    first = last = at
+    for sighting, values in reversed(events):
+        # The facts of a node that was cut off stand behind newer ones. All must lie within one time frame.
+        if not last - search.timeframe_s <= sighting.at <= first + search.timeframe_s:
+            continue
+        if event_values and not _all_values_differ(event_values, values):
+            continue
+        if sighting.mark >= rule_level and not search.counts_alone:
+            break
+        if search.correlation.distinct:
+            if values in counted_values:
+                continue
+            counted_values.append(values)
+        counted.append(sighting)
+        first, last = min(first, sighting.at), max(last, sighting.at)
+        if len(counted) > search.needed:
+            break
+    return counted
+
+
+def _append_event(window: Window, plan: WindowPlan, recorded_event: RecordedEvent, values: Values) -> None:
+    """Add the newest event, and drop those that no later event can count."""
+    is_distinct = plan.get_distinct is not None
+    if is_distinct:
+        window.drop_equal(values)
+    window.append(recorded_event, values)
+    events, earliest = window.events, recorded_event.at - plan.timeframe_s
+    has_fixed_depth = is_distinct or not values
+    depth = plan.depth + 1 if is_distinct else plan.depth  # the next event may repeat one of the values
+    while events[0][0].at < earliest or (has_fixed_depth and len(events) > depth):
+        window.drop_oldest()
+    if not has_fixed_depth and len(events) % (2 * depth) == 0:
+        _drop_events_no_rule_can_count(window, depth)
+
+
+def _insert_late_event(
+    window: Window, plan: WindowPlan, recorded_event: RecordedEvent, values: Values
+) -> None:
+    if plan.get_distinct is not None:
+        # One event stands for a tenth of the time frame, so that a busy value does not push the others out.
+        for sighting, other_values in window.events:
+            if other_values == values and abs(sighting.at - recorded_event.at) <= plan.timeframe_s // 10:
+                return
+    window.insert_by_time(recorded_event, values)
+    while len(window.events) > plan.depth + MAX_LATE_EVENTS:
+        window.drop_oldest()
+
+
+def _find_log_span(search: Search, counted: list[RecordedEvent], event: Event) -> int:
+    """Return `Verdict.log_span_s` of a rule that fires. A rule that follows one match takes over that match's span."""
+    if not search.needed and counted[0].log_span_s:
+        return counted[0].log_span_s
+    logs = [(sighting.sender, sighting.log) for sighting in counted]
+    return find_excess_span([*logs, (event.sender_id(), event.full_log)], search.timeframe_s, event.at)
+
+
+def _get_host(event: Event) -> bytes:
+    """Return the value of `<distinct>host</distinct>`. One agent may read the logs of many hosts."""
+    return event.sender_id() + b" " + (event.header_host or event.hostname)
 
 
 def _build_window_key_prefix(program: Program, rule: Rule, search: Search, suffix: bytes) -> Topic:

@@ -62,7 +62,7 @@ class _Stored(_Saved, frozen=True):
 
 
 class _Window(_Stored, frozen=True, tag=kinds.WINDOWS):
-    value: tuple[bool, list[tuple[_Int, _Int, Text, Text, int, tuple[Text | None, ...]]]]
+    value: tuple[bool, list[tuple[_Int, _Int, Text, Text, int, tuple[Text | None, ...], _Int]]]
     """True for the whole window, else it has only the new events."""
 
 
@@ -272,7 +272,15 @@ def _encode_entry(entry: Entry) -> tuple[Any, ...]:
         value = (
             is_whole,
             [
-                (event.serial, event.at, event.sender, event.log[:log_bytes], event.mark, values)
+                (
+                    event.serial,
+                    event.at,
+                    event.sender,
+                    event.log[:log_bytes],
+                    event.mark,
+                    values,
+                    event.log_span_s,
+                )
                 for event, values in events
             ],
         )
@@ -294,8 +302,8 @@ def _apply_change(
     stored[key] = saved
     if isinstance(saved, _Window):
         is_whole, listed = saved.value
-        for serial, at, sender, log, mark, _ in listed:
-            event = events.setdefault(serial, RecordedEvent(serial, at, sender, log, mark))
+        for serial, at, sender, log, mark, _, log_span_s in listed:
+            event = events.setdefault(serial, RecordedEvent(serial, at, sender, log, mark, log_span_s))
             event.mark = max(event.mark, mark)
         if not is_whole and isinstance(former, _Window):
             listed[:0] = former.value[1]

@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.core.rpc import Count
+from garrison.wire.receipts import MAX_AGE_S
 
 SHARED = "shared"
 
@@ -58,6 +59,8 @@ class EventFields(Record, frozen=True):
     dynamic: Annotated[list[tuple[Text, Text]], Meta(max_length=4_096)]
     extra: dict[str, Any] | None
     is_first_seen: bool | None
+    age_s: Annotated[float, Meta(ge=0, le=MAX_AGE_S)] = 0.0
+    log_span_s: Count = 0
 
 
 class ReportedFact(Record, frozen=True, tag=0):

@@ -189,6 +189,8 @@ def _to_reported(item: Item) -> ReportedFact | ReportedEvent:
         event.dynamic,
         None if event.extra is None else dict(event.extra),
         event.is_first_seen,
+        event.age_s,
+        event.log_span_s,
     )
     return ReportedFact(
         item.token,
@@ -230,6 +232,7 @@ def to_item(reported: ReportedFact | ReportedEvent, at: float, now: float) -> It
         extra=fields.extra,
         is_first_seen=fields.is_first_seen,
     )
+    event.age_s, event.log_span_s = min(fields.age_s, at), fields.log_span_s
     for name, value in fields.dynamic:
         add_dynamic_field(event, name, value)
     fact = Fact(event, reported.reached, reported.matched, reported.is_for_sigma)

@@ -321,10 +321,10 @@ class DetectionSession:
         rule_id = int(key[0][1].split()[1])
         if self._resumed is not None and (b"", rule_id) in self._resumed.decisions:
             return self._resumed.decisions[b"", rule_id]
-        if self._analyzer.state.ignore_periods.find_start(key, period_s, event.at) is not None:
+        if self._analyzer.state.ignore_periods.find_start(key, period_s, event.read_at) is not None:
             return False
         token, sender = self._make_question_token(), event.sender_id()[:256]
-        return self._ask(Question(token, event.at, sender, b"", rule_id, key[2], period_s))
+        return self._ask(Question(token, max(0.0, event.read_at), sender, b"", rule_id, key[2], period_s))
 
     def _make_question_token(self) -> int:
         arrival = self._arrival

@@ -12,6 +12,7 @@ import json
 from functools import cache
 from typing import Any, NamedTuple
 
+from garrison.alerts.event_spool import AGE_FIELD
 from garrison.history.segments import MAX_MS, Kind
 
 TEXT, TEXTS = "VARCHAR", "VARCHAR[]"
@@ -61,6 +62,10 @@ HASHES = ("syscheck.md5_after", "syscheck.sha1_after", "syscheck.sha256_after", 
 """The JSON fields whose hashes are collected in the column `related.hash`."""
 RELATED = {"related.ip": ("source.ip", "destination.ip"), "related.user": ("source.user.name", "user.name")}
 """List columns that are computed at query time from two stored columns."""
+
+AGE_MS_SQL = f"""coalesce(CASE WHEN contains(fields, '{AGE_FIELD}')
+    THEN try((fields ->> '$."{AGE_FIELD}"')::UINTEGER) END, 0)"""
+"""The age of a late event in milliseconds, and 0 for other events. Rules count an event at `at_ms` minus its age."""
 
 _SPOOLED = {"event.queue": "q", "event.origin": "a.o", "event.original": "m"}
 _DECODED = (*(member for members in COALESCED_COLUMNS.values() for member in members), *HASHES)

@@ -21,7 +21,7 @@ import duckdb
 
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
-from garrison.history.columns import build_json_lines_select_sql, computed_columns_sql
+from garrison.history.columns import AGE_MS_SQL, build_json_lines_select_sql, computed_columns_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, file_lock
 from garrison.history.parts import (
@@ -113,12 +113,19 @@ class HistoryReader:
         Times are rounded to milliseconds.
         """
         where, values = _build_agent_filter_sql(agents)
-        sql = f'SELECT "event.queue", "event.origin", "event.original", at_ms FROM records WHERE {where}'
+        sql = f'SELECT "event.queue", "event.origin", "event.original", at_ms, {AGE_MS_SQL} FROM records WHERE {where}'
         order = "" if agents is None else ' ORDER BY "event.sequence"'
         for rows in filter(None, self.stream_rows(self.parts, sql + order, values)):
             yield [
-                Arrival(queue, from_duckdb_text(origin), from_duckdb_text(message), at_ms / 1000)
-                for queue, origin, message, at_ms in rows
+                Arrival(
+                    queue,
+                    from_duckdb_text(origin),
+                    from_duckdb_text(message),
+                    at_ms / 1000,
+                    b"",
+                    age_ms / 1000,
+                )
+                for queue, origin, message, at_ms, age_ms in rows
             ]
 
     def stream_rows(

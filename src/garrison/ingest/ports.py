@@ -36,6 +36,8 @@ class AgentEvent(Struct, frozen=True, gc=False):
     """The id of an event that the agent has numbered for receipts (`wire.receipts.compute_event_id`); empty for other
     events.
     """
+    age_s: float = 0.0
+    """The time from the agent's reading of a late event to its sending; 0 for other events."""
 
 
 AfterWritten = Callable[[Callable[[], None]], None]

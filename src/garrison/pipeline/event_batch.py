@@ -17,8 +17,8 @@ from garrison.wire.event_line import format_agent_location
 
 _encode = msgspec.msgpack.Encoder().encode
 
-Event = tuple[Annotated[str, Meta(min_length=1, max_length=1)], bytes, bytes, float, bytes]
-"""(queue, location, message, received at, id) as in `analysis.event.Arrival`."""
+Event = tuple[Annotated[str, Meta(min_length=1, max_length=1)], bytes, bytes, float, bytes, float]
+"""(queue, location, message, received at, id, age) as in `analysis.event.Arrival`."""
 
 _FIX_ARRAY, _ARRAY_16 = 0x90, 0xDC
 """The msgpack type bytes for an array of up to 15 members, and for a longer array."""
@@ -36,7 +36,7 @@ def to_event_tuple(event: AgentEvent) -> Event:
     """Convert an `AgentEvent` to an `Event` tuple, whose location also names the agent."""
     agent = event.agent
     location = format_agent_location(agent.id, agent.name, agent.ip, event.location)
-    return event.queue, location, event.text, event.received_at, event.id
+    return event.queue, location, event.text, event.received_at, event.id, event.age_s
 
 
 def encode_events(events: Sequence[Event]) -> bytes:

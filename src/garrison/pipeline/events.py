@@ -209,7 +209,7 @@ class EventPipeline:
         """Analyze the lines of a syslog sender, with `sender` as their location. Return False if the outputs are full."""
         at = at or self._now()
         location = sender.encode()
-        return self.submit_agentless_events([("2", location, line, at, b"") for line in lines])
+        return self.submit_agentless_events([("2", location, line, at, b"", 0.0) for line in lines])
 
     def submit_agentless_events(self, events: Sequence[Event]) -> bool:
         """Analyze events from syslog, the API or a replayed event journal. Return False if the outputs are full."""

@@ -224,7 +224,9 @@ class EventJournals:
 
     def _decode_events(self, record: WalRecord, queue: str) -> Iterator[Event]:
         if not record.is_sealed:
-            yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
+            yield from (
+                (queue, record.source.encode(), line, record.at, b"", 0.0) for line in record.messages
+            )
             return
         agent, unreadable = self._find_agent(record.source), 0
         for message in _decrypt_envelopes(agent, record.messages):
@@ -238,7 +240,7 @@ class EventJournals:
             log.warning(text, unreadable, printable(record.source))
 
     def _quarantine_fatal_event(self, event: Event) -> None:
-        queue, location, message, at, event_id = event
+        queue, location, message, at, event_id, _ = event
         self.skipped += 1
         self._skip_event(event_id)
         self._fatal_texts.add(message)

@@ -44,6 +44,7 @@ class Startup:
     """Set if the agent wants to resume an interrupted transfer of its `merged.mg` bundle: the bundle's MD5, and the
     number of bytes already received.
     """
+    wants_ages: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,6 +194,7 @@ def _decode_startup(text: bytes) -> Startup:
         version=version,
         wants_receipts=fields.get("receipts") == 1,
         wants_heartbeats=fields.get("heartbeats") == 1,
+        wants_ages=fields.get("ages") == 1,
     )
 
 
@@ -243,6 +245,7 @@ def encode_startup(
     *,
     wants_receipts: bool = False,
     wants_heartbeats: bool = False,
+    wants_ages: bool = False,
     bundle_part: tuple[str, int] | None = None,
 ) -> bytes:
     """Encode an agent's startup message, with a `version` such as `v4.14.7`.
@@ -254,6 +257,8 @@ def encode_startup(
         fields["receipts"] = 1
     if wants_heartbeats:
         fields["heartbeats"] = 1
+    if wants_ages:
+        fields["ages"] = 1
     if bundle_part is not None:
         fields["resume"] = f"{bundle_part[0]}:{bundle_part[1]}"
     return PREFIX + _STARTUP + json.dumps(fields, separators=(",", ":")).encode()

@@ -9,7 +9,13 @@ An event keeps its number in each connection and after a restart of the agent.
 
 An agent that adds `"heartbeats":1` to its hello gets `#!-agent ack receipts heartbeats`, or `#!-agent ack heartbeats`
 over UDP. The node then sends `#pong` unasked while it does not read the agent, and announces an orderly shutdown.
-Source: docs/decisions/037-at-least-once.md, 045-failover-of-agents.md.
+
+An agent that also adds `"ages":1` gets the further word `ages`. It then says how many milliseconds ago it read a late
+event. An age needs no common clock.
+
+    agent      #+00c0ffee0000002a#@0003a9801:/var/log/auth.log:TEXT     read 240 s ago; over UDP without the number
+
+Source: docs/decisions/037-at-least-once.md, 045-failover-of-agents.md, 054-late-events.md.
 """
 
 from __future__ import annotations
@@ -24,21 +30,27 @@ from garrison.wire.control import ACK, FORCE_RECONNECT
 class Agreement(Enum):
     """The possible acknowledgments of an agent's startup message.
 
-    Each one names the protocol extensions (receipts, heartbeats) that the manager agrees to use.
+    Each one names the protocol extensions (receipts, heartbeats, ages) that the manager agrees to use.
     """
 
     NONE = ACK
     RECEIPTS = ACK + b"receipts"
     HEARTBEATS = ACK + b"heartbeats"
     BOTH = ACK + b"receipts heartbeats"
+    HEARTBEATS_AND_AGES = ACK + b"heartbeats ages"
+    ALL = ACK + b"receipts heartbeats ages"
 
     @property
     def has_receipts(self) -> bool:
-        return self in (Agreement.RECEIPTS, Agreement.BOTH)
+        return self in (Agreement.RECEIPTS, Agreement.BOTH, Agreement.ALL)
 
     @property
     def has_heartbeats(self) -> bool:
-        return self in (Agreement.HEARTBEATS, Agreement.BOTH)
+        return self not in (Agreement.NONE, Agreement.RECEIPTS)
+
+    @property
+    def has_ages(self) -> bool:
+        return self in (Agreement.HEARTBEATS_AND_AGES, Agreement.ALL)
 
 
 NODE_STOPS = FORCE_RECONNECT + b" stopping"
@@ -53,7 +65,14 @@ HEADER_BYTES = 18
 With a longer prefix, the longest event would not fit into a frame.
 """
 
+AGED, AGE_BYTES = b"#@", 10
+"""The prefix of a late event, and its length with the 8 hex digits."""
+
+MIN_AGE_S, MAX_AGE_S = 1.0, 0xFFFFFFFF / 1000
+"""A younger event is not late and carries no age. An older one carries the highest age, 49 days."""
+
 _HEADER = re.compile(rb"#\+([0-9a-f]{16})")
+_AGE = re.compile(rb"#@([0-9a-f]{8})")
 
 
 def encode_sequence_number(number: int) -> bytes:
@@ -68,6 +87,17 @@ def split_sequence_number(message: bytes) -> tuple[bytes, bytes]:
     """
     match = _HEADER.match(message)
     return (match[1], message[HEADER_BYTES:]) if match else (b"", message)
+
+
+def encode_age(age_s: float) -> bytes:
+    """Return the prefix for an event that the agent read `age_s` seconds ago; empty if the event is not late."""
+    return b"" if age_s < MIN_AGE_S else AGED + b"%08x" % int(min(age_s, MAX_AGE_S) * 1000)
+
+
+def split_age(message: bytes) -> tuple[float, bytes]:
+    """Split a message into its age in seconds and its event. Without a valid age, return 0 and the whole message."""
+    match = _AGE.match(message)
+    return (int(match[1], 16) / 1000, message[AGE_BYTES:]) if match else (0.0, message)
 
 
 def compute_event_id(agent_id: str, number: bytes, event: bytes) -> bytes:

@@ -17,8 +17,10 @@ from garrison.wire import agent_message
 from garrison.wire.agent_message import CipherMethod
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.counters import Counters
+from garrison.wire.receipts import Agreement
 from tests.agent.connection.test_client import listener
 from tests.support.clock import SeededEntropy
+from tests.support.played import played
 
 ENTRY = KeyEntry(id="001", name="web01", ip="any", key="a" * 64)
 OTHER = KeyEntry(id="001", name="web01", ip="any", key="b" * 64)
@@ -102,3 +104,31 @@ def test_a_compression_bomb_is_refused(tmp_path: Path) -> None:
     envelope = b"#AES:" + encryptor.update(plain + bytes([pad]) * pad)
     assert one.decrypt_envelope(envelope) is None
     assert told[0].text.startswith("(2202): Error uncompressing string.")
+
+
+@pytest.mark.parametrize(
+    ("agreement", "size", "prefix"),
+    [
+        (Agreement.NONE, 10, b""),
+        (Agreement.BOTH, 10, b"#+0000000000000007"),
+        (Agreement.ALL, 10, b"#+0000000000000007#@0003a980"),
+        (Agreement.HEARTBEATS_AND_AGES, 10, b"#@0003a980"),
+        (Agreement.ALL, agent_message.MAX_MESSAGE_BYTES, b"#+0000000000000007"),
+    ],
+)
+@played
+async def test_an_age_is_sent_only_after_an_agreement_and_if_it_fits(
+    tmp_path: Path, agreement: Agreement, size: int, prefix: bytes
+) -> None:
+    one, _ = link(tmp_path)
+    ours, theirs = socket.socket(type=socket.SOCK_DGRAM), socket.socket(type=socket.SOCK_DGRAM)
+    with ours, theirs:
+        theirs.bind(("127.0.0.1", 0))
+        ours.connect(theirs.getsockname())
+        ours.setblocking(False)
+        one.attach_socket(ours, EARS)
+        one.agreement = agreement
+        one.send(b"x" * size, QueuedEvent(b"", number=b"0000000000000007"), 240)
+        envelope = theirs.recv(65536).removeprefix(b"!001!")
+        one.close_connection()
+    assert one.decrypt_envelope(envelope) == prefix + b"x" * size

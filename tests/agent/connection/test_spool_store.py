@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import shutil
+import sqlite3
+from contextlib import closing
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -12,15 +15,19 @@ from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
 from garrison.agent.sources.tail import make_read_position
 from garrison.core.entropy import SystemEntropy
+from tests.support.clock import FakeClock
+from tests.support.played import played
 
 
 class Spooled:
     """A spool with one log, whose position counts lines."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, clock: FakeClock | None = None) -> None:
         folder.mkdir(exist_ok=True)
         self.folder, self.offset, self.logged = folder, 0, []
-        self.spool = AgentSpool(folder / "spool.db", SystemEntropy(), self.logged.append)
+        self.spool = AgentSpool(
+            folder / "spool.db", clock or FakeClock(), SystemEntropy(), self.logged.append
+        )
         self.left = self.spool.open()
         self.spool.progress = lambda: SourceProgress(
             [make_read_position("/log\udcff", 1, 2, self.offset, b"")], "c"
@@ -32,8 +39,8 @@ class Spooled:
     def add(self, message: bytes) -> QueuedEvent:
         return self.spool.add(QueuedEvent(message, self, self.offset + 1))
 
-    def after_kill(self) -> Spooled:
-        return Spooled(shutil.copytree(self.folder, self.folder.with_name(self.folder.name + "+")))
+    def after_kill(self, clock: FakeClock | None = None) -> Spooled:
+        return Spooled(shutil.copytree(self.folder, self.folder.with_name(self.folder.name + "+")), clock)
 
 
 def test_committed_unsent_events_and_file_positions_are_restored_after_a_kill(tmp_path: Path) -> None:
@@ -99,3 +106,35 @@ def test_opening_an_existing_spool_uses_no_additional_disk_space(tmp_path: Path)
     size = (tmp_path / "spool.db").stat().st_size
     run = Spooled(tmp_path)
     assert sum(path.stat().st_size for path in run.folder.iterdir()) == size
+
+
+@pytest.mark.parametrize(
+    ("jump_s", "newest_age_s"), [(100, 100), (-3e7, 0), (3e7, spool_store.MAX_DOWNTIME_S)]
+)
+@played
+async def test_stored_events_keep_their_distances_across_restarts_and_jumps_of_the_clock(
+    tmp_path: Path, jump_s: float, newest_age_s: float
+) -> None:
+    clock = FakeClock()
+    run = Spooled(tmp_path / "a", clock)
+    run.add(b"1")
+    await clock.advance(22)
+    run.add(b"2")
+    run.spool.commit(0)
+    clock = FakeClock(clock.now() + timedelta(seconds=jump_s))
+    run = run.after_kill(clock)
+    run.add(b"3")
+    run.spool.commit(0)
+    run = run.after_kill(FakeClock(clock.now() + timedelta(seconds=5)))
+    assert [event.read_at for event in run.left] == [-newest_age_s - 27, -newest_age_s - 5, -5]
+
+
+def test_the_previous_release_can_add_and_delete_events_in_the_spool(tmp_path: Path) -> None:
+    run = Spooled(tmp_path / "a")
+    run.add(b"1")
+    run.spool.commit(0)
+    run.spool.close()
+    with closing(sqlite3.connect(tmp_path / "a/spool.db")) as database, database:
+        database.execute("DELETE FROM events WHERE row = 1")
+        database.execute("INSERT INTO events VALUES (?, ?, ?)", (1, b"0" * 16, b"2"))
+    assert [(event.message, event.read_at) for event in Spooled(tmp_path / "a").left] == [(b"2", None)]

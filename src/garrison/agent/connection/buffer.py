@@ -95,6 +95,11 @@ class EventBuffer(Generic[Item]):
         """Return the number of events that still fit into the buffer."""
         return max(0, self._settings.queue_size - len(self._waiting))
 
+    def free_slots_at_normal_level(self) -> int:
+        """Return the number of events that fit while the fill level stays normal, so that no warning is sent."""
+        settings = self._settings
+        return max(0, settings.queue_size * settings.normal_level // 100 - len(self._waiting))
+
     def try_add(self, event: Item, now: float) -> bool:
         """Add an event and return True. If the buffer is full, drop the event and return False."""
         self.offered += 1

@@ -18,6 +18,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
 from garrison.wire.address import is_single_ipv4
 from garrison.wire.agent_message import (
+    MAX_MESSAGE_BYTES,
     PING,
     CipherMethod,
     OpenFailure,
@@ -26,7 +27,7 @@ from garrison.wire.agent_message import (
     encrypt_envelope,
 )
 from garrison.wire.client_keys import KeyEntry
-from garrison.wire.receipts import NUMBERED, Agreement
+from garrison.wire.receipts import AGE_BYTES, NUMBERED, Agreement, encode_age
 
 MAX_UNCONFIRMED = 2000
 """Maximum number of sent events that may wait for a receipt from the manager."""
@@ -49,7 +50,7 @@ class AgentLink:
         Over TCP a receipt confirms them; over UDP the response to a later ping does.
         """
         self.agreement = Agreement.NONE
-        """The Garrison protocol extensions (receipts, heartbeats) negotiated for this connection.
+        """The Garrison protocol extensions (receipts, heartbeats, ages) negotiated for this connection.
 
         Without extensions, an event counts as delivered once TCP has acknowledged its bytes.
         """
@@ -137,14 +138,20 @@ class AgentLink:
         if self._connection is not None:
             self._connection.mark_acknowledged_events()
 
-    def send(self, message: bytes, event: QueuedEvent | None = None) -> None:
+    def send(self, message: bytes, event: QueuedEvent | None = None, age_s: float = 0.0) -> None:
         """Encrypt `message` and send it to the manager.
 
         Does nothing while disconnected. If the message carries a queued event, pass `event` so that its delivery is
-        tracked.
+        tracked. `age_s` is the time since the event was read. The longest events have no room for it.
         """
         if self._connection is None or self._entry is None:
             return
+        if (
+            (age := encode_age(age_s))
+            and self.agreement.has_ages
+            and len(message) <= MAX_MESSAGE_BYTES - AGE_BYTES
+        ):
+            message = age + message
         if event is not None and self.agreement.has_receipts:
             message = NUMBERED + event.number + message
         counters = self._counters.next_counters()

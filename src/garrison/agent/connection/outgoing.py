@@ -35,6 +35,8 @@ class QueuedEvent:
     """The event number that the spool assigns, and that the manager's receipts refer to (`wire.receipts`)."""
     is_urgent: bool = False
     """True if the event cannot be read again from a log, so the agent still sends it during shutdown."""
+    read_at: float | None = None
+    """The monotonic time at which the spool took the event; None for a stored event of an older release."""
 
     def mark_sent(self) -> None:
         """Report to the source that the event was sent."""

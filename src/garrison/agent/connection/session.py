@@ -158,6 +158,14 @@ class AgentSession:
         """Return True if the agent is connected and no keepalive acknowledgement is overdue."""
         return self.phase is SessionPhase.CONNECTED and not self.liveness.is_keepalive_ack_overdue(now)
 
+    @property
+    def reads_during_outage(self) -> bool:
+        """True if the agent reads its logs without a manager, so that each event has its true time of reading.
+
+        It does so unless its last manager took no ages.
+        """
+        return self.settings.wants_receipts and (self.agreement is None or self.agreement.has_ages)
+
     def next_deadline(self) -> float | None:
         """Return the monotonic time at which the session's next timer fires, or None if no timer is running."""
         times = [self._wake_at]
@@ -207,6 +215,7 @@ class AgentSession:
                     self.settings.version,
                     wants_receipts=wants_extensions and is_tcp,
                     wants_heartbeats=wants_extensions,
+                    wants_ages=wants_extensions,
                     bundle_part=self._orders.transfer.partial_bundle_md5_and_size
                     if wants_extensions and is_tcp
                     else None,
@@ -235,7 +244,7 @@ class AgentSession:
         Call this after sending messages to the manager.
         """
         if self.phase is SessionPhase.CONNECTED and self._uses_fast_failover:
-            if has_unconfirmed_events and self.agreement is Agreement.HEARTBEATS:
+            if has_unconfirmed_events and self.agreement is not None and not self.agreement.has_receipts:
                 self.watchdog.start_response_timers(now, CONFIRM_DATAGRAMS_AFTER_S)
             elif has_unconfirmed_events or self.liveness.is_keepalive_unanswered:
                 self.watchdog.start_response_timers(now)

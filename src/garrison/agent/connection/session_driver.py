@@ -196,11 +196,23 @@ class AgentSessionDriver:
         return fits
 
     def free_event_slots(self) -> int:
-        """Return how many events the log sources may enqueue now; 0 while the spool is full or no manager accepts
-        events.
-        """
+        """Return how many events the scans may enqueue now; 0 while the spool is full or no manager accepts events."""
         is_open = self._spool.has_room and self.session.can_send_events(self._clock.monotonic())
         return self.buffer.free_slots() if is_open else 0
+
+    def free_log_slots(self) -> int:
+        """Return how many events the log sources may enqueue now.
+
+        During an outage they leave a part of the buffer to the events that cannot be read again.
+        """
+        if self.session.can_send_events(self._clock.monotonic()):
+            return self.free_event_slots()
+        is_open = self._spool.has_room and self.session.reads_during_outage
+        free_slots = self.buffer.free_slots_at_normal_level() - len(self.link.unconfirmed)  # these may return
+        return max(0, free_slots) if is_open else 0
+
+    def _send_queued_event(self, event: QueuedEvent, now: float) -> None:
+        self.link.send(event.message, event, 0.0 if event.read_at is None else now - event.read_at)
 
     def _send_events(self, now: float) -> None:
         self._spool.commit(now)
@@ -209,7 +221,7 @@ class AgentSessionDriver:
                 self._log.write(AgentLogLine(change.log_level, change.line))
                 self.link.send(change.event)
             elif (item := self.buffer.pop_event_if_rate_allows(now)) is not None:
-                self.link.send(item.message, item)
+                self._send_queued_event(item, now)
             else:
                 return
 
@@ -250,7 +262,7 @@ class AgentSessionDriver:
                 await self._writable.wait()
             if not self.session.can_send_events(self._clock.monotonic()):
                 return
-            self.link.send(item.message, item)
+            self._send_queued_event(item, self._clock.monotonic())
 
     # Timers
 

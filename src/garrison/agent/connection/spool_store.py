@@ -3,7 +3,10 @@
     source ──add──▶ commit: events and the positions behind them, in one transaction ──▶ sent ──▶ confirmed: deleted
 
 After a kill, each line is therefore either in the spool with its number, or behind the position in its log.
-Source: docs/decisions/037-at-least-once.md.
+
+The times of reading are on the spool's own time line: the monotonic clock plus an offset. Each run continues the line
+of the one before, so no jump of the time of day changes the distance between two stored events.
+Source: docs/decisions/037-at-least-once.md, 054-late-events.md.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from typing import NamedTuple
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.tail import Position, decode_positions, encode_positions
+from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.wire.receipts import NUMBERED, encode_sequence_number, split_sequence_number
 
@@ -29,6 +33,9 @@ MAX_SPOOL_BYTES = 32 << 20
 RETRY_S = 5.0
 """Pause after a failed write."""
 
+MAX_DOWNTIME_S = 7 * 86_400.0
+"""The longest time that is assumed between two runs, so that a clock that is years ahead leaves the ages distinct."""
+
 _PAGE_BYTES = 4096
 _SCHEMA = f"""
 PRAGMA page_size = {_PAGE_BYTES};
@@ -38,7 +45,10 @@ PRAGMA journal_size_limit = {4 << 20};
 CREATE TABLE IF NOT EXISTS events (row INTEGER PRIMARY KEY, number BLOB NOT NULL, message BLOB NOT NULL);
 CREATE TABLE IF NOT EXISTS positions (path BLOB PRIMARY KEY, generations BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS journal (row INTEGER PRIMARY KEY, cursor TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS times (row INTEGER PRIMARY KEY, read_at REAL NOT NULL, unix_time REAL NOT NULL);
+CREATE TRIGGER IF NOT EXISTS delete_time AFTER DELETE ON events BEGIN DELETE FROM times WHERE row = old.row; END;
 """
+"""Release 0.3.0 can use this file too, because the times have a table of their own, which the trigger keeps in step."""
 
 
 class SourceProgress(NamedTuple):
@@ -54,8 +64,13 @@ class AgentSpool:
     While the file cannot be written, events are sent from memory only.
     """
 
-    def __init__(self, path: Path, entropy: Entropy, log: Callable[[AgentLogLine], None]) -> None:
+    def __init__(
+        self, path: Path, clock: Clock, entropy: Entropy, log: Callable[[AgentLogLine], None]
+    ) -> None:
         self._path = path
+        self._clock = clock
+        self._offset_s = 0.0
+        """The spool's time minus the monotonic time."""
         self._log = log
         self._base = int.from_bytes(entropy.bytes(8)) >> 1
         """A random offset for this run's event numbers, so that a restored or copied spool file never reuses a number."""
@@ -85,6 +100,7 @@ class AgentSpool:
                 split_sequence_number(NUMBERED + number + message)[0] == number for _, number, message in rows
             ):
                 raise ValueError("an event has no valid number")
+            read_times = self._load_read_times(database)
             for (cursor,) in database.execute("SELECT cursor FROM journal").fetchall():
                 paths = database.execute("SELECT generations FROM positions").fetchall()
                 self.stored = SourceProgress(
@@ -105,7 +121,19 @@ class AgentSpool:
             return self.open()
         self._sizes = {row: len(message) for row, _, message in rows}
         self._row, self._bytes = max(self._sizes, default=0), sum(self._sizes.values())
-        return [QueuedEvent(message, self, row, number) for row, number, message in rows]
+        return [
+            QueuedEvent(message, self, row, number, read_at=read_times.get(row))
+            for row, number, message in rows
+        ]
+
+    def _load_read_times(self, database: sqlite3.Connection) -> dict[int, float]:
+        """Return the monotonic time of reading by row. The time of day only tells the age of the newest event."""
+        rows = database.execute("SELECT row, read_at, unix_time FROM times ORDER BY row").fetchall()
+        if rows:
+            _, read_at, unix_time = rows[-1]
+            age_s = min(max(0.0, self._clock.now().timestamp() - unix_time), MAX_DOWNTIME_S)
+            self._offset_s = read_at + age_s - self._clock.monotonic()
+        return {row: read_at - self._offset_s for row, read_at, _ in rows}
 
     def _open_database(self) -> sqlite3.Connection:
         self._path.touch(0o600)
@@ -145,7 +173,9 @@ class AgentSpool:
         """
         self._row = row = self._row + 1
         number = encode_sequence_number(self._base + row)
-        self._unstored[row] = QueuedEvent(event.message, self, row, number, is_urgent=event.source is None)
+        self._unstored[row] = QueuedEvent(
+            event.message, self, row, number, is_urgent=event.source is None, read_at=self._clock.monotonic()
+        )
         self._sizes[row] = len(event.message)
         self._bytes += len(event.message)
         event.mark_sent()
@@ -175,6 +205,7 @@ class AgentSpool:
                     database.executemany("DELETE FROM events WHERE row = ?", self._confirmed)
                 if rows := [(row, event.number, event.message) for row, event in self._unstored.items()]:
                     database.executemany("INSERT INTO events VALUES (?, ?, ?)", rows)
+                    self._store_read_times(database)
                 if progress != self.stored:
                     self._store_log_read_positions(database, progress)
         except sqlite3.Error as error:
@@ -183,6 +214,15 @@ class AgentSpool:
             self._retry_at = now + RETRY_S
             return
         self.stored, self._unstored, self._confirmed, self._retry_at = progress, {}, [], None
+
+    def _store_read_times(self, database: sqlite3.Connection) -> None:
+        unix_offset_s = self._clock.now().timestamp() - self._clock.monotonic()
+        rows = [
+            (row, event.read_at + self._offset_s, event.read_at + unix_offset_s)
+            for row, event in self._unstored.items()
+            if event.read_at is not None
+        ]
+        database.executemany("REPLACE INTO times VALUES (?, ?, ?)", rows)
 
     def _store_log_read_positions(self, database: sqlite3.Connection, progress: SourceProgress) -> None:
         before, after = (

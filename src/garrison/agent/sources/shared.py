@@ -29,7 +29,7 @@ class SourceDependencies:
     offer: Callable[[QueuedEvent], bool]
     """Adds an event to the send buffer. Returns False if the buffer is full and the event is dropped."""
     room: Callable[[], int]
-    """Returns how many events may be queued now; 0 while the buffer is full or no manager is connected."""
+    """Returns how many events may be queued now; 0 while the buffer has no room for logs."""
 
 
 class LossReporter:

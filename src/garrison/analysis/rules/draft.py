@@ -172,6 +172,11 @@ def finalize_rule(draft: RuleDraft) -> None:
     if (needs_earlier or (rule.frequency or 0) > 2) and not (rule.is_composite or rule.keeps_difference):
         problem = "frequency, same_* or different_* without a condition on earlier events"
         report.error(rule.spot, problem, "add <if_matched_sid>, <if_matched_group> or <if_matched_regex>")
+    if rule.distinct and (rule.different or rule.different_fields or not rule.searches_earlier_events):
+        problem = "<distinct> with a different_* option, or without a condition on earlier events"
+        report.error(
+            rule.spot, problem, "use it with <if_matched_sid> or <if_matched_group>, and same_* options"
+        )
     _compile_pattern_conditions(draft)
     rule.conditions += draft.single.values()
     _build_ip_address_conditions(draft)

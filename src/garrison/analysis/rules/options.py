@@ -375,6 +375,15 @@ def _parse_global_frequency_element(element: RuleElementNode, draft: RuleDraft) 
     draft.rule.crosses_agents = True
 
 
+def _parse_distinct_element(element: RuleElementNode, draft: RuleDraft) -> None:
+    name = element.text.strip()
+    if draft.rule.distinct or not name or b"," in name:
+        expected = "name one field in one <distinct>, such as host or srcip"
+        draft.report.error(element.spot, f"<distinct> is {printable_excerpt(element.text)!r}", expected)
+    else:
+        draft.rule.distinct = name
+
+
 def _build_getters_for_listed_fields(element: RuleElementNode) -> tuple[conditions.Value, ...]:
     return tuple(conditions.field_getter(name.strip()) for name in element.text.split(b",") if name.strip())
 
@@ -449,6 +458,7 @@ _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {
     "if_fts": _parse_if_fts_element,
     "check_diff": _parse_check_diff_element,
     "global_frequency": _parse_global_frequency_element,
+    "distinct": _parse_distinct_element,
     "throttle": _parse_throttle_element,
     "alias": _parse_alias_element,
 }

@@ -98,13 +98,14 @@ class RuleBuilder:
             needed=max(0, (parsed_rule.frequency or 2) - 2),
             timeframe_s=self._get_timeframe_or_default_s(parsed_rule),
             pattern=parsed_rule.matched_regex,
-            counts_alone=parsed_rule.throttle is not None,
+            counts_alone=parsed_rule.throttle is not None or bool(parsed_rule.distinct),
             correlation=Correlation(
                 same=tuple(sorted(parsed_rule.same)),
                 different=tuple(sorted(parsed_rule.different)),
                 same_fields=tuple(name.lower() for name in parsed_rule.same_fields),
                 different_fields=tuple(name.lower() for name in parsed_rule.different_fields),
                 crosses_agents=parsed_rule.crosses_agents,
+                distinct=parsed_rule.distinct,
             ),
         )
 

@@ -118,6 +118,7 @@ class RuleText:
     same_fields: list[bytes] = field(default_factory=list)
     different_fields: list[bytes] = field(default_factory=list)
     crosses_agents: bool = False
+    distinct: bytes = b""
     keeps_difference: bool = False
     asks_first_seen: bool = False
     options: list[str] = field(default_factory=list)

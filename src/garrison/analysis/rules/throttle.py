@@ -144,12 +144,13 @@ class Throttles:
         values = _series_key_values(throttle_option, event, crosses_agents)
         if values is None:
             return True
+        read_at = event.read_at
         if throttle_option.joins:
             joined: AlertSeries | None = self._table.get((self._topics[throttle_option.joins], *values))
             if (
                 joined is not None
                 and joined.level >= level
-                and joined.is_open(event.at, throttle_option.timeframe_s)
+                and joined.is_open(read_at, throttle_option.timeframe_s)
             ):
                 joined.count += 1
                 self._table.mark_changed((self._topics[throttle_option.joins], *values))
@@ -158,15 +159,15 @@ class Throttles:
         key = (self._topics[throttle_option.series], *values)
         series: AlertSeries | None = self._table.get(key)
         is_admitted = True
-        if series is not None and series.is_open(event.at, throttle_option.timeframe_s):
-            is_admitted = series.count_event_and_decide_alert(level, event.at, throttle_option.timeframe_s)
+        if series is not None and series.is_open(read_at, throttle_option.timeframe_s):
+            is_admitted = series.count_event_and_decide_alert(level, read_at, throttle_option.timeframe_s)
             add_internal_field(event, COUNT_FIELD, b"%d" % series.count)
         elif throttle_option.opens:
-            series = AlertSeries(event.at, level)
+            series = AlertSeries(read_at, level)
         else:
             return True
         size = SERIES_BYTES + VALUE_BYTES * len(values) + sum(map(len, values))
-        expires_at = series.seen_at + self._lifetimes_s[throttle_option.series]
+        expires_at = series.seen_at + event.age_s + self._lifetimes_s[throttle_option.series]
         self._table.put(key, series, event.sender_id(), size, event.at, expires_at, SERIES_PRIORITY)
         return is_admitted
 

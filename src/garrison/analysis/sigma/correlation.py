@@ -3,7 +3,8 @@
 For each `group-by` group, it counts the events, distinct values or matched rules within a time span. Pure.
 
 A group is keyed by its rule, the rule's logic and the `group-by` values. It therefore survives a ruleset reload unless
-its rule changed. A group is reset after each alert. Source: the Sigma correlation specification 2.1.
+its rule changed. A group is reset after each alert. A late event counts by the time of its reading, and makes no other
+entry expire. Source: the Sigma correlation specification 2.1.
 """
 
 from __future__ import annotations
@@ -13,7 +14,8 @@ from hashlib import blake2b
 
 import msgspec
 
-from garrison.analysis.event import Event
+from garrison.analysis.event import MAX_LATE_EVENTS, Event
+from garrison.analysis.log_times import find_excess_span
 from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, Topic, retention_priority
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, normalize_field_name
@@ -24,11 +26,12 @@ GROUP_BYTES, ENTRY_BYTES = 450, 120
 _Entries = dict[int | bytes, float]
 """Maps each counted event, value or rule to its time, oldest first.
 
-For an ordered sequence, maps each step reached to the sequence's start time.
+For an ordered sequence, maps each step reached to the sequence's start time. A late event's step is stored
+as `~step`, so that it does not replace that of a newer sequence.
 """
 
 Evidence = list[tuple[float, bytes, bytes]]
-"""Time, sender and log of a group's last events, oldest first."""
+"""Time, sender and log of a group's first event and its last events, in the order of their arrival."""
 
 MAX_EVIDENCE, MAX_EVIDENCE_BYTES = 11, 2_048
 """Earlier logs that a group keeps for its alert, and the length to which each is cut."""
@@ -42,6 +45,8 @@ class CorrelationGroups:
         self._topics: dict[tuple[str, CorrelationLogic], Topic] = {}
         self.evidence: Evidence = []
         """The earlier events of the last correlation that fired."""
+        self.log_span_s = 0
+        """`Verdict.log_span_s` of that correlation."""
 
     def count_event(
         self,
@@ -57,7 +62,7 @@ class CorrelationGroups:
         Return the record that makes the correlation fire, or None if it does not fire.
         """
         # The last step comes first, so that one event cannot take two steps of a sequence.
-        serial = 0
+        serial, read_at, is_late = 0, event.read_at, event.age_s > 0
         for step in reversed(range(len(logic.rules))):
             rule = logic.rules[step]
             record = records_by_matched_rule.get(rule.uuid)
@@ -66,16 +71,19 @@ class CorrelationGroups:
             key = (self._get_topic(correlation_uuid, logic), group)
             stored: tuple[_Entries, Evidence] | None = self._table.get(key)
             entries, evidence = stored or ({}, [])
-            evidence = [item for item in evidence if abs(event.at - item[0]) <= logic.timespan_s]
+            nearby = [item for item in evidence if abs(read_at - item[0]) <= logic.timespan_s]
+            evidence = evidence if is_late else nearby
             is_first_step, serial = not serial, serial or self._table.next_serial()
-            if self._add_match_and_test_threshold(entries, logic, step, record, event.at, serial):
+            if self._add_match_and_test_threshold(entries, logic, step, record, read_at, serial, is_late):
                 self._table.remove(key)
-                self.evidence = evidence
+                self.evidence = nearby[-MAX_EVIDENCE:]
+                logs = [*(item[1:] for item in nearby), (event.sender_id(), event.full_log)]
+                self.log_span_s = find_excess_span(logs, logic.timespan_s, event.at)
                 return record
             if entries:
                 sender, item = event.sender_id(), event.full_log[:MAX_EVIDENCE_BYTES]
                 if is_first_step:
-                    evidence = [*evidence[1 - MAX_EVIDENCE :], (event.at, sender, item)]
+                    evidence = [*evidence[:1], *evidence[1:][1 - MAX_EVIDENCE :], (read_at, sender, item)]
                 size = estimate_group_bytes(len(entries), evidence)
                 priority = retention_priority(len(entries), logic.count - 1)
                 expires_at = event.at + logic.timespan_s
@@ -97,19 +105,20 @@ class CorrelationGroups:
         record: SigmaRecord,
         timestamp: float,
         serial: int,
+        is_late: bool,
     ) -> bool:
         earliest = timestamp - logic.timespan_s
         if (
-            group_entries and next(iter(group_entries.values())) > timestamp
+            not is_late and group_entries and next(iter(group_entries.values())) > timestamp
         ):  # the clock went back, and no entry would expire
             group_entries.update({name: min(seen_at, timestamp) for name, seen_at in group_entries.items()})
         entry: int | bytes | None
         match logic.kind:
             case "temporal_ordered":
-                began = group_entries.get(rule_position - 1) if rule_position else timestamp
+                began = _find_sequence_start(group_entries, rule_position, timestamp, is_late)
                 if began is None or began < earliest:
                     return False
-                group_entries[rule_position] = began
+                group_entries[~rule_position if is_late else rule_position] = began
                 return rule_position == len(logic.rules) - 1
             case "temporal":
                 entry = rule_position
@@ -119,11 +128,35 @@ class CorrelationGroups:
                 entry = _hash_field_values(record, (logic.rules[rule_position].field,))
         if entry is None:
             return False
+        if is_late:
+            return _add_late_entry(group_entries, entry, timestamp, logic)
         group_entries.pop(entry, None)
         group_entries[entry] = timestamp
         while group_entries[oldest := next(iter(group_entries))] < earliest:
             del group_entries[oldest]
         return len(group_entries) >= logic.count
+
+
+def _find_sequence_start(entries: _Entries, step: int, timestamp: float, is_late: bool) -> float | None:
+    """Return the start of the newest sequence that an event of this step continues; None if there is none."""
+    if not step:
+        return timestamp
+    starts = [entries[former] for former in (step - 1, ~(step - 1)) if former in entries]
+    return max([start for start in starts if start <= timestamp or not is_late], default=None)
+
+
+def _add_late_entry(entries: _Entries, entry: int | bytes, timestamp: float, logic: CorrelationLogic) -> bool:
+    """Sort a late event in, and return True if one time span holds it together with enough other entries."""
+    span_s = logic.timespan_s
+    times = [at for name, at in entries.items() if name != entry and abs(at - timestamp) <= span_s]
+    times = sorted([*times, timestamp])
+    if any(last - first <= span_s for first, last in zip(times, times[logic.count - 1 :], strict=False)):
+        return True
+    entries[entry] = max(timestamp, entries.get(entry, timestamp))
+    kept = sorted(entries.items(), key=lambda item: item[1])[-(logic.count + MAX_LATE_EVENTS) :]
+    entries.clear()
+    entries.update(kept)
+    return False
 
 
 def estimate_group_bytes(entry_count: int, evidence: Evidence) -> int:

@@ -117,6 +117,7 @@ class SigmaMatcher:
             previous=tuple([item[2] for item in evidence]),
         )
         verdict.counted_senders = tuple([item[1] for item in evidence])
+        verdict.log_span_s = memory.groups.log_span_s if shows_evidence else 0
         return verdict
 
     def _is_suppressed(self, rule_uuid: str, event: Event) -> bool:

@@ -84,7 +84,7 @@ class IngestHandlers:
             await self._analysis.wait_for_room()
             batch = logs[first : first + MAX_EVENTS]
             self._analysis.submit_agentless_events(
-                [("1", location.encode(), text.encode(), received_at, b"") for location, text in batch]
+                [("1", location.encode(), text.encode(), received_at, b"", 0.0) for location, text in batch]
             )
             await asyncio.sleep(0)  # let agent traffic run
         self._analysis.call_when_written(written.set)

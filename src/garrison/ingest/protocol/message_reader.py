@@ -58,8 +58,11 @@ def parse_agent_event(
     """Parse a decrypted message into an `AgentEvent`, or return None if it is not an event.
 
     `sequence_number` is the event's number for delivery receipts, already removed from `message`. It is empty if the
-    event has no number.
+    event has no number. The event's age is no part of its id, because it grows with each repeat.
     """
+    age_s = 0.0
+    if message.startswith(receipts.AGED):
+        age_s, message = receipts.split_age(message)
     try:
         queue, location, text = decode_event(message)
     except PeerError:
@@ -73,12 +76,13 @@ def parse_agent_event(
         text,
         received_at,
         sequence_number and receipts.compute_event_id(agent.id, sequence_number, message),
+        age_s,
     )
 
 
 def _is_event(message: bytes) -> bool:
     try:
-        decode_event(message)
+        decode_event(receipts.split_age(message)[1])
     except PeerError:
         return False
     return True
@@ -91,6 +95,7 @@ class MessageReader:
         "_early_keepalive",
         "_event_count",
         "_events",
+        "_has_ages",
         "_keepalive",
         "_keepalive_count",
         "_keepalive_hash",
@@ -119,7 +124,7 @@ class MessageReader:
 
         `BundleTransfers` clears it.
         """
-        self.has_receipts = self.has_heartbeats = False
+        self.has_receipts = self.has_heartbeats = self._has_ages = False
         self.last_number = b""
         """The sequence number of the agent's last numbered event, which the next delivery receipt confirms.
 
@@ -167,6 +172,8 @@ class MessageReader:
         keepalive, self._early_keepalive = self._early_keepalive, None
         if keepalive is not None:
             return KeepaliveReceived(agent, keepalive)
+        if self._has_ages:
+            return SendMessage((Agreement.ALL if self.has_receipts else Agreement.HEARTBEATS_AND_AGES).value)
         if self.has_heartbeats:
             return SendMessage((Agreement.BOTH if self.has_receipts else Agreement.HEARTBEATS).value)
         return SendMessage((Agreement.RECEIPTS if self.has_receipts else Agreement.NONE).value)
@@ -207,4 +214,5 @@ class MessageReader:
         self.bundle_part = startup.bundle_part
         self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
         self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)
+        self._has_ages = startup.wants_ages and self.has_heartbeats
         return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

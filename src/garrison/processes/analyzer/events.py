@@ -197,7 +197,7 @@ class AnalyzerEvents:
         Return False if the caller should wait for room before it sends more.
         """
         timestamp, location = at or self._clock.now().timestamp(), sender.encode()
-        return self.submit_agentless_events([("2", location, line, timestamp, b"") for line in lines])
+        return self.submit_agentless_events([("2", location, line, timestamp, b"", 0.0) for line in lines])
 
     def submit_agentless_events(self, events: Sequence[Event]) -> bool:
         """Send events that came from no agent connection to the analyzer.
@@ -220,7 +220,7 @@ class AnalyzerEvents:
     def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, timestamp: float) -> None:
         """Send the analyzer an event that this node generated about an agent, such as its disconnection."""
         self.submit_agentless_events(
-            [("1", format_agent_location(agent.id, agent.name, agent.ip, source), text, timestamp, b"")]
+            [("1", format_agent_location(agent.id, agent.name, agent.ip, source), text, timestamp, b"", 0.0)]
         )
 
     def _send_and_retain(self, event_or_batch: Event | bytes) -> None:
