@@ -55,10 +55,11 @@ class AlertFiles:
 
     format_failures = 0
 
-    def __init__(self, on_verdict: Callable[[Verdict, bytes], None]) -> None:
+    def __init__(self, on_verdict: Callable[[Verdict, bytes], None], history: list[Arrival]) -> None:
         self.written: Callable[[int], None] = lambda count: None
         self.is_dead = False
         self._on_verdict = on_verdict
+        self._history = history
         self._buffered: list[tuple[Verdict, bytes]] = []
         self._analyzed = 0
 
@@ -78,8 +79,8 @@ class AlertFiles:
         self._buffered += verdicts
         return [None] * len(verdicts)
 
-    def spool_for_history(self, events: Iterable[object]) -> None:
-        """The simulation has no history."""
+    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
+        self._history += [arrival for arrival, _ in events]
 
     def set_analyzed_event_count(self, count: int) -> None:
         self._analyzed = count
@@ -136,7 +137,7 @@ class Node:
         if self._cluster.is_sharing:
             analyzer = SharingAnalyzer(program, host_name=b"manager", state=new_state(program))
             session = DetectionSession(analyzer, self.name, self.clock, self._entropy, self.service.wake)
-        self.files = AlertFiles(self._cluster.record_verdict)
+        self.files = AlertFiles(self._cluster.record_verdict, self._cluster.histories[self.name])
         self.pipeline = EventPipeline(analyzer, cast(Any, self.files), self.get_time, session=session)
 
     def get_time(self) -> float:
@@ -208,6 +209,9 @@ class Cluster:
         self.journals: dict[str, deque[Arrival]] = {name: deque() for name in NODES}
         self.agents = {agent_id: Agent(agent_id) for agent_id in AGENTS}
         self.verdicts: list[Verdict] = []
+        self.written_verdicts: list[Verdict] = []
+        """The same with the repeats, as in the alert files."""
+        self.histories: dict[str, list[Arrival]] = {name: [] for name in NODES}
         self.delays_s: list[float] = []
         """The time from the last event of a count across agents to its alert."""
         self.excused: set[str] = set()
@@ -216,6 +220,7 @@ class Cluster:
 
     def record_verdict(self, verdict: Verdict, event_id: bytes) -> None:
         """Keep a verdict. A line without a receipt comes again, and outputs drop that repeat by the event's id."""
+        self.written_verdicts.append(verdict)
         if event_id and verdict.rule is not None:
             if (event_id, verdict.rule.id) in self._written_ids:
                 return

@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -196,8 +197,10 @@ def _to_verdicts(program: Program, alert: dict[str, Any]) -> list[Verdict]:
     return [Verdict(event=event, rule=rule, is_alert=True) for rule in rules]
 
 
-def run_on_processes(fault: str, folder: Path, seed: int = 1) -> Outcome:
-    """Return the outcome of one run with real nodes and nginx."""
+def run_on_processes(
+    fault: str, folder: Path, seed: int = 1, inspect: Callable[[Cluster], None] = lambda nodes: None
+) -> Outcome:
+    """Return the outcome of one run with real nodes and nginx. `inspect` gets the running nodes at the end."""
     program, (syslog_port,) = compile_rules(has_stock_rules=False), free_ports(1)
     with cluster(folder, masters=3, start=False) as nodes:
         for node in nodes.nodes.values():
@@ -217,6 +220,7 @@ def run_on_processes(fault: str, folder: Path, seed: int = 1) -> Outcome:
         run = ProcessRun(nodes, syslog_port, seed)
         with balancer(nodes, front, folder):
             asyncio.run(run.play(agents, (nodes.agent_port, front), fault, program))
+        inspect(nodes)
         return compare_alerts(
             find_expected_alerts(program, run.lines), run.count_alerts(program), run.excused, seed, fault
         )

@@ -18,7 +18,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
-from garrison.analysis.source import SourceFile, apply_ruleset_file_changes
+from garrison.analysis.source import Source, SourceFile, apply_ruleset_file_changes
 from garrison.ruleset import FOLDER
 from tests.sigma import lab as sigma
 from tests.support.reference import ROOT
@@ -92,13 +92,18 @@ class Line:
         return Arrival(queue, location.encode(), self.text.encode(), received_at, event_id)
 
 
-@cache
-def compile_rules(*, has_stock_rules: bool) -> Program:
+def load_ruleset(*, has_stock_rules: bool) -> Source:
     """Return the scenario's rules with the starter ruleset, or with the stock ruleset of the reference data."""
     source = load_ruleset_from_folder(ROOT / "ruleset/full" if has_stock_rules else FOLDER)
     source = apply_ruleset_file_changes(source, {"etc/decoders/zz.xml": DECODERS, "etc/rules/zz.xml": RULES})
     sigma_set: SourceFile = sigma.set_file(sigma.converted(*SIGMA))
-    return compile_program(replace(source, rules=(*source.rules, sigma_set)))
+    return replace(source, rules=(*source.rules, sigma_set))
+
+
+@cache
+def compile_rules(*, has_stock_rules: bool) -> Program:
+    """Return the compiled form of `load_ruleset`."""
+    return compile_program(load_ruleset(has_stock_rules=has_stock_rules))
 
 
 def draw_lines(seed: int) -> list[Line]:

@@ -131,6 +131,10 @@ class SharingAnalyzer(Analyzer):
             verdict.is_added = True
         return verdict
 
+    def get_shared_windows(self) -> EarlierEvents:
+        """Return the windows of the shared rules. `state.earlier` has those of the local rules."""
+        return self._shared_windows
+
     def _count_for_sigma(self, event: Event) -> Verdict | None:
         matcher, memory = self._sigma, self.state.sigma
         if matcher is None:

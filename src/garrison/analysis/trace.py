@@ -10,6 +10,7 @@ Source: docs/protocol/rules.md 4 (order of trial); docs/protocol/alerts.md 8.4 (
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from garrison.analysis.decoders.decode import DecodeAttempt, EventDecoder
@@ -22,7 +23,6 @@ from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule,
 from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer, RuleWalk
 from garrison.analysis.state import State
-from garrison.analysis.window import EarlierEvents
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,13 +119,13 @@ class TracingAnalyzer(Analyzer):
         return self.analyze(raw_event), self._trace
 
     def reconstruct_trace(
-        self, raw_event: Arrival, verdict: Verdict, correlation_state: EarlierEvents
+        self, raw_event: Arrival, verdict: Verdict, count_earlier_events: Callable[[Rule, Event], int]
     ) -> Trace:
         """Rebuild the trace for an event that another analyzer with the same ruleset has just analyzed.
 
-        `correlation_state` holds that analyzer's correlation state.
+        `count_earlier_events` returns the events that a composite rule counts in that analyzer's memory.
 
-        That state is only read. A stateful condition counts as true if its rule is on the path to the verdict's rule.
+        A stateful condition counts as true if its rule is on the path to the verdict's rule.
         """
         if not self._path_rules_by_id:
             for path in rule_paths(self.program.list_root_rules()):
@@ -140,7 +140,7 @@ class TracingAnalyzer(Analyzer):
         ):
             self._decode_raw_event(raw_event, self._fallback_decoding)
         path_rules = self._path_rules_by_id.get(verdict.rule.id if verdict.rule else -1, set())
-        walk = _RetracedWalk(self, verdict.event, trace, path_rules, correlation_state)
+        walk = _RetracedWalk(self, verdict.event, trace, path_rules, count_earlier_events)
         for root in self.program.list_root_rules():
             if root.rule.category == verdict.event.category and walk.find_matching_rule(root) is not None:
                 break
@@ -274,7 +274,7 @@ class _TracedWalk(RuleWalk):
 
 
 class _RetracedWalk(_TracedWalk):
-    __slots__ = ("_earlier", "_path_rules")
+    __slots__ = ("_count_earlier_events", "_path_rules")
 
     def __init__(
         self,
@@ -282,11 +282,11 @@ class _RetracedWalk(_TracedWalk):
         event: Event,
         trace: Trace,
         path_rules: set[Rule],
-        earlier: EarlierEvents,
+        count_earlier_events: Callable[[Rule, Event], int],
     ) -> None:
         super().__init__(analyzer, event, None, trace)
         self._path_rules = path_rules
-        self._earlier = earlier
+        self._count_earlier_events = count_earlier_events
 
     def passes_stateful_conditions(self, rule: Rule) -> bool:
         attempt = self._trace.rules[-1]
@@ -297,7 +297,7 @@ class _RetracedWalk(_TracedWalk):
     def _get_frequency_progress(self, search: Search, rule: Rule) -> CounterState:
         seen = needed = search.needed + 2
         if rule not in self._path_rules:
-            seen = self._earlier.count_correlated_events(search, rule.info.level, self._event) + 1
+            seen = self._count_earlier_events(rule, self._event) + 1
         return CounterState(seen=seen, needed=needed, timeframe_s=search.timeframe_s)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Any
 
+from garrison.core.errors import ClusterUnavailable
 from garrison.core.rpc import Document, Request
 from garrison.history.copies.backup import HistoryBackup
 from garrison.history.copies.service import CopyDependencies, HistoryCopies
@@ -27,6 +28,7 @@ from garrison.outputs.states.ports import StateSources
 from garrison.outputs.takeover import OutputTakeover
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
+from garrison.registry.model import Agent
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.exports import to_vulnerability_index_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
@@ -76,10 +78,16 @@ class Features:
             data.link, home.logs, config.history, clock, self.history_copies.is_mirrored
         )
         self.alert_search = AlertSearch(data.link, home.logs, clock, self._list_nodes_to_search)
-        self.jobs = NodeJobs(self._build_job_process_request, clock)
+        self.jobs = NodeJobs(self._build_job_process_request, home.job_spools, clock)
         self.logtest = self._make_logtest_server()
         cluster_jobs = ClusterJobs(
-            self.jobs, data.dispatcher, clock, entropy, nodes=self._node_names, agents=data.registry.agents
+            self.jobs,
+            data.dispatcher,
+            clock,
+            entropy,
+            nodes=self._node_names,
+            agents=data.registry.agents,
+            restricted_agents=self._list_restricted_agents,
         )
         data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
 
@@ -120,6 +128,19 @@ class Features:
         )
         return [this_node, *sorted({node.name for node in nodes} - {this_node})]
 
+    def _list_restricted_agents(self, node: str) -> list[Agent] | None:
+        """Return the agents that connected to a restricted node last; None for a trusted node."""
+        data = self._data
+        if not data.restricted_nodes.is_caught_up:
+            raise ClusterUnavailable("the identities are not known here yet")
+        if not data.restricted_nodes.is_restricted(node):
+            return None
+        return [
+            agent
+            for agent in data.registry.agents()
+            if (status := data.status_table.get(agent.id)) is not None and status.node == node
+        ]
+
     def _build_job_process_request(self, job_order: JobOrder) -> ProcessOrder:
         context = self._context
         return ProcessOrder(
@@ -128,6 +149,8 @@ class Features:
             logs=str(context.home.logs),
             host_name=context.host_name,
             memory_bytes=context.config.internal.garrison_detection_memory_mb << 20,
+            shares_detection=bool(context.config.internal.garrison_shared_detection),
+            ignores_each_agent=bool(context.config.internal.garrison_ignore_each_agent),
         )
 
     def _make_logtest_server(self) -> LogTestServer | None:

@@ -7,8 +7,10 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
+from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.lease import Lease
@@ -19,7 +21,15 @@ from garrison.core.errors import Refused
 from garrison.core.tasks import Stop
 from garrison.history.rehearsal import cluster_jobs, node_jobs
 from garrison.history.rehearsal.hunt import HuntResult
-from garrison.history.rehearsal.orders import HuntTask, JobRequest, JobTask, QuietTask
+from garrison.history.rehearsal.orders import (
+    HuntTask,
+    JobOrder,
+    JobRequest,
+    JobTask,
+    ProcessOrder,
+    QuietTask,
+    RehearsalTask,
+)
 from garrison.history.rehearsal.rpc import (
     JOB_CHUNK_BYTES,
     JobChunk,
@@ -30,24 +40,46 @@ from garrison.history.rehearsal.rpc import (
     split_job_input_into_chunks,
 )
 from garrison.registry.model import Agent
-from tests.history.rehearsal.past import PERIOD, event, process_order, remember
+from tests.history.rehearsal.past import (
+    LOCAL,
+    PERIOD,
+    SPRAY_RULE,
+    count_alerts,
+    event,
+    order_of,
+    process_order,
+    remember,
+    rule_file,
+)
 from tests.support.memory_coordination import Hub
 
 AGENT = Agent(id="001", name="host-1", ip="any", key="k" * 64, groups=("web",), added_at=0.0)
+SPRAY = RehearsalTask(files={LOCAL: rule_file(SPRAY_RULE)})
 
 
-def on_nodes(folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitable[None]]) -> None:
+def on_nodes(
+    folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitable[None]], **settings_of_b: Any
+) -> None:
+    def prepare(name: str, order: JobOrder) -> ProcessOrder:
+        return replace(process_order(folder / name, order), **(settings_of_b if name == "b" else {}))
+
     async def run() -> None:
         hub, clock, stop, nodes = Hub(), SystemClock(), Stop(), []
         async with asyncio.TaskGroup() as tasks:
             for names in ("ab", "ba"):
                 link = hub.link(names[0])
                 node = Dispatcher(link, Lease(link, clock, names, is_candidate=False), clock)
-                jobs = node_jobs.NodeJobs(partial(process_order, folder / names[0]), clock)
+                jobs = node_jobs.NodeJobs(partial(prepare, names[0]), folder / names[0] / "jobs", clock)
                 node.add(
                     jobs,
                     cluster_jobs.ClusterJobs(
-                        jobs, node, clock, SystemEntropy(), nodes=partial(list, names), agents=lambda: [AGENT]
+                        jobs,
+                        node,
+                        clock,
+                        SystemEntropy(),
+                        nodes=partial(list, names),
+                        agents=lambda: [AGENT],
+                        restricted_agents=lambda node: None,
                     ),
                 )
                 tasks.create_task(jobs.run(stop))
@@ -141,5 +173,83 @@ def test_invalid_job_requests_are_rejected(tmp_path: Path) -> None:
                 await a.execute_command(StartJob(upload))
         with pytest.raises(Refused, match="does not continue"):
             await a.execute_command(SendRequestChunk(JobChunk("0" * 16, 1 << 40, b"x")))
+
+    on_nodes(tmp_path, work)
+
+
+def remember_spray(folder: Path) -> None:
+    remember(folder / "a", [event(1), event(3, agent=3), event(4, "v1 opened")])
+    remember(folder / "b", [event(2, agent=2), event(5, "v1 opened")])
+
+
+def test_any_node_shows_the_counts_across_nodes_and_no_spool_stays(tmp_path: Path) -> None:
+    remember_spray(tmp_path)
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(b, await start(a, SPRAY))
+        assert (status.state, status.events, status.total) == ("done", 5, 5)
+        assert count_alerts(status) == {11: 3, 102: 1}
+        assert not list(tmp_path.glob("?/jobs/*"))
+
+    on_nodes(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    ("settings", "state", "alerts", "note"),
+    [
+        ({"shares_detection": False}, "done", {11: 3}, ""),
+        ({"ignores_each_agent": True}, "partial", {11: 3, 102: 1}, "Node b has another ruleset"),
+        (
+            {"order": replace(order_of(SPRAY, "a", "b"), has_collector=False)},
+            "partial",
+            {11: 3},
+            "Node b runs",
+        ),
+    ],
+)
+def test_a_node_that_counts_differently_makes_the_result_partial_unless_it_detects_alone_by_its_settings(
+    tmp_path: Path, settings: dict[str, Any], state: str, alerts: dict[int, int], note: str
+) -> None:
+    remember_spray(tmp_path)
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(a, await start(a, SPRAY))
+        assert (status.state, count_alerts(status)) == (state, alerts)
+        assert "".join(status.nodes["a"].notes).startswith(note)
+
+    on_nodes(tmp_path, work, **settings)
+
+
+def test_a_spool_that_cannot_be_fetched_makes_the_result_partial(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    remember_spray(tmp_path)
+    monkeypatch.setattr(cluster_jobs, "find_spool_room", lambda folder, node_count: 0)
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(a, await start(a, SPRAY))
+        assert (status.state, status.events, count_alerts(status)) == ("partial", 4, {11: 2})
+        assert "lacks 1 events" in status.nodes["a"].notes[0] and "has no room" in status.nodes["a"].notes[1]
+
+    on_nodes(tmp_path, work)
+
+
+@pytest.mark.parametrize(("replay_s", "state", "events"), [(280.0, "done", 5), (0.0, "stopped", 2)])
+def test_a_stop_before_the_replay_of_the_spools_leaves_it_a_short_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, replay_s: float, state: str, events: int
+) -> None:
+    remember_spray(tmp_path)
+    wait_for_other_nodes = cluster_jobs.ClusterJobs.wait_for_other_nodes
+
+    async def wait_and_stop(collector: cluster_jobs.ClusterJobs, job: node_jobs.LocalJob) -> None:
+        await wait_for_other_nodes(collector, job)
+        job.stop.set()
+
+    monkeypatch.setattr(cluster_jobs.ClusterJobs, "wait_for_other_nodes", wait_and_stop)
+    monkeypatch.setattr(node_jobs, "STOPPED_REPLAY_S", replay_s)
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(b, await start(a, SPRAY))
+        assert (status.state, status.events, status.total) == (state, events, 5)
 
     on_nodes(tmp_path, work)

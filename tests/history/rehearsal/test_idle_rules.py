@@ -7,7 +7,7 @@ import pytest
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import apply_ruleset_file_changes
 from garrison.history.rehearsal.idle_rules import find_rules_that_cannot_fire, list_rule_positions
-from tests.history.rehearsal.past import LOCAL, ROOT_RULE, RULESET, rule, rule_file
+from tests.history.rehearsal.past import LOCAL, ROOT_RULE, RULESET, SPRAY_RULE, rule, rule_file
 
 CHILD = rule(101, "<if_sid>100</if_sid>")
 JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder</plugin_decoder></decoder>'
@@ -17,6 +17,8 @@ JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder
     ("rules", "expected"),
     [
         (ROOT_RULE, []),
+        (SPRAY_RULE + rule(101, "<if_sid>102</if_sid>"), [("parent", 102, "", (101,))]),
+        (SPRAY_RULE.replace('level="10"', 'level="1"') + rule(101, "<if_sid>102</if_sid>"), []),
         (
             rule(100, '<if_sid>11</if_sid><alias name="url">srcip</alias>', 0, 'noalert="1"')
             + rule(101, "<if_sid>100</if_sid><url>/</url>"),

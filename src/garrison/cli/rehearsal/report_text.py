@@ -24,7 +24,7 @@ CHANGE_LABELS = {
 }
 STATE_MESSAGES = {
     "running": "The job is still running.",
-    "partial": "INCOMPLETE: the result lacks some events; see the notes of the nodes.",
+    "partial": "INCOMPLETE: some events are missing or were counted apart; see the notes of the nodes.",
     "stopped": "STOPPED: the result covers only the events that were read until then.",
     "failed": "FAILED: no node has a result.",
 }

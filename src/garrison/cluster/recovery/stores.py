@@ -155,6 +155,7 @@ STORES = (
             *("queue/alerts-unwritten", "queue/recent-event-ids", "queue/event-journal", "queue/outputs"),
             *(
                 "queue/shared-memory-salt",
+                "queue/jobs",
                 "queue/logcollector",
                 "queue/origin.json",
                 "queue/former",

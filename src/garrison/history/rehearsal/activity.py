@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from garrison.analysis.event import FROM_NETWORK
@@ -40,6 +40,9 @@ GROUP BY GROUPING SETS ((agent, location, slot), (program, decoder, has_fields, 
 
 In logs without a syslog header, the location stands for the program.
 """
+
+ALERTING_RULES_SQL = 'SELECT DISTINCT try_cast("rule.id" AS INTEGER) FROM records'
+"""SQL for the rules of the alerts. A shared rule appears only there, because each event keeps its own verdict."""
 
 _ActivityPatterns = dict[tuple[str, str], ActivityPattern]
 
@@ -81,6 +84,10 @@ class ActivityCounts:
         elif rule is not None:
             self._matched.add(rule)
         return 0, first_at
+
+    def add_alerting_rules(self, rule_ids: Iterable[int | None]) -> None:
+        """Count the rules from ALERTING_RULES_SQL as matched."""
+        self._matched.update(rule for rule in rule_ids if rule is not None)
 
     def _get_source_key(self, agent: str, location: str) -> tuple[str, str]:
         """Return the (agent, location) key of a log source.

@@ -109,6 +109,15 @@ class RehearsalResult(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
         ]
 
 
+def join_node_reports(first: NodeChanges, second: NodeChanges) -> NodeChanges:
+    """Return one report with the counts of both. It may list a rule twice, and the merge adds such entries up."""
+    return NodeChanges(
+        alerts_before=first.alerts_before + second.alerts_before,
+        alerts_after=first.alerts_after + second.alerts_after,
+        rules=first.rules + second.rules,
+    )
+
+
 def merge_node_backtest_reports(reports: Sequence[NodeChanges], period: ReplayPeriod) -> RehearsalResult:
     """Merge the nodes' rehearsal reports into one result for the cluster.
 

@@ -1,6 +1,7 @@
 """Starts a history job (rehearsal, hunt or silence check) on all nodes, and collects their progress and reports.
 
-No node leads a job. Each one knows the others from the header, so any of them can show or stop it.
+Each node knows the others from the header, so any of them can show or stop a job. The node that starts a rehearsal is
+its collector: it fetches the events that need the memory of detection, and its report includes their counts.
 """
 
 from __future__ import annotations
@@ -8,28 +9,34 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
 
 from garrison.coordination.dispatcher import Dispatcher, gather_responses, handler
 from garrison.coordination.transfer import Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import Refused
+from garrison.core.errors import GarrisonError, Refused, StoreError
 from garrison.core.log import printable
-from garrison.history.rehearsal.node_jobs import LocalJob, NodeJobs
-from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, describe_job_task
+from garrison.history.rehearsal.node_jobs import MAX_RUN_S, STOP_TIMEOUT_S, LocalJob, NodeJobs
+from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, SpoolSource, describe_job_task
 from garrison.history.rehearsal.rpc import (
     JOB_CHUNK_BYTES,
     AskJobProgress,
+    DeleteJobSpool,
     JobChunk,
     JobProgress,
     JobStatus,
     ReadJobReport,
+    ReadJobSpool,
     RunJob,
     SendOrderChunk,
     ShowJob,
+    SpoolSummary,
     StartJob,
     split_job_input_into_chunks,
 )
+from garrison.history.rehearsal.spool_store import find_spool_room
 from garrison.history.rehearsal.status import build_final_status, build_running_status, make_failed_progress
 from garrison.registry.model import Agent
 
@@ -37,13 +44,15 @@ log = logging.getLogger(__name__)
 
 MAX_SILENCE_S = 30.0
 """Time without a response after which a node counts as failed."""
+POLL_INTERVAL_S = 0.5
+"""Time between two questions of a collector about the other nodes' progress."""
 
 
 class ClusterJobs:
     """Starts and monitors cluster-wide history jobs for tools and the API.
 
     The `nodes` callback must return this node's name first, then the names of all other nodes, including those that are
-    down.
+    down. `restricted_agents` returns the agents of a restricted node, and None for a trusted node.
     """
 
     def __init__(
@@ -55,6 +64,7 @@ class ClusterJobs:
         *,
         nodes: Callable[[], Sequence[str]],
         agents: Callable[[], Iterable[Agent]],
+        restricted_agents: Callable[[str], Iterable[Agent] | None],
     ) -> None:
         self._local_jobs = local_jobs
         self._dispatcher = dispatcher
@@ -62,6 +72,7 @@ class ClusterJobs:
         self._entropy = entropy
         self._nodes = nodes
         self._agents = agents
+        self._restricted_agents = restricted_agents
 
     @handler
     async def start_job(self, start_request: StartJob) -> JobHeader:
@@ -83,10 +94,13 @@ class ClusterJobs:
             nodes=tuple(self._nodes()),
         )
         order = JobOrder(
-            header=header, task=job_request.task, agents=self._list_group_agent_ids(job_request.group)
+            header=header,
+            task=job_request.task,
+            agents=self._list_group_agent_ids(job_request.group),
+            has_collector=kind == "rehearsal" and len(header.nodes) > 1,
         )
         chunks = await asyncio.to_thread(split_job_input_into_chunks, order)
-        job = self._local_jobs.submit_job(order)
+        job = self._local_jobs.submit_job(order, self if order.has_collector else None)
         log.info("%s started job %s (%s).", printable(start_request.asked_by), header.id, kind)
         async with job.lock:
             sent = await gather_responses(
@@ -157,6 +171,69 @@ class ClusterJobs:
             if isinstance(error, Refused) or now - job.silent_since[node] >= MAX_SILENCE_S:
                 job.nodes[node] = make_failed_progress(str(error))
         return job.nodes
+
+    async def wait_for_other_nodes(self, job: LocalJob) -> None:
+        """Return when the other nodes have finished their part, or when they have had more time than they may use."""
+        deadline = job.began + 2 * MAX_RUN_S  # a node may first wait for the end of another job
+        while (now := self._clock.monotonic()) < deadline:
+            if job.stop.is_set():
+                deadline = min(deadline, now + STOP_TIMEOUT_S)
+            async with job.lock:
+                nodes = await self._poll_progress(job)
+            if all(nodes[node].is_finished for node in job.header.nodes[1:]):
+                return
+            await self._clock.sleep(POLL_INTERVAL_S)
+
+    async def fetch_spools(
+        self, job: LocalJob, own: SpoolSummary, folder: Path
+    ) -> tuple[list[SpoolSource], list[str]]:
+        """Copy the other nodes' spools into `folder`. Return them, and a note on each node that counts differently."""
+        sources, gaps = [], []
+        for number, node in enumerate(job.header.nodes[1:]):
+            progress, name = job.nodes.get(node, JobProgress(state="waiting")), printable(node)
+            if not progress.is_finished:
+                gaps.append(f"Node {name} did not finish in time: the counts across agents lack its events.")
+            elif progress.spool is None and progress.state == "done":
+                gaps.append(f"Node {name} runs release 0.3.0 and counted alone: finish the upgrade.")
+            elif progress.spool is not None and progress.spool.size_bytes:
+                if progress.spool.settings != own.settings:
+                    gaps.append(
+                        f"Node {name} has another ruleset or other options of detection: "
+                        f"its events that need the memory were replayed with those of {job.header.nodes[0]}."
+                    )
+                try:
+                    sources.append(
+                        await self._fetch_spool(job.header, node, progress.spool, folder / str(number))
+                    )
+                except (GarrisonError, OSError) as error:
+                    gaps.append(f"not read: the events of {name} that need the memory of detection: {error}")
+                with suppress(GarrisonError):  # the node then deletes the spool with the job
+                    await self._dispatcher.send_request(node, DeleteJobSpool(job.header.id))
+        return sources, gaps
+
+    async def _fetch_spool(
+        self, header: JobHeader, node: str, spool: SpoolSummary, path: Path
+    ) -> SpoolSource:
+        agents = self._restricted_agents(node)
+        own_agents = None if agents is None else tuple(f"[{agent.id}] ({agent.name})" for agent in agents)
+        if spool.size_bytes > await asyncio.to_thread(find_spool_room, path.parent, len(header.nodes)):
+            raise StoreError(str(path.parent), f"has no room for {spool.size_bytes:,} bytes")
+
+        async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
+            request = ReadJobSpool(header.id, offset, length=length)
+            return Chunk(await self._dispatcher.send_request(node, request, timeout_s), spool.size_bytes)
+
+        transfer = Transfer(
+            name=f"the events of {node}",
+            peer=node,
+            move=fetch_chunk,
+            max_bytes=spool.size_bytes,
+            sha256=spool.sha256,
+            max_chunk_bytes=JOB_CHUNK_BYTES,
+        )
+        with await asyncio.to_thread(path.open, "wb") as file:
+            await self._dispatcher.transfers.run(transfer, lambda data: asyncio.to_thread(file.write, data))
+        return SpoolSource(node=node, host_name=spool.host_name, path=str(path), own_agents=own_agents)
 
     async def _merge_reports(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
         reports, failures = await gather_responses(

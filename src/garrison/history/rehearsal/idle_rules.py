@@ -6,7 +6,7 @@ A rule is reported only if every one of its positions in the rule tree is blocke
     parent    a rule on the path matched no event of the period
 
 A plugin decoder, such as the JSON decoder, may produce any field. A parent with `noalert` leaves no trace when
-it matches, so it blocks a path only if its decoder read no event.
+it matches, so it blocks a path only if its decoder read no event. The same holds for a shared rule that writes no alert.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from garrison.analysis.decoders.tree import INTERNAL_NAMES
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.program import Program, Rule, rule_paths
 from garrison.analysis.run import DROPPED_FIELDS, REPLACED
+from garrison.analysis.sharing import find_shared_rules
 from garrison.core.log import printable
 from garrison.history.rehearsal.period import JobValue
 
@@ -60,18 +61,19 @@ def list_rule_positions(program: Program) -> tuple[RulePosition, ...]:
 
     A rule with several parents has several positions.
     """
-    fields = _collect_fields_by_decoder(program)
+    fields, shared = _collect_fields_by_decoder(program), find_shared_rules(program)
     positions = []
     for path in rule_paths(program.list_root_rules()):
         rule = path[-1]
         decoder = next((path_rule.decoded_as for path_rule in reversed(path) if path_rule.decoded_as), None)
         has_alias = any(path_rule.aliases for path_rule in path[:-1])  # an alias above may produce any field
         available_fields = None if has_alias else fields.get(decoder or path[0].category, frozenset())
+        can_alert = rule.info.is_logged and rule.info.level > 0 and not rule.is_silent
         position = RulePosition(
             path=tuple(path_rule.info.id for path_rule in path),
             description=printable(rule.info.description),
-            can_alert=rule.info.is_logged and rule.info.level > 0 and not rule.is_silent,
-            is_silent=rule.is_silent,
+            can_alert=can_alert,
+            is_silent=rule.is_silent or (rule.info.id in shared and not can_alert),
             decoder=printable(rule.decoded_as or b""),
             missing_field=_find_missing_field(rule, available_fields),
         )

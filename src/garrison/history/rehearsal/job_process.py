@@ -1,6 +1,6 @@
 """The child process that runs one history job (rehearsal, hunt or silence check).
 
-It reads the node's history at low priority, and changes nothing.
+It reads the node's history at low priority, and writes nothing but the spool of a rehearsal.
 
     in     one `ProcessOrder`
     out    `JobProgress` from time to time; the report follows the last one
@@ -11,31 +11,38 @@ After SIGTERM it reports on the events that it has read.
 from __future__ import annotations
 
 import hashlib
+import heapq
 import resource
 import signal
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import islice
+from itertools import groupby, islice
 from pathlib import Path
 
 import duckdb
+from msgspec.structs import replace
 
 from garrison.analysis.compile import compile_skipping_broken_files
 from garrison.analysis.event import Arrival
 from garrison.analysis.source import apply_ruleset_file_changes
-from garrison.core.errors import GarrisonError, RuleError
+from garrison.core.errors import GarrisonError, PeerError, RuleError
 from garrison.core.garbage import gc_disabled, reduce_gc_frequency
+from garrison.core.log import printable
 from garrison.core.process import begin_child, lower_priority_after_cpu_time
-from garrison.core.rpc import decode, encode
+from garrison.core.rpc import T, decode, encode
+from garrison.core.times import format_utc_time
 from garrison.history.reader import HistoryReader
-from garrison.history.rehearsal.activity import ACTIVITY_SQL, ActivityCounts
-from garrison.history.rehearsal.changes import NodeChanges
+from garrison.history.rehearsal.activity import ACTIVITY_SQL, ALERTING_RULES_SQL, ActivityCounts
+from garrison.history.rehearsal.changes import NodeChanges, join_node_reports
+from garrison.history.rehearsal.detector import CLUSTER, MemoryAccess, Owners, find_owners
 from garrison.history.rehearsal.hunt import HuntResult, IndicatorHunt
-from garrison.history.rehearsal.orders import HuntTask, ProcessOrder, RehearsalTask
+from garrison.history.rehearsal.orders import HuntTask, ProcessOrder, RehearsalTask, SpoolSource
 from garrison.history.rehearsal.replay import RulesetReplay, find_ineffective_change_warnings
-from garrison.history.rehearsal.rpc import MAX_REPORT_BYTES, JobProgress, JobState
+from garrison.history.rehearsal.resent_events import ResentEvents
+from garrison.history.rehearsal.rpc import MAX_REPORT_BYTES, JobProgress, JobState, SpoolSummary
 from garrison.history.rehearsal.silence import NodeActivity
+from garrison.history.rehearsal.spool_store import SpoolWriter, read_spool
 from garrison.history.rehearsal.status import make_failed_progress, truncate_messages
 from garrison.history.segments import Kind
 from garrison.history.text import from_duckdb_text
@@ -78,6 +85,8 @@ class HistoryJob:
         self._warnings: list[str] = []
         self._gaps: list[str] = []
         self._is_stopped = False
+        self._node_count = len(process_order.order.header.nodes)
+        self._spool: SpoolSummary | None = None
 
     def stop(self) -> None:
         """Stop the job after the current batch of events."""
@@ -107,24 +116,107 @@ class HistoryJob:
         return self._build_progress("stopped" if self._is_stopped else "done", report), report
 
     def _run_rehearsal(self, task: RehearsalTask) -> NodeChanges:
-        process_order, since = self._process_order, self._period.since
+        order = self._process_order
         with gc_disabled():
             replay = RulesetReplay(
-                process_order.ruleset,
-                apply_ruleset_file_changes(process_order.ruleset, task.files),
-                since=since,
-                host_name=process_order.host_name.encode(),
-                memory_bytes=process_order.memory_bytes,
+                order.ruleset,
+                apply_ruleset_file_changes(order.ruleset, task.files),
+                since=self._period.since,
+                host_name=order.host_name.encode(),
+                memory_bytes=order.memory_bytes,
+                shares_detection=order.shares_detection or bool(order.spools),
+                ignores_each_agent=order.ignores_each_agent,
             )
-        with self._open_history("events", max(0.0, since - replay.warm_up_s), since) as reader:
-            for batch in self._split_into_batches(reader.iter_event_batches(self._agents)):
-                replay.feed(batch)
-        self._feed_all_events_of_period(replay.feed)
+        if order.spools:
+            self._replay_spools(replay)
+            self._gaps += replay.list_memory_losses()  # a live cluster has the memory of all its nodes
+            self._warnings += replay.list_warnings()
+            return join_node_reports(decode(order.earlier_report, NodeChanges), replay.build_report())
+        if order.order.has_collector:
+            self._spool = SpoolSummary(host_name=order.host_name[:255], settings=_hash_settings(order))
+        elif self._node_count > 1 and order.shares_detection:
+            self._gaps.append("A node of release 0.3.0 started this job, so each node counted alone.")
+        if order.order.has_collector and order.shares_detection:
+            self._replay_and_spool_history(replay)
+        else:
+            self._replay_history(replay.warm_up_s, replay.feed)
         self._warnings += [
-            *find_ineffective_change_warnings(process_order.ruleset, task.files),
+            *find_ineffective_change_warnings(order.ruleset, task.files),
+            *replay.list_memory_losses(),
             *replay.list_warnings(),
         ]
         return replay.build_report()
+
+    def _replay_history(self, warm_up_s: int, process_batch: Callable[[list[Arrival]], None]) -> None:
+        since = self._period.since
+        with self._open_history("events", max(0.0, since - warm_up_s), since) as reader:
+            for batch in self._split_into_batches(reader.iter_event_batches(self._agents)):
+                process_batch(batch)
+        self._feed_all_events_of_period(process_batch)
+
+    def _replay_and_spool_history(self, replay: RulesetReplay) -> None:
+        """Replay the events that need no memory, and spool the others. Once the spool is full, replay all events."""
+        writer, is_full = SpoolWriter(Path(self._process_order.spool_path), self._node_count), False
+
+        def process_batch(batch: list[Arrival]) -> None:
+            nonlocal is_full
+            assert self._spool is not None
+            left_out = batch if is_full else replay.feed_without_memory(batch)
+            if not is_full and writer.try_add(left_out):
+                events = sum(arrival.at >= self._period.since for arrival in left_out)
+                self._spool = replace(self._spool, events=self._spool.events + events)
+                return
+            if not is_full:
+                is_full = True
+                self._gaps.append(
+                    f"Too many events need the memory of detection, or the disk is too full: from "
+                    f"{format_utc_time(left_out[0].at)} on, this node counted alone. Choose a shorter period."
+                )
+            replay.feed(left_out)
+
+        self._replay_history(replay.warm_up_s, process_batch)
+        assert self._spool is not None
+        self._spool = replace(self._spool, sha256=writer.finish(), size_bytes=writer.size_bytes)
+
+    def _replay_spools(self, replay: RulesetReplay) -> None:
+        """Replay the spools of all nodes, merged into the order of their times."""
+        order = self._process_order
+        for source in order.spools:
+            replay.add_owner(source.node, source.host_name.encode(), order.memory_bytes // len(order.spools))
+        events = heapq.merge(*map(self._read_spool, order.spools), key=lambda event: event[0].at)
+        resent = ResentEvents()
+
+        def choose_memory(event: tuple[Arrival, str, Owners]) -> tuple[Owners, MemoryAccess]:
+            arrival, node, owners = event
+            return owners, "counted" if owners.sender == CLUSTER and resent.add(arrival, node) else "open"
+
+        for batch in self._split_into_batches([events]):
+            for memory, run in groupby(batch, key=choose_memory):
+                replay.feed([event[0] for event in run], *memory)
+            self._update_progress(sum(event[0].at >= self._period.since for event in batch), batch[0][0].at)
+        if resent.count:
+            self._warnings.append(
+                f"{resent.count:,} events are on two nodes with the same text and time. "
+                "Rules that count took them once, as events that an agent sent again."
+            )
+
+    def _read_spool(self, source: SpoolSource) -> Iterator[tuple[Arrival, str, Owners]]:
+        node, foreign_events = printable(source.node), 0
+        own_agents = None if source.own_agents is None else {agent.encode() for agent in source.own_agents}
+        try:
+            for arrival in read_spool(Path(source.path), self._node_count):
+                if arrival.at > self._period.until:
+                    raise PeerError("an event lies after the period")
+                owners, is_allowed = find_owners(arrival, source.node, own_agents)
+                foreign_events += not is_allowed
+                yield arrival, source.node, owners
+        except PeerError as error:
+            self._gaps.append(f"not read: the rest of the events of {node}: {error.reason}")
+        if foreign_events:
+            self._gaps.append(
+                f"The restricted node {node} has {foreign_events:,} events of agents that it does not serve now: "
+                "they were counted apart from the events of other nodes."
+            )
 
     def _run_hunt(self, task: HuntTask) -> HuntResult:
         """Search the stored events for the indicators.
@@ -169,6 +261,8 @@ class HistoryJob:
                 if self._is_stopped:
                     return None
                 self._update_progress(*counts.add_row(row))
+        with self._open_history("alerts", self._period.since, self._period.until) as reader:
+            counts.add_alerting_rules(rule for (rule,) in reader.query(ALERTING_RULES_SQL))
         if counts.is_truncated:
             self._gaps.append("There are too many senders or programs: the newest ones were not checked.")
         return counts.build_report(compile_skipping_broken_files(self._process_order.ruleset).program)
@@ -194,7 +288,7 @@ class HistoryJob:
             process_batch(batch)
             self._update_progress(len(batch), min(arrival.at for arrival in batch))
 
-    def _split_into_batches(self, event_groups: Iterable[Iterable[Arrival]]) -> Iterator[list[Arrival]]:
+    def _split_into_batches(self, event_groups: Iterable[Iterable[T]]) -> Iterator[list[T]]:
         for part in map(iter, event_groups):
             while batch := list(islice(part, BATCH_EVENTS)):
                 if self._is_stopped:
@@ -218,7 +312,16 @@ class HistoryJob:
             notes=truncate_messages(dict.fromkeys(self._gaps + self._warnings)),
             report_bytes=len(report),
             report_sha256=hashlib.sha256(report).hexdigest() if report else "",
+            spool=self._spool,
         )
+
+
+def _hash_settings(order: ProcessOrder) -> str:
+    """Return a digest that is equal on all nodes that give the same verdicts."""
+    ruleset = order.ruleset
+    texts = [file.text for file in (*ruleset.decoders, *ruleset.rules)], sorted(ruleset.lists.items())
+    thresholds = ruleset.thresholds.log_alert_level, ruleset.thresholds.timeframe_s
+    return hashlib.sha256(encode((texts, thresholds, order.ignores_each_agent))).hexdigest()
 
 
 def main() -> None:

@@ -87,22 +87,44 @@ class JobHeader(JobValue, frozen=True, kw_only=True):
 class JobOrder(JobValue, frozen=True, kw_only=True):
     """The description of a history job that is sent to each node: its metadata, its task and the agents to include.
 
-    `agents` are the agent ids in the job's group; None stands for all senders.
+    `agents` are the agent ids in the job's group; None stands for all senders. With `has_collector`, the first of
+    the header's nodes replays the spools of all nodes. A node of 0.3.0 neither sets nor reads that member.
     """
 
     header: JobHeader
     task: JobTask
     agents: tuple[str, ...] | None
+    has_collector: bool = False
+
+
+class SpoolSource(JobValue, frozen=True, kw_only=True):
+    """One node's spool on the collector's disk.
+
+    `own_agents` is None for a trusted node. For a restricted node it has `[id] (name)` of each agent that it serves.
+    """
+
+    node: str
+    host_name: str
+    path: str
+    own_agents: tuple[str, ...] | None = None
 
 
 class ProcessOrder(JobValue, frozen=True, kw_only=True):
-    """The input of a history job's child process: the job description, plus this node's ruleset and settings."""
+    """The input of a history job's child process: the job description, plus this node's ruleset and settings.
+
+    With `spools`, the process replays those in place of the history, and adds the counts to `earlier_report`.
+    """
 
     order: JobOrder
     ruleset: Source
     logs: str
     host_name: str
     memory_bytes: int
+    shares_detection: bool = True
+    ignores_each_agent: bool = False
+    spool_path: str = ""
+    spools: tuple[SpoolSource, ...] = ()
+    earlier_report: bytes = b""
 
 
 def describe_job_task(task: JobTask) -> tuple[JobKind, str]:

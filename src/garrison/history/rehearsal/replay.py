@@ -4,8 +4,8 @@
     event ─▶ decoders ──┤                              ├─▶ alerts by rule and day, samples of differences
                         └─▶ changed rules, own memory ─┘
 
-Both analyzers are those of a running node. They take the time from the events, so composite rules count as they did
-then. Each event is decoded once if both rulesets have the same decoders, and twice otherwise.
+Both sides detect as running nodes do (see `detector`). They take the time from the events, so composite rules count as
+they did then. Each event is decoded once if both rulesets have the same decoders, and twice otherwise.
 """
 
 from __future__ import annotations
@@ -19,8 +19,10 @@ from garrison.analysis.event import Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
 from garrison.analysis.program import Program, rule_paths
 from garrison.analysis.run import Analyzer, DecodedEvent, decoding_order
+from garrison.analysis.sharing import SharingAnalyzer
 from garrison.analysis.source import Source
-from garrison.analysis.trace import TracingAnalyzer
+from garrison.analysis.state import new_state
+from garrison.analysis.trace import Trace, TracingAnalyzer
 from garrison.core.log import printable
 from garrison.history.rehearsal.changes import (
     ChangeSample,
@@ -29,6 +31,7 @@ from garrison.history.rehearsal.changes import (
     NodeRuleCounts,
     SampleKind,
 )
+from garrison.history.rehearsal.detector import CLUSTER, Detector, MemoryAccess, Owners
 from garrison.history.rehearsal.period import DAY_S, MAX_SAMPLE_CHARACTERS, MAX_SAMPLES, to_sample_event
 
 MAX_WARM_UP_S = 6 * 3_600
@@ -42,10 +45,12 @@ MAX_NEAR_MISS_RULES = 100
 """Maximum number of edited rules for which samples of nearly matching events are collected."""
 MAX_REASON_CHARACTERS = 500
 """Maximum length of one line that explains a sample's result."""
+REMEMBERING_QUEUES = frozenset("9p")
+"""The decoders of rootcheck and of the configuration assessment remember an agent's earlier messages."""
 
 
 class RulesetReplay:
-    """Replays one node's events through the current and the changed ruleset, and compares the alerts.
+    """Replays events through the current and the changed ruleset, and compares the alerts.
 
     Raises `RuleError` if a ruleset does not load.
 
@@ -53,11 +58,22 @@ class RulesetReplay:
     """
 
     def __init__(
-        self, current: Source, changed: Source, *, since: float, host_name: bytes, memory_bytes: int
+        self,
+        current: Source,
+        changed: Source,
+        *,
+        since: float,
+        host_name: bytes,
+        memory_bytes: int,
+        shares_detection: bool = True,
+        ignores_each_agent: bool = False,
     ) -> None:
-        old, new = compile_ruleset_pair(current, changed)
-        self._old = Analyzer(old, host_name=host_name, memory_bytes=memory_bytes)
-        self._new = Analyzer(new, host_name=host_name, memory_bytes=memory_bytes)
+        self._programs = old, new = compile_ruleset_pair(current, changed)
+        self._shares_detection, self._ignores_each_agent = shares_detection, ignores_each_agent
+        self._analyzers: dict[str, list[Analyzer]] = {}
+        """The analyzers of the present and of the changed ruleset, for each owner of memory."""
+        self._detectors: dict[Owners, list[Detector]] = {}
+        self.add_owner(CLUSTER, host_name, memory_bytes)
         self._tracer = TracingAnalyzer(new, host_name=host_name)
         self._since = since
         self._rules = _compare_old_and_new_rules(
@@ -72,6 +88,16 @@ class RulesetReplay:
         self._samples: dict[tuple[int, SampleKind], list[ChangeSample]] = defaultdict(list)
         self._sample_characters = 0
 
+    def add_owner(self, name: str, host_name: bytes, memory_bytes: int) -> None:
+        """Give a node an empty memory of its own, so that `Owners` may name it."""
+        analyzer_type = SharingAnalyzer if self._shares_detection else Analyzer
+        self._analyzers[name] = [
+            analyzer_type(program, host_name=host_name, state=new_state(program, memory_bytes))
+            for program in self._programs
+        ]
+        for analyzer in self._analyzers[name]:
+            analyzer.ignores_each_sender = self._ignores_each_agent
+
     @property
     def warm_up_s(self) -> int:
         """The number of seconds of earlier events to replay before the period, so that frequency rules start with
@@ -83,7 +109,7 @@ class RulesetReplay:
 
     def _longest_rule_window_s(self) -> int:
         spans = []
-        for program in (self._old.program, self._new.program):
+        for program in self._programs:
             spans += [
                 max(rule.ignore_s, rule.search.timeframe_s if rule.search else 0) for rule in program.rules
             ]
@@ -94,19 +120,14 @@ class RulesetReplay:
     def list_warnings(self) -> list[str]:
         """Return the warnings of this backtest.
 
-        They include new compile warnings of the changed ruleset, and any time or memory limits that may have distorted
+        They include new compile warnings of the changed ruleset, and any time limits that may have distorted
         the result.
         """
-        old_warnings = set(self._old.program.warnings)
-        warnings = [
-            str(diagnostic) for diagnostic in self._new.program.warnings if diagnostic not in old_warnings
-        ]
-        if slow := self._new.state.unfinished:
+        old, new = self._programs
+        old_warnings = set(old.warnings)
+        warnings = [str(diagnostic) for diagnostic in new.warnings if diagnostic not in old_warnings]
+        if slow := sum(analyzer.state.unfinished for _, analyzer in self._analyzers.values()):
             warnings.insert(0, f"{slow} events took too long: some of their patterns counted as not matching")
-        if cut := sum(sum(analyzer.state.table.forgotten.values()) for analyzer in (self._old, self._new)):
-            warnings.insert(
-                0, f"The memory of detection dropped {cut} entries: rules that count may have missed alerts"
-            )
         if (span_s := self._longest_rule_window_s()) > MAX_WARM_UP_S:
             warnings.append(
                 f"Some rules remember {span_s / 3600:.3g} hours, but only {MAX_WARM_UP_S // 3600} hours "
@@ -114,59 +135,81 @@ class RulesetReplay:
             )
         return warnings
 
-    def feed(self, arrivals: Sequence[Arrival]) -> None:
-        """Analyze the next batch of events, in arrival order, with both rulesets."""
+    def list_memory_losses(self) -> list[str]:
+        """Return a note if the memory of detection was full."""
+        tables = [analyzer.state.table for pair in self._analyzers.values() for analyzer in pair]
+        cut = sum(sum(table.forgotten.values()) for table in tables)
+        note = f"The memory of detection dropped {cut} entries: rules that count may have missed alerts"
+        return [note] if cut else []
+
+    def feed(
+        self, arrivals: Sequence[Arrival], owners: Owners | None = None, access: MemoryAccess = "open"
+    ) -> None:
+        """Analyze the next batch of events in order, with both rulesets. By default, one memory serves all events."""
+        self._analyze(arrivals, owners or Owners(), access)
+
+    def feed_without_memory(self, arrivals: Sequence[Arrival]) -> list[Arrival]:
+        """Analyze the events that need the memory under neither ruleset, and return the others in their order."""
+        return self._analyze(arrivals, Owners(), "refused")
+
+    def _get_detectors(self, owners: Owners) -> list[Detector]:
+        if owners not in self._detectors:
+            self._detectors[owners] = list(map(Detector, *(self._analyzers[name] for name in owners)))
+        return self._detectors[owners]
+
+    def _analyze(self, arrivals: Sequence[Arrival], owners: Owners, access: MemoryAccess) -> list[Arrival]:
+        """Count the outcomes of the events, and return those that were left out because they need the memory."""
+        old, new = self._get_detectors(owners)
         order = decoding_order(arrivals)
-        first = _decode_events(self._old, arrivals, order)
-        if self._old.program.decoders is self._new.program.decoders:
+        if access == "refused":
+            order = [index for index in order if arrivals[index].queue not in REMEMBERING_QUEUES]
+        first = _decode_events(old.analyzer, arrivals, order)
+        if old.analyzer.program.decoders is new.analyzer.program.decoders:
             second = [decoded_event and decoded_event.copy() for decoded_event in first]
         else:
-            second = _decode_events(self._new, arrivals, order)
-        verdicts = [
-            self._old.apply_rules(decoded_event) if decoded_event else None for decoded_event in first
-        ]
-        for arrival, before, decoded in zip(arrivals, verdicts, second, strict=True):
-            if before is None or decoded is None:
-                continue  # no event for any ruleset, because only the decoders of modules refuse messages
-            after = self._new.apply_rules(decoded)
-            if arrival.at >= self._since:
-                key = (
-                    int(arrival.at // DAY_S),
-                    _list_matched_rules_with_alert_flag(before),
-                    _list_matched_rules_with_alert_flag(after),
-                )
+            second = _decode_events(new.analyzer, arrivals, order)
+        verdicts = [None if decoded is None else old.detect(decoded, access) for decoded in first]
+        left_out = []
+        for arrival, decoded_before, before, decoded in zip(arrivals, first, verdicts, second, strict=True):
+            after = None if before is None or decoded is None else new.detect(decoded, access)
+            if before is None or after is None:
+                # Only the decoders of modules refuse messages. Such a message is no event for any ruleset.
+                if decoded_before is not None or arrival.queue in REMEMBERING_QUEUES:
+                    left_out.append(arrival)
+            elif arrival.at >= self._since:
+                key = int(arrival.at // DAY_S), _to_outcome(before), _to_outcome(after)
                 count = self._outcomes[key] = self._outcomes[key] + 1
                 if count <= MAX_SAMPLES:
-                    self._record_sample_of_changed_alert(arrival, before, after)
+                    self._record_sample_of_changed_alert(arrival, key[1], after, new)
+        return left_out
 
     def _record_sample_of_changed_alert(
-        self, arrival: Arrival, old_verdict: Verdict, new_verdict: Verdict
+        self, arrival: Arrival, old: _Outcome, verdicts: list[Verdict], detector: Detector
     ) -> None:
-        """Store the event as a sample for each affected rule.
+        """Store the event as a sample for each affected rule. `verdicts` are those of the changed ruleset.
 
         Call this method directly after analyzing the event, because the sample's explanation uses the analyzer's
         current correlation state.
         """
-        old, new = (
-            _list_matched_rules_with_alert_flag(old_verdict),
-            _list_matched_rules_with_alert_flag(new_verdict),
-        )
+        new, own_verdict = _to_outcome(verdicts), verdicts[0]
         sample_keys = _find_rules_with_changed_alerts(old, new)
-        if new_verdict.rule is not None:
-            sample_keys += [(rule, "missed") for rule in self._watched.get(new_verdict.rule.id, ())]
+        if own_verdict.rule is not None:
+            watched = self._watched.get(own_verdict.rule.id, set()).difference(_matched_rule_ids(new))
+            sample_keys += [(rule, "missed") for rule in watched]
         sample_keys = [key for key in sample_keys if len(self._samples[key]) < MAX_SAMPLES]
         if not sample_keys or self._sample_characters > MAX_SAMPLE_CHARACTERS:
             return
-        trace, event = (
-            self._tracer.reconstruct_trace(arrival, new_verdict, self._new.state.earlier),
-            to_sample_event(arrival),
-        )
+        event, traces = to_sample_event(arrival), dict[Verdict, Trace]()
         for rule, kind in sample_keys:
-            lines = (
-                _describe_sigma_matches(new_verdict)
-                if rule in self._sigma_ids
-                else explain_outcome_for_rule(new_verdict, trace, rule)
-            )
+            if rule in self._sigma_ids:
+                lines = _describe_sigma_matches(new)
+            else:
+                verdict = _pick_explaining_verdict(rule, verdicts, detector)
+                if verdict not in traces:
+                    traces[verdict] = self._tracer.reconstruct_trace(
+                        arrival, verdict, detector.count_correlated_events
+                    )
+                lines = explain_outcome_for_rule(verdict, traces[verdict], rule)
             reasons = tuple(printable(line, MAX_REASON_CHARACTERS) for line in lines)
             sample = ChangeSample(
                 kind=kind,
@@ -185,7 +228,7 @@ class RulesetReplay:
         differences, matches = Counter[tuple[int, SampleKind]](), Counter[int]()
         for (day, old, new), count in self._outcomes.items():
             for days, outcome in ((before, old), (after, new)):
-                for rule in _alert_levels_by_rule_id(outcome):
+                for rule in _matched_rule_ids(tuple(entry for entry in outcome if entry[1])):
                     days[rule][day] += count
             differences.update(dict.fromkeys(_find_rules_with_changed_alerts(old, new), count))
             matches.update(dict.fromkeys(_matched_rule_ids(new), count))
@@ -235,16 +278,27 @@ def find_ineffective_change_warnings(
 
 
 _Outcome = tuple[tuple[RuleInfo, bool], ...]
-"""The verdicts of the rule tree and of the Sigma rules on one event, each with True if it raises an alert."""
+"""The rules of all verdicts on one event, each with True if it raises an alert."""
 
 
-def _list_matched_rules_with_alert_flag(verdict: Verdict) -> _Outcome:
-    outcome = () if verdict.rule is None else ((verdict.rule, verdict.is_alert),)
-    return outcome if verdict.sigma is None else outcome + _list_matched_rules_with_alert_flag(verdict.sigma)
+def _to_outcome(verdicts: list[Verdict]) -> _Outcome:
+    if len(verdicts) == 1:  # the usual case, which needs no loop
+        verdict = verdicts[0]
+        return () if verdict.rule is None else ((verdict.rule, verdict.is_alert),)
+    return tuple((verdict.rule, verdict.is_alert) for verdict in verdicts if verdict.rule is not None)
 
 
-def _describe_sigma_matches(verdict: Verdict) -> list[str]:
-    matches = [match for rule, _ in _list_matched_rules_with_alert_flag(verdict) for match in rule.matches]
+def _pick_explaining_verdict(rule_id: int, verdicts: list[Verdict], detector: Detector) -> Verdict:
+    """Return the rule's own verdict, else for a shared rule that of another shared rule, else the event's own."""
+    by_rule = {verdict.rule.id: verdict for verdict in verdicts if verdict.rule is not None}
+    if rule_id in by_rule:
+        return by_rule[rule_id]
+    shared = [verdict for number, verdict in by_rule.items() if detector.is_shared(number)]
+    return shared[0] if shared and detector.is_shared(rule_id) else verdicts[0]
+
+
+def _describe_sigma_matches(outcome: _Outcome) -> list[str]:
+    matches = [match for rule, _ in outcome for match in rule.matches]
     lines = [
         f"Sigma rule {sigma_match.id} (level {sigma_match.level}) matches: {sigma_match.title}   {sigma_match.uuid}"
         for sigma_match in matches

@@ -4,6 +4,7 @@ Requests, orders and reports may be longer than one message, so they are sent in
 
     tool ─▶ its node     SendRequestChunk ..., StartJob, ShowJob ...
     node ─▶ each node    SendOrderChunk ..., RunJob, AskJobProgress ..., ReadJobReport ...
+    collector of a rehearsal ─▶ each node    ReadJobSpool ..., DeleteJobSpool
 """
 
 from __future__ import annotations
@@ -47,13 +48,28 @@ JobState = Literal["waiting", "running", "done", "stopped", "failed"]
 JobResult = RehearsalResult | HuntResult | SilenceResult
 
 
+class SpoolSummary(JobValue, frozen=True, kw_only=True):
+    """The events of one node that the collector of a rehearsal replays, because they need the memory of detection.
+
+    `events` counts only those of the period. `settings` is a digest of the ruleset and of the options that affect it.
+    """
+
+    events: Amount = 0
+    size_bytes: Amount = 0
+    sha256: Sha256 = ""
+    host_name: Annotated[str, max_length_constraint(255)] = ""
+    settings: Sha256 = ""
+
+
 class JobProgress(JobValue, frozen=True, kw_only=True):
     """The progress of a history job on one node.
 
     The job has read `events` of about `total` events, and `first_at` is the time of the oldest one.
 
     `notes` holds warnings, or the error messages of a failed job. `has_gaps` is True if some events of the period could
-    not be read.
+    not be read, or were not counted as the live cluster counts them.
+
+    Only a rehearsal on several nodes has a `spool`. Its collector has `replayed` that many events of all spools.
     """
 
     state: JobState
@@ -67,6 +83,8 @@ class JobProgress(JobValue, frozen=True, kw_only=True):
     ] = ()
     report_bytes: Annotated[int, Meta(ge=0, le=MAX_REPORT_BYTES)] = 0
     report_sha256: Sha256 = ""
+    spool: SpoolSummary | None = None
+    replayed: Amount = 0
 
     @property
     def is_finished(self) -> bool:
@@ -161,6 +179,21 @@ class ReadJobReport(ChunkRequest[bytes], frozen=True):
 
     job: JobId
     offset: Amount
+
+
+@rpc("job_spool", Via.CALL)
+class ReadJobSpool(ChunkRequest[bytes], frozen=True):
+    """Return one chunk of this node's spool of a rehearsal."""
+
+    job: JobId
+    offset: Amount
+
+
+@rpc("job_spool_delete", Via.CALL)
+class DeleteJobSpool(Request[Acknowledged], frozen=True):
+    """Delete this node's spool of a rehearsal, because the collector needs it no longer."""
+
+    job: JobId
 
 
 def split_job_input_into_chunks(job_input: JobRequest | JobOrder) -> list[JobChunk]:

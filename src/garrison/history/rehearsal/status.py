@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -38,12 +38,38 @@ def make_failed_progress(reason: str) -> JobProgress:
     return JobProgress(state="failed", notes=truncate_messages(reason.splitlines()))
 
 
-def build_running_status(header: JobHeader, progress_by_node: Mapping[str, JobProgress]) -> JobStatus:
-    """Return the cluster-wide status of a running job, with the nodes' summed progress and no result."""
-    events, total = (
-        sum(node_progress.events for node_progress in progress_by_node.values()),
-        sum(node_progress.total for node_progress in progress_by_node.values()),
+def add_gaps(progress: JobProgress, gaps: Sequence[str]) -> JobProgress:
+    """Return the progress with these notes in front. Any such note makes the job's result partial."""
+    notes = dict.fromkeys((*truncate_messages(gaps), *progress.notes))
+    return replace(progress, has_gaps=progress.has_gaps or bool(gaps), notes=tuple(notes)[:MAX_MESSAGES])
+
+
+def join_progress(own_events: JobProgress, spools: JobProgress) -> JobProgress:
+    """Return a collector's progress, from that on its own events and that on the spools of all nodes."""
+    return replace(
+        own_events,
+        state="stopped" if spools.is_finished and own_events.state == "stopped" else spools.state,
+        has_gaps=own_events.has_gaps or spools.has_gaps,
+        notes=tuple(dict.fromkeys((*spools.notes, *own_events.notes)))[:MAX_MESSAGES],
+        report_bytes=spools.report_bytes,
+        report_sha256=spools.report_sha256,
+        replayed=spools.events,
     )
+
+
+def _count_waiting_events(nodes: Iterable[JobProgress]) -> int:
+    """Return the events that the nodes have spooled and the collector has not replayed."""
+    return max(0, sum((node.spool.events if node.spool else 0) - node.replayed for node in nodes))
+
+
+def build_running_status(header: JobHeader, progress_by_node: Mapping[str, JobProgress]) -> JobStatus:
+    """Return the cluster-wide status of a running job, with the nodes' summed progress and no result.
+
+    A spooled event counts once it is replayed.
+    """
+    nodes = progress_by_node.values()
+    events = max(0, sum(node.events for node in nodes) - _count_waiting_events(nodes))
+    total = sum(node.total for node in nodes)
     return JobStatus(job=header, state="running", events=events, total=total, nodes=dict(progress_by_node))
 
 
@@ -65,6 +91,11 @@ def build_final_status(
             decoded_reports.append(decode(report, _REPORTS[header.kind]))
         except PeerError as error:
             nodes[node] = make_failed_progress(f"its report is invalid: {error.reason}")
+    if waiting := _count_waiting_events(nodes.values()):
+        note = (
+            f"The result lacks {waiting:,} events that need the memory of detection: they were not replayed."
+        )
+        nodes[header.nodes[0]] = add_gaps(nodes[header.nodes[0]], [note])
     status = build_running_status(header, nodes)
     if status.events and decoded_reports:
         status = replace(status, result=_merge_reports(header, decoded_reports, agent_names))
