@@ -31,7 +31,7 @@ from tests.support.reference import ROOT
 
 AGENTS, STEP_S, PACKET_BYTES = 1_000, 0.05, 2 * 52
 """PACKET_BYTES are the headers of one frame and of its acknowledgement."""
-SHARING_OPTIONS = ("garrison.shared_detection",)
+NO_COPIES = "<ossec_config><history><copies>no</copies></history></ossec_config>"
 
 
 def read_fleet(count: int) -> list[Arrival]:
@@ -93,12 +93,18 @@ async def send_events(
 def measure(node_count: int, is_sharing: bool, events: list[Arrival], rate: int) -> tuple[float, float]:
     """Return the figures of `send_events` for a new cluster."""
     agents = [Agent(id=f"{n:03d}", name=f"host-{n}", ip="any", key=f"{n:064x}") for n in range(1, AGENTS + 1)]
-    options = {"garrison.admission_rate": 0} | dict.fromkeys(() if is_sharing else SHARING_OPTIONS, 0)
+    options = {"garrison.admission_rate": 0, "garrison.shared_detection": int(is_sharing)}
     masters = 1 if node_count < 3 else 3
     with (
         tempfile.TemporaryDirectory() as folder,
-        cluster(Path(folder), masters=masters, workers=node_count - masters, options=options) as nodes,
+        cluster(
+            Path(folder), masters=masters, workers=node_count - masters, options=options, start=False
+        ) as nodes,
     ):
+        for node in () if is_sharing else nodes.nodes.values():
+            with (node.home / "etc/ossec.conf").open("a") as file:
+                file.write(NO_COPIES)
+        nodes.start()
         keys = Path(folder) / "client.keys"
         keys.write_text("".join(f"{agent.id} {agent.name} any {agent.key}\n" for agent in agents))
         assert nodes.garrison("m1", "import-keys", str(keys)).returncode == 0

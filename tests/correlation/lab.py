@@ -9,6 +9,7 @@ from garrison.analysis.state import new_state
 from garrison.correlation.messages import SHARED, Confirm, Load, LoadedScope, Poll, Polled, Receive, Save
 from garrison.correlation.session import DetectionSession
 from tests.equivalence.scenario import Line, compile_rules
+from tests.sigma import lab as sigma
 from tests.support.clock import FakeClock, SeededEntropy
 
 ADDRESS = "198.51.100.1"
@@ -43,6 +44,12 @@ class Session:
         at: float = 0.0,
     ) -> None:
         line = Line(0, sender, f"Dec 26 10:00:00 door badge[7]: {action} user={user} from={address}")
+        self._evaluate(line, event_id, at)
+
+    def send_windows_event(self, sender: str, **fields: str) -> None:
+        self._evaluate(Line(0, sender, sigma.windows(**fields)))
+
+    def _evaluate(self, line: Line, event_id: bytes = b"", at: float = 0.0) -> None:
         decoded = self.analyzer.decode(line.to_arrival(at or self.clock.now().timestamp(), event_id))
         assert decoded is not None
         self.session.begin_batch()
@@ -67,8 +74,8 @@ class Session:
         return [verdict.rule.id for verdict in self.verdicts if verdict.rule and verdict.rule.id >= min_id]
 
 
-def make_master(clock: FakeClock, name: str = "m") -> Session:
-    return Session(name, clock).load(SHARED)
+def make_master(clock: FakeClock, name: str = "m", program: Program | None = None) -> Session:
+    return Session(name, clock, program).load(SHARED)
 
 
 async def exchange(worker: Session, master: Session, only_agents: list[str] | None = None) -> None:

@@ -8,12 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.analysis.compile import compile_program
+from garrison.analysis.source import apply_ruleset_file_changes
 from garrison.core.errors import PeerError, Refused
 from garrison.correlation import inbox, outbox
 from garrison.correlation.messages import SHARED, Receive
 from garrison.correlation.session import MASTER_WAIT_S, MEMORY_WAIT_S
 from tests.correlation.lab import Session, exchange, make_master
-from tests.equivalence.scenario import SYSLOG, compile_rules
+from tests.equivalence.scenario import SYSLOG, compile_rules, load_ruleset
 from tests.support.clock import FakeClock
 from tests.support.played import played
 
@@ -232,3 +234,37 @@ async def test_a_replayed_line_without_a_number_counts_once_and_a_new_equal_line
     assert node.list_rules() == []
     node.send("001", "refused")
     assert node.list_rules() == [BRUTE_FORCE]
+
+
+@played
+async def test_an_alert_lists_the_senders_that_its_parent_rule_counted() -> None:
+    child = b"""<group name="badge,"><rule id="100120" level="12" frequency="2" timeframe="120">
+    <if_sid>100112</if_sid><if_matched_sid>100102</if_matched_sid><same_srcip/><global_frequency/>
+    <description>A spray after a visit.</description></rule></group>"""
+    clock = FakeClock()
+    source = apply_ruleset_file_changes(load_ruleset(has_stock_rules=False), {"etc/rules/zzz.xml": child})
+    program = compile_program(source)
+    worker, master = Session("w", clock, program), make_master(clock, program=program)
+    worker.load("009").send("009", "accepted")
+    for number in range(1, 7):
+        await clock.advance(0.01)
+        worker.send(f"00{number}", "probed")
+    await exchange(worker, master)
+    assert master.list_rules() == [100120]
+    assert set(master.verdicts[0].counted_senders) == {b"001", b"002", b"003", b"004", b"005", b"009"}
+
+
+@played
+async def test_old_facts_of_a_returning_node_do_not_shorten_a_count_that_has_begun_since() -> None:
+    clock = FakeClock()
+    worker, master = Session("w", clock), make_master(clock)
+    worker.send_windows_event("001", Kind="a", User="ana")
+    await clock.advance(3 * 3_600)
+    for _ in range(4):
+        master.send_windows_event("002", Kind="a", User="ana")
+    await exchange(Session("other", clock), master)
+    await exchange(worker, master)
+    assert master.list_rules() == []
+    master.send_windows_event("002", Kind="a", User="ana")
+    await exchange(worker, master)
+    assert len(master.list_rules()) == 1

@@ -148,7 +148,8 @@ class SharingAnalyzer(Analyzer):
         matched = tuple([self._rules[rule_id] for rule_id in fact.matched if rule_id in self._rules])
         nodes = [self.shared_nodes[rule_id] for rule_id in fact.reached if rule_id in self.shared_nodes]
         self.unknown_rules += len(matched) + len(nodes) < len(fact.matched) + len(fact.reached)
-        windows.counted_senders = ()
+        senders: list[bytes] = []
+        windows.counted_senders = senders
         for node in nodes:
             walk = _FactWalk(self, event, fact.first_seen_line)
             rule = walk.find_matching_rule(node)
@@ -157,7 +158,7 @@ class SharingAnalyzer(Analyzer):
             walk.passed += matched
             verdict = self._build_verdict(event, rule, walk)
             if verdict.is_recorded:
-                verdict.counted_senders = windows.counted_senders
+                verdict.counted_senders = tuple(senders)
                 return verdict
             break
         if matched:

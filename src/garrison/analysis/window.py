@@ -184,8 +184,8 @@ class EarlierEvents:
     ) -> None:
         """Keep windows for `rules`, by default for all. Instances with different suffixes share no window."""
         self._table = table
-        self.counted_senders: tuple[bytes, ...] = ()
-        """The senders of the events that the last firing rule counted."""
+        self.counted_senders: list[bytes] | None = None
+        """Once it is set to a list, each firing rule adds the senders of the events that it counted."""
         self._plans: dict[Search, WindowPlan] = {}
         self._plans_by_window: list[list[WindowPlan]] = [[] for _ in program.windows]
         self._plans_for_all_events: list[tuple[WindowPlan, bool]] = []
@@ -274,7 +274,8 @@ class EarlierEvents:
         shown = search.needed if search.window is None else search.needed + 1
         for index in range(min(shown, MAX_PREVIOUS_LOGS)):
             previous_logs.setdefault(index, counted[index].log)
-        self.counted_senders = tuple([sighting.sender for sighting in counted[:shown]])
+        if self.counted_senders is not None:
+            self.counted_senders += [sighting.sender for sighting in counted[:shown]]
         event.log_span_s = max(event.log_span_s, _find_log_span(search, counted, event))
         plan = self._plans[search]
         key = plan.get_window_key(event) or ()

@@ -38,6 +38,9 @@ MEMORY_WAIT_S, MASTER_WAIT_S = 3.0, 1.7
 REPORT_INTERVAL_S, RECEIPT_INTERVAL_S = 0.2, 0.5
 """Time between two reports with new facts, and between two that only ask which facts are durable."""
 
+LATE_FACT_S = 5.0
+"""A fact of this age counts as a late event. Else the memory would take it for a clock that was set back."""
+
 MAX_HELD_EVENTS = 20_000
 """Events that wait. With more, the session goes on without what they wait for."""
 
@@ -410,9 +413,12 @@ class DetectionSession:
             )
             for index, fact in enumerate(facts):
                 event, fact.token = fact.event, item.token + index
-                if scope is self._alone or fact is not item.content:
+                delay_s = self._table.now - event.at
+                if scope is self._alone or fact is not item.content or delay_s > LATE_FACT_S:
                     # Its own verdict is not written yet, or the master needs it too.
                     fact.event = event.copy()
+                if delay_s > LATE_FACT_S:
+                    fact.event.at, fact.event.age_s = self._table.now, event.age_s + delay_s
                 fact.event.mark, self._table.scope = 0, scope
                 verdict = self._analyzer.count_fact(fact)
                 fact.event = event
