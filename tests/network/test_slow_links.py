@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import re
 import time
+from datetime import date
 
+from tests.history.search.written import alert, file_of, lines_of
 from tests.network.site import Host, Site
 
 LARGE = "etc/lists/large.bin"
@@ -143,3 +145,37 @@ def test_new_worker_on_a_slow_link_remains_in_the_cluster_while_loading_12000_ag
     site.watch(lambda: "w" in master.nodes(), for_s=18, what="the worker's presence")
     site.wait(lambda: len(worker.ask("agents", nodes=[], statuses=[])) > count)
     assert worker.ask("status")["problems"] == []
+
+
+def test_alerts_cross_a_slow_link_without_delaying_enrollments_and_survive_an_outage(site: Site) -> None:
+    master = site.manager("m", "--nodes", "192.0.2.1")
+    worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
+    content = lines_of(alert(time.time(), log=os.urandom(40).hex().encode()) for _ in range(15_000))
+    file_of(worker.home / "logs", str(date.today())).write_bytes(content)
+    site.network.limit_rate("w", "256kbit", both_ways=True)
+    site.start(master, worker)
+    began, slowest_s = time.monotonic(), 0.0
+
+    def read_mirror() -> bytes:
+        files = master.home.glob("logs/history/copies/w-*/mirror/alerts/*/*/*.json")
+        return b"".join(file.read_bytes() for file in files)
+
+    def has_arrived(size_bytes: int) -> bool:
+        nonlocal slowest_s
+        asked_at = time.monotonic()
+        worker.ask("add_agent", name=f"agent{time.monotonic_ns()}")
+        slowest_s = max(slowest_s, time.monotonic() - asked_at)
+        return len(read_mirror()) >= size_bytes
+
+    site.wait(lambda: "have only one copy" in str(worker.ask("status")), what="the notice")
+    site.wait(lambda: has_arrived(len(content) * 2 // 3), 120, "most alerts")
+    assert "is away" not in worker.log()
+    site.network.cut_off("w")
+    site.wait(lambda: "w" not in master.nodes(), what="the absence of the worker")
+    assert master.garrison("search", "--node", "w").returncode == 1
+    site.network.join("w")
+    site.wait(lambda: read_mirror().startswith(content), 120, "all alerts")
+    site.wait(lambda: "have only one copy" not in str(worker.ask("status")), what="the end of the notice")
+    print(
+        f"{len(content)} bytes after {time.monotonic() - began:.1f} s, slowest enrollment {slowest_s:.2f} s"
+    )

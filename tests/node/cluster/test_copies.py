@@ -104,8 +104,8 @@ class Site:
         end_engine(Machine(name, node.address, node.home, []))
         self.nodes.wait(lambda: shutil.rmtree(node.home, ignore_errors=True) or not node.home.exists())
 
-    def replace(self, name: str, kind: str) -> None:
-        self.nodes.add(name, self.nodes[name].address, kind)
+    def replace(self, name: str, kind: str, *options: str) -> None:
+        self.nodes.add(name, self.nodes[name].address, kind, *options)
         self.configure(name)
         self.nodes.start(name)
 
@@ -201,3 +201,38 @@ def test_only_master_is_refilled_from_its_worker_and_a_loss_without_copy_is_name
         site.replace("w1", "worker")
         nodes.wait(lambda: "no running node has w1's alerts from" in site.show_status("m1"), what="the gap")
         assert site.search("m1") == (30, False) and "no running node has its alerts from" in site.last_answer
+
+
+def test_alerts_are_found_once_after_a_restricted_node_loses_its_disk_and_a_worker_is_renamed(
+    tmp_path: Path,
+) -> None:
+    with site_of(tmp_path, masters=1, workers=1) as site:
+        nodes, identity = site.nodes, str(tmp_path / "r1.identity")
+        assert nodes.garrison("m1", "cluster", "issue", "r1", "--out", identity).returncode == 0
+        nodes.add("r1", nodes["w1"].address.rpartition(".")[0] + ".120", "worker", "--identity", identity)
+        site.configure("r1")
+        nodes.start("r1")
+        site.raise_alerts("r1", 10)
+        site.raise_alerts("w1", 20)
+        [holder] = nodes.wait(lambda: site.list_copies("r1"), what="the holder of r1")
+        site.wait_for_copy("r1", holder, 10)
+        assert not (nodes["r1"].home / "logs/history/copies").exists()
+        site.destroy("r1")
+        site.accept_alerts()
+        site.replace("r1", "worker", "--identity", identity)
+        site.raise_alerts("r1", 1, "new")
+        site.wait_for_search("m1", 31)
+        nodes.wait(lambda: len(site.count_deliveries()) == 31, what="all alerts at the webhook")
+        nodes.wait(
+            lambda: len(site.list_copies("r1")) == 3, what="two copies of the former disk, one of the new"
+        )
+
+        nodes["w1"].stop()
+        conf = nodes["w1"].home / "etc/ossec.conf"
+        conf.write_text(conf.read_text().replace("<node_name>w1<", "<node_name>w9<"))
+        nodes.start("w1")
+        nodes.wait(
+            lambda: (site.list_copies("w1"), site.list_copies("w9")) == ([], ["m1"]), what="the new name"
+        )
+        site.wait_for_search("m1", 31)
+        assert Counter(site.count_deliveries().values()) == {1: 31}
