@@ -268,3 +268,14 @@ async def test_old_facts_of_a_returning_node_do_not_shorten_a_count_that_has_beg
     master.send_windows_event("002", Kind="a", User="ana")
     await exchange(worker, master)
     assert len(master.list_rules()) == 1
+
+
+def test_a_resent_login_after_a_brute_force_raises_no_second_alert_on_the_next_node() -> None:
+    former = Session("a", FakeClock()).load("001")
+    for _ in range(6):
+        former.send("001", "refused")
+    checkpoints = former.save()
+    former.send("001", "accepted", event_id=b"001-7")
+    following = Session("b", former.clock).load("001", checkpoints + former.save("001"))
+    following.send("001", "accepted", event_id=b"001-7")
+    assert (former.list_rules(), following.list_rules()) == ([BRUTE_FORCE, 100111], [])

@@ -286,8 +286,9 @@ class EarlierEvents:
                     counted if event.age_s else counted[:1]
                 ):  # a later event may sort in among them
                     sighting.mark = rule_level
-                self._table.get(key).unsaved = REWRITE
-                self._table.mark_changed(key)
+            # Also without a new mark, because only a checkpoint tells the next node that this event has fired.
+            self._table.get(key).unsaved = REWRITE
+            self._table.mark_changed(key)
         elif search.needed:
             plan.completed_by = event
             self._table.remove(key)
