@@ -38,6 +38,8 @@ HISTORY = {
     "w2": "<history><seal_after>2s</seal_after></history>",
 }
 OWN_ANALYZER = "garrison.acceptors=1\ngarrison.analyzers=1\n"
+OWN_ALERTS = "garrison.shared_detection=0\n"
+"""Else the master counts the failed logins of a worker's syslog senders, and writes their alerts."""
 
 
 class Reader:
@@ -95,7 +97,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, d
         nodes.add("w1", f"{block}.101", "worker", "--identity", issued)
         nodes.add("w2", f"{block}.102", "worker")
         with (nodes["w2"].home / "etc/local_internal_options.conf").open("a") as file:
-            file.write(OWN_ANALYZER)
+            file.write(OWN_ANALYZER + OWN_ALERTS)
         hear_syslog("w1")
         hear_syslog("w2")
         nodes.start("w1", "w2")

@@ -32,7 +32,7 @@ class FailingFiles(AlertFiles):
 
 @played
 async def test_a_full_disk_withholds_checkpoints_and_refuses_reports_until_it_has_room() -> None:
-    clock, files = FakeClock(), FailingFiles(lambda verdict, event_id: None)
+    clock, files = FakeClock(), FailingFiles(lambda verdict, event_id: None, [])
     master = make_master(clock).load("001")
     pipeline = EventPipeline(master.analyzer, cast(Any, files), clock.monotonic, session=master.session)
     line = Line(0, "001", "Dec 26 10:00:00 door badge[7]: refused user=ana from=198.51.100.1")

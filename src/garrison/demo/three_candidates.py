@@ -113,7 +113,7 @@ class MasterFailoverDemo:
 
     def _connect_agents(self, first_nodes: list[str], master: str) -> None:
         """Start the agents. Each connects to its node in `first_nodes`, and knows the other nodes too."""
-        commands = []
+        commands: list[tuple[str | Path, ...]] = []
         for number, (name, first_node) in enumerate(zip(AGENTS, first_nodes, strict=True)):
             nodes = sorted(ADDRESSES, key=first_node.__ne__)
             managers = [word for node in nodes for word in ("--manager", ADDRESSES[node])]
