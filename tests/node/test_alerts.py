@@ -232,6 +232,12 @@ def test_event_of_a_stopped_node_is_found_and_exported_from_a_replica(
     nodes.wait(
         lambda: any(each.last_ms >= sent_ms for each in copy.list_segments()), what="the copy of the event"
     )
+
+    def is_announced() -> bool:
+        copies = [source["copy"] for source in nodes.ask("m1", "searched_nodes")["coverage"]["sources"]]
+        return any(info["node"] == "w2" and info["until"] and info["events_until"] for info in copies)
+
+    nodes.wait(is_announced, what="the announcement of the copy")
     counted = api.get("/x/v1/events/count", address="198.51.100.4", by="process.name")["data"]
     assert [(each["values"], each["count"]) for each in counted["groups"]] == [(["shop"], 1)]
     nodes["w2"].stop()
