@@ -15,7 +15,7 @@ import uvloop
 
 import garrison
 from garrison.core.frames import encode_frame
-from garrison.core.process import ChildProcess, ParentChannel, python_command, spawn
+from garrison.core.process import ChildProcess, ParentChannel, close_pipes_and_wait, python_command, spawn
 
 CHILD = """
 import os, signal
@@ -158,3 +158,15 @@ def test_only_allowlisted_source_modules_spawn_python_subprocesses() -> None:
         str(path.relative_to(root)) for path in root.rglob("*.py") if "python_command(" in path.read_text()
     }
     assert users == {"core/process.py", "cli/control.py", "bench/own_nodes.py"}, "these two start whole nodes"
+
+
+@on_both_loops
+def test_a_killed_program_is_reaped_although_nobody_reads_its_output(run: Run) -> None:
+    async def scenario() -> None:
+        program = await asyncio.create_subprocess_exec("yes", stdout=asyncio.subprocess.PIPE, limit=1)
+        assert program.stdout is not None and await program.stdout.read(1) == b"y"  # the rest pauses the pipe
+        program.kill()
+        assert await close_pipes_and_wait(program) == -signal.SIGKILL
+        assert await close_pipes_and_wait(program) == -signal.SIGKILL
+
+    run(scenario())

@@ -30,6 +30,7 @@ from garrison.agent.responses import (
 )
 from garrison.core.clock import Clock
 from garrison.core.log import printable
+from garrison.core.process import close_pipes_and_wait
 from garrison.core.tasks import TaskSet, wait_for_first
 
 MAX_CONCURRENT_PROGRAMS = 64
@@ -320,7 +321,7 @@ class ActiveResponseRunner:
             with contextlib.suppress(ProcessLookupError):
                 if process.returncode is None:
                     process.kill()
-            await process.wait()
+            await close_pipes_and_wait(process)
 
     def _report_failure(self, command: str, reason: str) -> None:
         self._log("WARNING", f"Active response '{printable(command)}' failed: {reason}.")

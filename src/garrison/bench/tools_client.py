@@ -12,6 +12,7 @@ from garrison.bench.own_nodes import GARRISON
 from garrison.cluster.control.client import call_control_socket
 from garrison.cluster.rpc.nodes import ShowOwnStatus
 from garrison.core.errors import GarrisonError, Refused
+from garrison.core.process import close_pipes_and_wait
 
 TOOL_TIMEOUT_S = 600.0
 IMPORT_TIMEOUT_S = 3600.0
@@ -38,7 +39,7 @@ async def run_tool(home: Path, command: list[str], timeout_s: float = TOOL_TIMEO
             out, err = await process.communicate()
     except TimeoutError:
         process.kill()
-        await process.wait()
+        await close_pipes_and_wait(process)
         raise Refused(f"{' '.join(command)} did not end within {timeout_s:g} s") from None
     if process.returncode != 0:
         output = (err or out).decode("utf-8", "replace").strip()[-500:]

@@ -182,6 +182,19 @@ async def spawn(
     return ChildProcess(module, process, channel)
 
 
+async def close_pipes_and_wait(process: asyncio.subprocess.Process) -> int:
+    """Return the exit code of a killed or ended program, and drop its unread output.
+
+    `Process.wait` alone also waits for the end of each pipe. It hangs if the reader's buffer is full, or if a child of
+    the program has inherited the pipe.
+    """
+    transport = process._transport  # type: ignore[attr-defined]  # asyncio offers no public way to the pipes
+    for descriptor in range(3):
+        if pipe := transport.get_pipe_transport(descriptor):
+            pipe.close()
+    return await process.wait()
+
+
 class ParentChannel:
     """The child's blocking end of the message channel to its parent process."""
 

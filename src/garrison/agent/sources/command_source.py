@@ -23,6 +23,7 @@ from garrison.agent.sources.shared import (
     parse_pipeline,
 )
 from garrison.config.model import LocalfileConfig
+from garrison.core.process import close_pipes_and_wait
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
@@ -130,7 +131,7 @@ async def run_pipeline(
             if process.returncode is None:
                 with contextlib.suppress(ProcessLookupError, PermissionError):
                     os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+            await close_pipes_and_wait(process)
 
 
 async def _read_output(
