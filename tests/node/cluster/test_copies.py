@@ -81,7 +81,10 @@ class Site:
         return list(self.nodes.ask(asked, "searched_nodes")["coverage"]["sources"])
 
     def wait_for_copy(self, name: str, holder: str, alerts: int) -> None:
-        """Wait until the holder's mirror has the alerts, and the node knows that its copy is complete."""
+        """Wait until the holder's mirror has the alerts, and the node knows that its copy is complete.
+
+        A node that started before the holder may have begun a copy too. Wait until it has deleted that.
+        """
 
         def is_copied() -> bool:
             files = self.nodes[holder].home.glob(f"logs/history/copies/{name}-*/mirror/alerts/*/*/*.json")
@@ -91,7 +94,9 @@ class Site:
                 for source in self.list_sources(holder)
             )
 
-        self.nodes.wait(is_copied, what=f"the copy of {name} at {holder}")
+        self.nodes.wait(
+            lambda: is_copied() and self.list_copies(name) == [holder], what=f"the copy of {name} at {holder}"
+        )
 
     def list_copies(self, name: str) -> list[str]:
         """Return the nodes that have a copy of this node, once for each copy."""
@@ -133,7 +138,7 @@ def test_search_and_webhook_get_all_alerts_after_the_disk_of_a_member_is_replace
 
         site.accept_alerts()
         nodes.wait(lambda: len(site.count_deliveries()) == 600, 90, "all alerts at the webhook")
-        assert site.search("m3") == (600, True)
+        site.wait_for_search("m3", 600)
 
         site.replace("m2", "master")
         site.raise_alerts("m2", 5, "new")
@@ -141,9 +146,9 @@ def test_search_and_webhook_get_all_alerts_after_the_disk_of_a_member_is_replace
         nodes.wait(
             lambda: len(site.list_sources("m1")) == 3 and site.list_copies("m2") == ["m3"], 90, "one copy"
         )
-        assert site.search("m1") == (605, True)
+        site.wait_for_search("m1", 605)
         assert Counter(site.count_deliveries().values()) == {1: 605}
-        assert "no running node has m2's events from" in site.show_status("m1")
+        nodes.wait(lambda: "no running node has m2's events from" in site.show_status("m1"), what="the gap")
         assert "m2's alerts" not in site.show_status("m1")
 
 
