@@ -33,6 +33,12 @@ SETTLE_S = 7.0
 Hosts = Namespaces | Loopback
 
 
+def _names_past_loss(problem: str) -> bool:
+    """Return True for a problem that stays in the status after its fault has ended."""
+    phrases = ("this node was killed", "the earlier counts of", "without their agent's earlier ones")
+    return any(phrase in problem for phrase in phrases)
+
+
 class ClusterUnhealthy(AssertionError):
     """The cluster did not come back in time."""
 
@@ -223,7 +229,7 @@ class Stage:
             status = self.try_ask(name, "status") if node.is_up() else None
             if status is None or not status["ready"] or status["engine"] != "connected":
                 told.append(f"{name} is not ready")
-            elif problems := [text for text in status["problems"] if "this node was killed" not in text]:
+            elif problems := [text for text in status["problems"] if not _names_past_loss(text)]:
                 told.append(f"{name}: {problems[0][:120]}")
         if self.master() is None:
             told.append("no master that all agree on")
