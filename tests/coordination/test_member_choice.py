@@ -35,6 +35,16 @@ def test_a_silent_member_is_given_up_without_waiting_for_the_end_of_tls(
     uvloop.run(play())
 
 
+@played
+async def test_an_unreadable_certificate_is_logged_and_ends_no_session(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with engines(tmp_path) as (member,), linked(member, "w1") as link:
+        member.files.key.unlink()
+        assert not await link._reaches_leader(f"{member.settings.bind_address}:{member.settings.port}")
+        assert link.is_connected() and "cannot return to the cluster engine" in caplog.text
+
+
 @pytest.mark.long
 @played
 async def test_a_node_returns_to_its_own_member_but_not_to_one_without_a_leader(

@@ -27,7 +27,7 @@ from garrison.coordination.transfer import Transfers
 from garrison.core.clock import Clock
 from garrison.core.connect import race_connection_attempts
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ClusterUnavailable, CoordinationError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, StoreError
 from garrison.core.limits.rate import RateLimit
 from garrison.core.tasks import Backoff, Stop, sleep_or_stop, start_task, wait_for_first
 
@@ -168,7 +168,8 @@ class EngineConnection:
         try:
             await self._calls.listen(session)  # before other nodes see this one as connected
             self._activate_session(session)
-            await wait_for_first(session.lost.wait(), stop.wait(), self._wait_for_local_member(session))
+            returning = self._wait_for_local_member(session)
+            (await wait_for_first(session.lost.wait(), stop.wait(), returning)).result()
             return True
         except CoordinationError as error:
             log.warning("The cluster engine at %s cannot be used: %s", session.member, error)
@@ -192,10 +193,14 @@ class EngineConnection:
 
     async def _reaches_leader(self, member: str) -> bool:
         """Return True if the member passes a request to the engine's leader. A member that is cut off does not."""
-        context = build_client_tls_context(self._files)
         try:
+            context = build_client_tls_context(self._files)
             session = await open_session(member, self.node_name, context, self._clock, self._inbox)
         except Unreachable:
+            return False
+        except StoreError as error:
+            if self._log_limit.try_acquire("certificate", self._clock.monotonic()):
+                log.warning("This node cannot return to the cluster engine at %s: %s", member, error)
             return False
         try:
             with session.translate_errors("checking the local member"):
