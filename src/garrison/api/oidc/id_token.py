@@ -28,8 +28,6 @@ _REASONS_BY_CLAIM = {
     "aud": _OTHER_AUDIENCE,
     "azp": _OTHER_AUDIENCE,
     "nonce": "the nonce of the ID token is wrong: it belongs to another login",
-    "iat": _FROM_THE_FUTURE,
-    "nbf": _FROM_THE_FUTURE,
 }
 _MALFORMED = (JoseError, ValueError, TypeError, LookupError, AttributeError, AssertionError, RecursionError)
 """The library raises all of these for JSON of an unexpected shape."""
@@ -78,10 +76,13 @@ def verify_id_token(text: str, keys: Any, settings: OidcSettings, nonce: str, ti
             "the ID token has expired: check the clocks of the node and the provider", REFUSED_CODE
         ) from error
     except ClaimError as error:
-        reason = _REASONS_BY_CLAIM.get(
-            error.claim, f"the claim {error.claim} of the ID token is missing or invalid"
-        )
-        raise Refused(reason, REFUSED_CODE) from error
+        raise Refused(_explain_claim(error.claim, token.claims), REFUSED_CODE) from error
     except _MALFORMED as error:
         raise Refused("the ID token is malformed", REFUSED_CODE) from error
     return token.claims
+
+
+def _explain_claim(name: str, claims: Claims) -> str:
+    if name in ("iat", "nbf") and isinstance(claims.get(name), int | float):
+        return _FROM_THE_FUTURE
+    return _REASONS_BY_CLAIM.get(name, f"the claim {name} of the ID token is missing or invalid")
