@@ -8,7 +8,7 @@ VERBOSE ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds.
 SIMULATIONS ?= 2000
 # The minutes of `make soak`, and those from one of its faults to the next.
-MINUTES ?= 60
+MINUTES ?= 120
 EVERY ?= 5
 # Debian releases that get packages, and those of them with the compiled form. QUICK=1 compresses less.
 RELEASES ?= 12 13
@@ -32,7 +32,7 @@ help:
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make equivalence   simulated clusters, then real ones behind nginx, against one undisturbed analyzer: missed alerts"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
-	@echo "make soak          three nodes for an hour, under load, attacks and faults: misses and leaks (as root); MINUTES=6 EVERY=1 is a try"
+	@echo "make soak          three nodes for two hours, under load, attacks and faults: misses and leaks (as root); MINUTES=6 EVERY=1 is a try"
 	@echo "make check         format, lint, strict types, then make test-full"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
 	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"

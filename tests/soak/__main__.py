@@ -17,7 +17,7 @@ from tests.soak.run import AGENTS, FAULT_ORDER, FROZEN_BEHIND_NGINX, SoakRun
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.soak", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=60.0, help="the duration of the load (60)")
+    parser.add_argument("--minutes", type=float, default=120.0, help="the duration of the load (120)")
     parser.add_argument("--every", type=float, default=5.0, help="minutes from one fault to the next (5)")
     parser.add_argument("--only", action="append", metavar="WORD", help="faults with this word in their name")
     parser.add_argument(

@@ -1,8 +1,9 @@
 """Judges whether the memory of a process is flat, although faults restart it. Pure.
 
 The run is cut into periods with one fault each. A period's floor is its lowest sample, so a search or a sealing does
-not count. A rise is the difference between two successive floors of the same process id, so a restart hides no
-growth. The median rise of all lives decides. A leak raises most floors, while a new role or a late import raises one.
+not count. A rise is the amount by which a floor exceeds all earlier floors of the same process id, so a cache that
+fills and empties in turn does not count either. The median rise after the warm-up decides. A leak raises most floors,
+while a new role or a late import raises one.
 """
 
 from __future__ import annotations
@@ -10,17 +11,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from statistics import median
 
 MAX_MB_PER_HOUR = 12.0
-MAX_ENGINE_MB_PER_HOUR = 30.0
-"""The engine caches the open 4 MB block of each table. It grows until that of the nodes is full, after 45 minutes."""
 MIN_LEAK_MB = 1.0
 """A smaller rise in one period is noise, because Python takes memory in steps of 1 MiB."""
 MIN_RISES = 4
-WARM_UP_S = 300.0
-"""A new node and its engine fill their buffers and caches for some minutes."""
+WARM_UP_S = 2700.0
+"""At the run's rate, a node's filter of repeated events and an engine's open block take this long to fill."""
 COLUMNS = 12
 
 
@@ -46,21 +45,24 @@ class Trend:
         return "not judged" if self.mb_per_hour is None else "GROWS" if self.is_growing else "flat"
 
 
-def compute_trend(
-    samples: Sequence[Sample], period_s: float, max_mb_per_hour: float = MAX_MB_PER_HOUR
-) -> Trend:
+def compute_trend(samples: Sequence[Sample], period_s: float) -> Trend:
     """Return the trend of all processes of one name. `samples` are in the order of time."""
     born: dict[int, float] = {}
     floors: dict[int, dict[int, float]] = defaultdict(dict)
     for sample in samples:
-        if sample.at - born.setdefault(sample.pid, sample.at) >= WARM_UP_S:
-            life, period = floors[sample.pid], int(sample.at // period_s)
-            life[period] = min(life.get(period, sample.megabytes), sample.megabytes)
-    rises = [later - earlier for life in floors.values() for earlier, later in pairwise(life.values())]
+        born.setdefault(sample.pid, sample.at)
+        life, period = floors[sample.pid], int(sample.at // period_s)
+        life[period] = min(life.get(period, sample.megabytes), sample.megabytes)
+    rises = [
+        later - earlier
+        for pid, life in floors.items()
+        for period, (earlier, later) in zip(life, pairwise(accumulate(life.values(), max)), strict=False)
+        if period * period_s - born[pid] >= WARM_UP_S
+    ]
     if len(rises) < MIN_RISES:
         return Trend(len(born))
     mb_per_hour = median(rises) * 3600 / period_s
-    return Trend(len(born), mb_per_hour, mb_per_hour > max_mb_per_hour and median(rises) > MIN_LEAK_MB)
+    return Trend(len(born), mb_per_hour, mb_per_hour > MAX_MB_PER_HOUR and median(rises) > MIN_LEAK_MB)
 
 
 def list_levels(samples: Sequence[Sample], duration_s: float) -> list[str]:

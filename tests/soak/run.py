@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import subprocess
-import sys
 import time
 from collections import Counter
 from collections.abc import Collection, Sequence
@@ -27,13 +26,14 @@ from tests.soak.attacks import Tally
 from tests.soak.load import SoakLoad
 
 AGENTS, SCANNED_HOSTS = 6, 3
-NODE = (sys.executable, "-m", "tests.soak.node", "node")
 FROZEN_BEHIND_NGINX = "a frozen worker behind nginx"
 FAULT_ORDER = sorted(
     (name for name, fault in FAULTS.items() if fault is not skew and "HAProxy" not in name),
     key=lambda name: FAULTS[name] in (delay, loss, distant_worker),
 )
-"""The kills come first, so all processes live through the second half of an hour. The slow links come last."""
+"""The kills come first, and the slow links last."""
+KILLS = [name for name in FAULTS if "kill" in name or "switched off" in name]
+"""These faults strike only once, so that all processes live long enough for a verdict on their memory."""
 ARRIVED_WITHIN_S = 120.0
 FAULT_MARGIN_S = 15.0
 """A read of the API or the console may fail from this time before a fault until this time after its recovery."""
@@ -64,7 +64,6 @@ class SoakRun:
         self._load.start_webhook()
         sigma_set = sigma.set_file(sigma.converted(*attacks.SIGMA)).text
         for node in stage.nodes.values():
-            node.words = stage.hosts.words(node.name, *NODE, "--home", str(node.home))
             (node.home / "etc/decoders/zz.xml").write_bytes(DECODERS)
             (node.home / "etc/rules/zz.xml").write_bytes(attacks.RULES)
             (node.home / "etc/rules/a.sigma.jsonl").write_bytes(sigma_set)
@@ -87,8 +86,10 @@ class SoakRun:
         """Run the load, with a fault in each period. A cluster that does not recover ends the run early."""
         self._load.start()
         self._began = time.time()
+        repeated = itertools.cycle([name for name in faults if name not in KILLS] or faults)
+        names = itertools.islice(itertools.chain(faults, repeated), int(self._duration_s // self._period_s))
         try:
-            for period, name in zip(range(int(self._duration_s // self._period_s)), itertools.cycle(faults)):
+            for period, name in enumerate(names):
                 self._sleep_until((period + 0.25) * self._period_s)
                 self._faults.append(cause_fault(self._stage, name, self._say))
             self._sleep_until(self._duration_s)
@@ -229,15 +230,14 @@ class SoakRun:
     def _judge_memory(self) -> str:
         rows = []
         for name, samples in sorted(self._load.memory.items()):
-            limit = memory.MAX_ENGINE_MB_PER_HOUR if "nats-server" in name else memory.MAX_MB_PER_HOUR
-            trend = memory.compute_trend(samples, self._period_s, limit)
+            trend = memory.compute_trend(samples, self._period_s)
             rate = "-" if trend.mb_per_hour is None else f"{trend.mb_per_hour:+.1f}"
             levels = memory.list_levels(samples, self._duration_s)
             rows.append([name, str(trend.lives), *levels, rate, trend.verdict])
             if trend.is_growing:
                 self.failures.append(f"the memory of {name} grows by {rate} MB an hour")
         minutes = [
-            f"{self._duration_s / 60 * (part + 1) / memory.COLUMNS:.2g}" for part in range(memory.COLUMNS)
+            f"{self._duration_s / 60 * (part + 1) / memory.COLUMNS:.3g}" for part in range(memory.COLUMNS)
         ]
         table = as_text(rows, ["MB until minute", "lives", *minutes, "MB an hour", "verdict"])
         return f"{table}\nA verdict needs {memory.WARM_UP_S:g} s of warm-up, and then {memory.MIN_RISES + 1} periods."

@@ -21,18 +21,21 @@ def test_an_attack_counts_only_with_the_alert_of_its_kind() -> None:
 @pytest.mark.parametrize(
     ("megabytes", "verdict"),
     [
-        pytest.param(lambda at, age: 100 + age / 120, "GROWS", id="a leak that each kill resets"),
+        pytest.param(lambda at, age: 100 + age / 120, "GROWS", id="a leak that a kill resets"),
         pytest.param(lambda at, age: 100 + 3 * (age // 300), "GROWS", id="a leak at each fault"),
         pytest.param(lambda at, age: 100 + at / 120, "GROWS", id="growing state that a start loads again"),
-        pytest.param(lambda at, age: 100 + min(age, 250), "flat", id="a warm-up"),
-        pytest.param(lambda at, age: 100 + 60 * (at > 2000), "flat", id="a new role"),
+        pytest.param(lambda at, age: 100 + min(age, 2500) / 100, "flat", id="a warm-up"),
+        pytest.param(lambda at, age: 100 + at % 2700 / 100, "flat", id="a cache that fills and empties"),
+        pytest.param(lambda at, age: 100 + at % 2700 / 100 + age / 100, "GROWS", id="a leak beside a cache"),
+        pytest.param(lambda at, age: 100 + 60 * (at > 5000), "flat", id="a new role"),
         pytest.param(lambda at, age: 100 + at * (at % 100 < 20), "flat", id="peaks that are given back"),
     ],
 )
 def test_memory_grows_only_if_most_periods_raise_its_floor(
     megabytes: Callable[[int, int], float], verdict: str
 ) -> None:
-    samples = [Sample(at, at // 1200, megabytes(at, at % 1200)) for at in range(0, 3600, 5)]
+    ages = {at: at if at < 1600 else at - 1600 for at in range(0, 7200, 5)}
+    samples = [Sample(at, at - age, megabytes(at, age)) for at, age in ages.items()]
     assert compute_trend(samples, 300).verdict == verdict
 
 
