@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
-from statistics import median
+from statistics import mean, median
 
 MAX_MB_PER_HOUR = 12.0
 MIN_LEAK_MB = 1.0
@@ -34,15 +34,23 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Trend:
-    """`mb_per_hour` is None if the process never lived long enough for a verdict."""
+    """`mb_per_hour` is None if the process never lived long enough for a verdict.
+
+    `steps_mb` is the sum of the rises if their mean exceeds the limit, else 0. It fails no run.
+    """
 
     lives: int
     mb_per_hour: float | None = None
     is_growing: bool = False
+    steps_mb: float = 0.0
 
     @property
     def verdict(self) -> str:
-        return "not judged" if self.mb_per_hour is None else "GROWS" if self.is_growing else "flat"
+        if self.mb_per_hour is None:
+            return "not judged"
+        if self.is_growing:
+            return "GROWS"
+        return f"+{self.steps_mb:.0f} MB in steps" if self.steps_mb else "flat"
 
 
 def compute_trend(samples: Sequence[Sample], period_s: float) -> Trend:
@@ -62,7 +70,9 @@ def compute_trend(samples: Sequence[Sample], period_s: float) -> Trend:
     if len(rises) < MIN_RISES:
         return Trend(len(born))
     mb_per_hour = median(rises) * 3600 / period_s
-    return Trend(len(born), mb_per_hour, mb_per_hour > MAX_MB_PER_HOUR and median(rises) > MIN_LEAK_MB)
+    is_growing = mb_per_hour > MAX_MB_PER_HOUR and median(rises) > MIN_LEAK_MB
+    has_steps = mean(rises) * 3600 / period_s > MAX_MB_PER_HOUR
+    return Trend(len(born), mb_per_hour, is_growing, sum(rises) if has_steps else 0.0)
 
 
 def list_levels(samples: Sequence[Sample], duration_s: float) -> list[str]:

@@ -27,7 +27,9 @@ def test_an_attack_counts_only_with_the_alert_of_its_kind() -> None:
         pytest.param(lambda at, age: 100 + min(age, 2500) / 100, "flat", id="a warm-up"),
         pytest.param(lambda at, age: 100 + at % 2700 / 100, "flat", id="a cache that fills and empties"),
         pytest.param(lambda at, age: 100 + at % 2700 / 100 + age / 100, "GROWS", id="a leak beside a cache"),
-        pytest.param(lambda at, age: 100 + 60 * (at > 5000), "flat", id="a new role"),
+        pytest.param(lambda at, age: 100 + 60 * (at > 5000), "+60 MB in steps", id="a new role"),
+        pytest.param(lambda at, age: 100 + 5 * (at // 900), "+10 MB in steps", id="a leak at some faults"),
+        pytest.param(lambda at, age: 100 + 5 * (at > 5000), "flat", id="a late import"),
         pytest.param(lambda at, age: 100 + at * (at % 100 < 20), "flat", id="peaks that are given back"),
     ],
 )
