@@ -11,7 +11,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import httpx2
 import pytest
 
 from garrison.api.route_table import build_all_routes
@@ -37,7 +36,7 @@ def client_of(nodes: Cluster, name: str, word: str) -> ApiClient:
     def try_it() -> ApiClient | None:
         try:
             return ApiClient(nodes[name].address, int(nodes.api_port), "wazuh", word)
-        except (httpx2.TransportError, AssertionError):
+        except AssertionError:  # the node does not know the user yet
             return None
 
     return nodes.wait(try_it, what=f"the API of {name}")

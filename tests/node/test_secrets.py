@@ -142,7 +142,7 @@ def test_secrets_appear_in_no_api_response_tool_output_or_log(tmp_path: Path) ->
 def client(nodes: Cluster, user: str, password: str) -> ApiClient | None:
     try:
         return ApiClient(nodes["m1"].address, int(nodes.api_port), user, password)
-    except (httpx2.TransportError, AssertionError):
+    except AssertionError:  # the node does not know the user yet
         return None
 
 

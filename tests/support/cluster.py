@@ -24,7 +24,7 @@ from typing import Any
 from garrison.cluster.control.client import NotRunning, send_raw_command
 from garrison.core.errors import GarrisonError, Refused
 from tests.support.forked import Forked, run_garrison
-from tests.support.ports import free_ports
+from tests.support.ports import free_ports, is_listening
 from tests.support.wait import MAX_PAUSE_S, passes
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -163,13 +163,18 @@ class Cluster:
             self.wait(lambda node=node: self.is_ready(node.name), what=f"{node.name} ready")
 
     def is_ready(self, name: str) -> bool:
-        """True once the node serves agents and tools."""
+        """True once the node serves agents and tools, and its API and console listen.
+
+        The node's own `ready` does not wait for these two ports.
+        """
         node = self.nodes[name]
         assert node.process is None or node.process.poll() is None, f"{name} ended:\n{node.log()[-3000:]}"
         try:
-            return bool(self.ask(name, "status")["ready"])
+            is_ready = self.ask(name, "status")["ready"]
         except GarrisonError:
             return False
+        http_ports = [int(port) for port in (self.api_port, self.console_port) if port != "off"]
+        return is_ready and all(is_listening(node.address, port) for port in http_ports)
 
     def ask(self, name: str, command: str, arguments: dict[str, Any] | None = None) -> Any:
         """The data of the node's answer, as tools get it."""

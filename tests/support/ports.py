@@ -22,6 +22,15 @@ def free_ports(count: int) -> list[int]:
     return [free_port() for _ in range(count)]
 
 
+def is_listening(address: str, port: int) -> bool:
+    """Return True if the TCP port accepts a connection."""
+    try:
+        with socket.create_connection((address, port), timeout=60):
+            return True
+    except ConnectionRefusedError:
+        return False
+
+
 def _is_free(port: int) -> bool:
     for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         with socket.socket(socket.AF_INET, kind) as probe:

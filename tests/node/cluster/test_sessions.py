@@ -34,10 +34,7 @@ class Browser:
 
     def is_confirmed(self, name: str) -> bool:
         """True if the node accepts the session without a warning."""
-        try:
-            response = self.get(name)
-        except httpx2.ConnectError:
-            return False
+        response = self.get(name)
         return response.status_code == 200 and "cannot reach the cluster engine" not in response.text
 
 

@@ -20,14 +20,11 @@ RULE = """<group name="shop,"><rule id="100900" level="5"><program_name>shop</pr
 
 
 def ship(nodes: Cluster, name: str, token: str, bodies: list[object], content_type: str = PROTOBUF) -> int:
-    """Return the status of one request, or 0 if the node does not listen yet."""
+    """Return the status of one request."""
     headers = {"Authorization": f"Bearer {token}", "Content-Type": content_type, "Content-Encoding": "gzip"}
     content = gzip.compress(encode_request(bodies, content_type, {"host.name": "web01"}))
     url = f"https://{nodes[name].address}:{nodes.api_port}/v1/logs"
-    try:
-        return httpx2.post(url, content=content, headers=headers, verify=False, timeout=90).status_code
-    except httpx2.ConnectError:
-        return 0
+    return httpx2.post(url, content=content, headers=headers, verify=False, timeout=90).status_code
 
 
 @pytest.mark.long
