@@ -232,7 +232,13 @@ def pages(scene: Scene) -> Iterator[str]:
             yield path
 
 
-@pytest.mark.parametrize("name", SCENES)
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=pytest.mark.long) if SCENES[name].agents >= 100_000 else name
+        for name in SCENES
+    ],
+)
 @played
 async def test_every_page_loads_in_every_cluster_state(tmp_path: Path, name: str) -> None:
     async with console(tmp_path) as lab:

@@ -166,13 +166,13 @@ def test_unknown_senders_are_refused_and_logged_with_a_rate_limit(caplog: pytest
     sink, settings = Sink(), config(allowed_ips=("127.0.0.5", "127.0.0.66"))
 
     async def script(server: SyslogServer) -> None:
-        for _ in range(100):
-            datagram("127.0.0.9", settings.port, b"<1>no")
         writer = await sender("127.0.0.66", settings.port)
         writer.write(b"denied before allowed\n")
+        await until(lambda: any("127.0.0.66" in text for text in caplog.messages))
+        for _ in range(100):
+            datagram("127.0.0.9", settings.port, b"<1>no")
         datagram("127.0.0.5", settings.port, b"<1>yes")
         await until(lambda: sink.lines == [("127.0.0.5", b"yes")])
-        await until(lambda: any("127.0.0.66" in text for text in caplog.messages))
 
     with caplog.at_level(logging.WARNING):
         played(sink, settings, script)

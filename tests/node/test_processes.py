@@ -217,6 +217,7 @@ def test_child_processes_exit_when_main_process_is_killed_and_node_restarts_clea
 
 
 def test_a_multi_process_node_serves_agents_and_writes_alerts(node: Cluster) -> None:
+    recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     (agent,) = enroll(node, 1)
     home = node["m1"].home
 
@@ -249,7 +250,6 @@ def test_a_multi_process_node_serves_agents_and_writes_alerts(node: Cluster) -> 
         asking = asyncio.get_running_loop().run_in_executor(None, node.ask, "m1", "request_agent", question)
         asked = control.decode_from_manager(await stock.receive())
         assert isinstance(asked, control.AgentRequest)
-        recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
         stock.send(control.encode_agent_response(asked.counter, recorded["agent getstate"].encode()))
         assert (await asking)["answer"] == recorded["agent getstate"]
 

@@ -72,6 +72,7 @@ def test_the_cluster_key_is_rotated_on_three_nodes_without_restarting_them(tmp_p
         nodes.wait(lambda: len(nodes.ask("m1", "nodes", {"names": []})) == 4, what="the new key lets in")
 
 
+@pytest.mark.long
 def test_old_restricted_worker_certificates_stay_valid_until_the_key_rotation_is_finished(
     tmp_path: Path,
 ) -> None:
