@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import httpx2
 import pytest
 
 from garrison.api.route_table import build_all_routes
@@ -36,7 +37,7 @@ def client_of(nodes: Cluster, name: str, word: str) -> ApiClient:
     def try_it() -> ApiClient | None:
         try:
             return ApiClient(nodes[name].address, int(nodes.api_port), "wazuh", word)
-        except AssertionError:  # the node does not know the user yet
+        except (httpx2.TransportError, AssertionError):
             return None
 
     return nodes.wait(try_it, what=f"the API of {name}")

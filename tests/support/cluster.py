@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import NotRunning, send_raw_command
+from garrison.config.template import IDENTITY
 from garrison.core.errors import GarrisonError, Refused
 from tests.support.forked import Forked, run_garrison
 from tests.support.ports import free_ports, is_listening
@@ -96,6 +97,10 @@ class NodeProcess:
             self.process.kill()
             self.process.wait(10)
             raise AssertionError(f"{self.name} did not end:\n{self.log()[-3000:]}") from None
+
+    def can_serve_http(self) -> bool:
+        """Return False for a restricted worker and for a node without `api.yaml`, which serve no API or console."""
+        return (self.home / "api/configuration/api.yaml").exists() and not (self.home / IDENTITY).exists()
 
     def log(self) -> str:
         """Return the node's log."""
@@ -173,8 +178,8 @@ class Cluster:
             is_ready = self.ask(name, "status")["ready"]
         except GarrisonError:
             return False
-        http_ports = [int(port) for port in (self.api_port, self.console_port) if port != "off"]
-        return is_ready and all(is_listening(node.address, port) for port in http_ports)
+        ports = (self.api_port, self.console_port) if node.can_serve_http() else ()
+        return is_ready and all(is_listening(node.address, int(port)) for port in ports if port != "off")
 
     def ask(self, name: str, command: str, arguments: dict[str, Any] | None = None) -> Any:
         """The data of the node's answer, as tools get it."""
