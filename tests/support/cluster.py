@@ -43,8 +43,9 @@ PASSING = (
     "the node did not answer within",
     "is not the master any more",
     "Error sending request: node",
+    "has not read the security configuration from the cluster yet",
 )
-"""Messages of temporary failures: members elect a leader, or a node is busy."""
+"""Messages of temporary failures: members elect a leader, or a node is busy or has just started."""
 
 
 @dataclass
