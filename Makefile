@@ -23,7 +23,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored; VERBOSE=1 prints every command and its output"
-	@echo "make test          the tests without the longest scenarios, in about seven minutes; says what it left out"
+	@echo "make test          the tests without the longest scenarios, in about eight minutes; says what it left out"
 	@echo "make test-quick    the quick tests of protocols, configuration, detection and cluster logic, in under two minutes"
 	@echo "make test-full     make test, then the longest scenarios"
 	@echo "make test-network  clusters with a network namespace for each host, behind real nginx and HAProxy (as root)"
