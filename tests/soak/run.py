@@ -6,7 +6,7 @@ import itertools
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -102,16 +102,16 @@ class SoakRun:
         """Return the tables, and fill `failures`."""
         self._say("waiting for the last alerts")
         tallies = self._collect()
+        trends = {name: memory.compute_trend(own, self._period_s) for name, own in self._load.memory.items()}
         tables = [
             self._judge_faults(),
             self._judge_attacks(tallies),
             self._judge_lines(tallies),
             self._judge_services(),
-            self._judge_memory(),
+            self._judge_memory(trends),
         ]
         self.failures += self._load.failures
-        verdict = "\n".join(f"WRONG: {text}" for text in self.failures) or "all is well"
-        return "\n\n".join(["", *tables, verdict])
+        return "\n\n".join(["", *tables, format_verdict(self.failures, trends.values())])
 
     def close(self) -> None:
         self._load.stop()
@@ -227,10 +227,10 @@ class SoakRun:
             for fault in self._faults
         )
 
-    def _judge_memory(self) -> str:
+    def _judge_memory(self, trends: dict[str, memory.Trend]) -> str:
         rows = []
         for name, samples in sorted(self._load.memory.items()):
-            trend = memory.compute_trend(samples, self._period_s)
+            trend = trends[name]
             rate = "-" if trend.mb_per_hour is None else f"{trend.mb_per_hour:+.1f}"
             levels = memory.list_levels(samples, self._duration_s)
             rows.append([name, str(trend.lives), *levels, rate, trend.verdict])
@@ -241,6 +241,15 @@ class SoakRun:
         ]
         table = as_text(rows, ["MB until minute", "lives", *minutes, "MB an hour", "verdict"])
         return f"{table}\nA verdict needs {memory.WARM_UP_S:g} s of warm-up, and then {memory.MIN_RISES + 1} periods."
+
+
+def format_verdict(failures: Sequence[str], trends: Iterable[memory.Trend]) -> str:
+    """Return the last lines of a report. They say so if no process got a verdict on its memory."""
+    if failures:
+        return "\n".join(f"WRONG: {text}" for text in failures)
+    if all(trend.mb_per_hour is None for trend in trends):
+        return "nothing was missed or lost, but the run was too short to judge the memory"
+    return "all is well"
 
 
 def _count_containing(records: Collection[bytes], text: str) -> int:

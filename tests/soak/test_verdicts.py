@@ -8,7 +8,8 @@ from collections.abc import Callable
 import pytest
 
 from tests.soak import attacks
-from tests.soak.memory import Sample, compute_trend
+from tests.soak.memory import Sample, Trend, compute_trend
+from tests.soak.run import format_verdict
 
 
 def test_an_attack_counts_only_with_the_alert_of_its_kind() -> None:
@@ -44,3 +45,10 @@ def test_memory_grows_only_if_most_periods_raise_its_floor(
 def test_short_lives_get_no_verdict() -> None:
     samples = [Sample(at, at // 200, 100 + at) for at in range(0, 1000, 5)]
     assert compute_trend(samples, 300).verdict == "not judged"
+
+
+def test_all_is_well_only_with_a_verdict_on_memory() -> None:
+    short_lived, flat = Trend(lives=9), Trend(lives=1, mb_per_hour=0.0)
+    assert format_verdict([], [short_lived, flat]) == "all is well"
+    assert "too short to judge the memory" in format_verdict([], [short_lived])
+    assert format_verdict(["a line is lost"], [short_lived]) == "WRONG: a line is lost"
