@@ -39,7 +39,6 @@ BY_NAME = {
 
 REVIEWED = {
     "analysis/rules/tree.py": "_overwrite_existing_rule*2",
-    "access/model.py": "encode_security",
     "access/change.py": (
         "_find_affected_users_and_roles copy_security_with_entity delete_security_entities*2 filter_existing_ids"
     ),

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
-from typing import Any, Literal
+from dataclasses import dataclass, field, replace
+from typing import Annotated, Any, Literal
 
 import msgspec
 
-from garrison.access import context, rights_table
+from garrison.access import context, former_format, rights_table
 from garrison.access.named_token import NamedToken
-from garrison.access.oidc import OidcSettings, decode_settings, encode_settings
+from garrison.access.oidc import OidcSettings
 from garrison.access.rights import Policy, Rights
 from garrison.access.second_factor import SecondFactor
 from garrison.core.errors import PeerError, Refused
@@ -37,16 +36,8 @@ KINDS = ("users", "roles", "policies", "rules")
 TOKEN_USER_PREFIX = "token:"
 """Begins the user name of a named token. The name of a real user has no colon."""
 
-_FACTORS_USER_ID, _FACTORS_USER_NAME = -1, "second:factors"
-"""The stored user that holds all second factors and demands. A node of 0.3.0 keeps it, and its API cannot name it."""
-
-_NEEDS_CODE_PREFIX = "totp$"
-"""Begins the stored password hash of a user who has or needs a second factor, so that a node of 0.3.0 refuses it."""
-
-_OIDC_USER_ID = -2
-"""The id of the stored user that holds the provider's settings. A node of 0.3.0 keeps it too."""
-
-_STORED_TOKEN = re.compile(r"token\$([0-9a-f]{64})\$([0-9]{1,15})\$([0-9]{1,15})")
+FORMAT = 2
+"""The newest format of the encoded document: `{"format": 2, "security": {...}}`. `former_format` describes format 1."""
 
 
 class TooManyItems(Refused):
@@ -117,6 +108,8 @@ class Security:
     factor_roles: frozenset[int] = frozenset()
     """The ids of the roles that demand a second factor."""
     oidc: OidcSettings | None = None
+    format: int = field(default=FORMAT, compare=False)
+    """The format in which the value was read and will be encoded."""
 
     def find_user(self, name: str) -> User | None:
         """Return the user with exactly this name, or None if there is none."""
@@ -194,7 +187,6 @@ class Security:
         """
         parts = [self.generation, self.token_s, self.mode, user.id, user.generation]
         parts += [f"{role}.{self.roles[role].generation if role in self.roles else 'gone'}" for role in roles]
-        # A node of 0.3.0 lacks this part, so it refuses such a token, and this node refuses its tokens.
         if user.id in self.factors:
             parts.append(self.factors[user.id].secret)
         elif self.is_factor_demanded(user):
@@ -205,28 +197,12 @@ class Security:
 
 
 def token_to_user(token: NamedToken) -> User:
-    """Return the user that stands for a named token, as a caller and in the stored document. It cannot log in.
-
-    A node of 0.3.0 drops unknown members when it changes the document, but it keeps such a user.
-    """
+    """Return the user that stands for a named token as a caller. It cannot log in."""
     return User(
         id=token.id,
         name=TOKEN_USER_PREFIX + token.name,
         password=f"token${token.digest}${token.created_at}${token.expires_at}",
         roles=token.roles,
-    )
-
-
-def _user_to_token(user: User) -> NamedToken | None:
-    if (match := _STORED_TOKEN.fullmatch(user.password)) is None:
-        return None
-    return NamedToken(
-        id=user.id,
-        name=user.name.removeprefix(TOKEN_USER_PREFIX),
-        digest=match[1],
-        roles=user.roles,
-        created_at=int(match[2]),
-        expires_at=int(match[3]),
     )
 
 
@@ -286,53 +262,48 @@ def _is_policy_in_family(policy_name: str, family_prefix: str) -> bool:
 # -- encoding ---------------------------------------------------------------------------------------------------
 
 
-class _StoredFactors(msgspec.Struct, frozen=True):
-    factors: dict[int, SecondFactor] = {}
-    roles: list[int] = []
+class _Document(msgspec.Struct, kw_only=True):
+    """The members of `Security` as they are stored."""
 
-
-def _factors_to_user(security: Security) -> User:
-    stored = _StoredFactors(dict(security.factors), sorted(security.factor_roles))
-    return User(id=_FACTORS_USER_ID, name=_FACTORS_USER_NAME, password=msgspec.json.encode(stored).decode())
-
-
-def _extract_factors(security: Security) -> Security:
-    """Turn the stored form of second factors into the members of `security`, without those of deleted users and roles."""
-    if (holder := security.users.get(_FACTORS_USER_ID)) is None:
-        return security
-    stored = msgspec.json.decode(holder.password, type=_StoredFactors)
-    users = {
-        user.id: replace(user, password=user.password.removeprefix(_NEEDS_CODE_PREFIX))
-        for user in security.users.values()
-        if user is not holder
-    }
-    return replace(
-        security,
-        users=users,
-        factors={user_id: factor for user_id, factor in stored.factors.items() if user_id in users},
-        factor_roles=frozenset(stored.roles).intersection(security.roles),
-    )
+    users: list[User]
+    roles: list[SecurityRole]
+    policies: list[Policy]
+    rules: list[SecurityRule]
+    highest: dict[str, int]
+    generation: int
+    token_s: int
+    mode: Annotated[str, msgspec.Meta(pattern=r"\A(white|black)\Z")]
+    change: str
+    tokens: list[NamedToken]
+    factors: dict[int, SecondFactor]
+    factor_roles: list[int]
+    oidc: OidcSettings | None
 
 
 def encode_security(security: Security) -> bytes:
-    """Encode the users, roles, policies, rules and token settings as a JSON document."""
-    values: dict[str, Any] = {
-        **{kind: [asdict(entry) for entry in getattr(security, kind).values()] for kind in KINDS},
-        "highest": dict(security.highest),
-        "generation": security.generation,
-        "token_s": security.token_s,
-        "mode": security.mode,
-        "change": security.change,
-    }
-    for entry, user in zip(values["users"], security.users.values(), strict=True):
-        if security.describe_second_factor(user) != "no":
-            entry["password"] = _NEEDS_CODE_PREFIX + user.password
-    if security.factors or security.factor_roles:
-        values["users"].append(asdict(_factors_to_user(security)))
-    values["users"] += [asdict(token_to_user(token)) for token in security.tokens.values()]
-    if security.oidc is not None:
-        holder = User(id=_OIDC_USER_ID, name="settings:oidc", password=encode_settings(security.oidc))
-        values["users"].append(asdict(holder))
+    """Encode the value as a JSON document in the format `security.format`."""
+    document = _Document(
+        users=list(security.users.values()),
+        roles=list(security.roles.values()),
+        policies=list(security.policies.values()),
+        rules=list(security.rules.values()),
+        highest=dict(security.highest),
+        generation=security.generation,
+        token_s=security.token_s,
+        mode=security.mode,
+        change=security.change,
+        tokens=list(security.tokens.values()),
+        factors=dict(security.factors),
+        factor_roles=sorted(security.factor_roles),
+        oidc=security.oidc,
+    )
+    members = msgspec.to_builtins(document)
+    if security.format == FORMAT:
+        values = {"format": FORMAT, "security": members}
+    else:
+        users = security.users.values()
+        protected_ids = {user.id for user in users if security.describe_second_factor(user) != "no"}
+        values = former_format.convert_to_format_1(members, protected_ids)
     return json.dumps(values, separators=(",", ":")).encode()
 
 
@@ -340,76 +311,37 @@ def decode_security(text: bytes) -> Security:
     """Decode the JSON security document, ignoring unknown fields. Raises `PeerError` if it is invalid.
 
     The built-in policies always come from this version, because nobody can change them. New rights thereby reach the
-    built-in roles at once. A missing built-in role is added.
+    built-in roles at once. A missing built-in role is added. Factors of deleted users and roles are dropped.
     """
     try:
         values: Any = json.loads(text)
-        users = [_build_type_checked_dataclass(User, entry, _USER) for entry in values["users"]]
-        roles = [_build_type_checked_dataclass(SecurityRole, entry, _ROLE) for entry in values["roles"]]
-        policies = [_build_type_checked_dataclass(Policy, entry, _POLICY) for entry in values["policies"]]
-        rules = [_build_type_checked_dataclass(SecurityRule, entry, _RULE) for entry in values["rules"]]
-        oidc = next((decode_settings(user.password) for user in users if user.id == _OIDC_USER_ID), None)
-        users = [user for user in users if user.id != _OIDC_USER_ID]
-        tokens = {user.id: token for user in users if (token := _user_to_token(user))}
-        security = Security(
-            users={entry.id: entry for entry in users if entry.id not in tokens},
-            tokens=tokens,
-            oidc=oidc,
-            roles=_built_in_roles() | {entry.id: entry for entry in roles},
-            policies={entry.id: entry for entry in policies} | _built_in_policies(),
-            rules={entry.id: entry for entry in rules},
-            highest={kind: _require_int(values["highest"][kind]) for kind in KINDS},
-            generation=_require_int(values["generation"]),
-            token_s=_require_int(values["token_s"]),
-            mode=str(values["mode"]),
-            change=str(values["change"]),
-        )
-        security = _extract_factors(security)
+        if (number := values.get("format", 1)) not in (1, FORMAT):
+            raise PeerError("the security document has the format of a newer release")
+        members = values["security"] if number == FORMAT else former_format.convert_from_format_1(values)
+        document = msgspec.convert(members, _Document, str_keys=True)
+        highest = {kind: document.highest[kind] for kind in KINDS}
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise PeerError("the security document is damaged") from error
-    if not all(context.is_valid_rule(rule.rule) for rule in security.rules.values()) or security.mode not in (
-        "white",
-        "black",
-    ):
-        raise PeerError("the security document holds an invalid rule or mode")
-    return security
-
-
-_USER = {
-    "id": int,
-    "name": str,
-    "password": str,
-    "allow_run_as": bool,
-    "roles": tuple,
-    "generation": int,
-    "is_run_as_limited": bool,
-}
-_ADDED_FIELD_DEFAULTS = {"is_run_as_limited": False}
-"""Default values for the fields that documents from older versions lack."""
-
-_ROLE = {"id": int, "name": str, "policies": tuple, "rules": tuple, "generation": int}
-_POLICY = {"id": int, "name": str, "actions": tuple, "resources": tuple, "effect": str}
-_RULE = {"id": int, "name": str, "rule": dict}
-
-
-def _build_type_checked_dataclass(
-    record_type: type[Any], values: Any, field_types: Mapping[str, type]
-) -> Any:
-    members, values = {}, {**_ADDED_FIELD_DEFAULTS, **values}
-    for name, expected_type in field_types.items():
-        value = (
-            tuple(values[name]) if expected_type is tuple and isinstance(values[name], list) else values[name]
-        )
-        if type(value) is not expected_type:
-            raise ValueError(name)
-        members[name] = value
-    return record_type(**members)
-
-
-def _require_int(value: Any) -> int:
-    if type(value) is not int:
-        raise ValueError("not a number")
-    return value
+    if not all(context.is_valid_rule(rule.rule) for rule in document.rules):
+        raise PeerError("the security document holds an invalid rule")
+    users = {user.id: user for user in document.users}
+    roles = _built_in_roles() | {role.id: role for role in document.roles}
+    return Security(
+        users=users,
+        roles=roles,
+        policies={policy.id: policy for policy in document.policies} | _built_in_policies(),
+        rules={rule.id: rule for rule in document.rules},
+        highest=highest,
+        generation=document.generation,
+        token_s=document.token_s,
+        mode=document.mode,
+        change=document.change,
+        tokens={token.id: token for token in document.tokens},
+        factors={user_id: factor for user_id, factor in document.factors.items() if user_id in users},
+        factor_roles=frozenset(document.factor_roles).intersection(roles),
+        oidc=document.oidc,
+        format=number,
+    )
 
 
 def revoke_tokens(

@@ -1,7 +1,6 @@
 """Named tokens: the long-lived credentials of log shippers and other programs. Pure.
 
-    garrison_104_9f2c…                      the text that a program sends: its id and 256 random bits
-    token$<SHA-256>$<created>$<expires>     the stored form
+    garrison_104_9f2c…      the text that a program sends: its id and 256 random bits, of which a SHA-256 is stored
 
 Source: docs/decisions/060-named-tokens.md.
 """

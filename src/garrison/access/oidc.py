@@ -7,13 +7,10 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
-import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlsplit
-
-import msgspec
 
 from garrison.core.errors import Refused
 
@@ -90,16 +87,6 @@ class OidcSettings:
     def _list_granting_parts(self) -> list[object]:
         mapping = list(self.roles_by_group.items())
         return [self.server, self.client_id, self.scopes, self.name_claim, self.groups_claim, mapping]
-
-
-def encode_settings(settings: OidcSettings) -> str:
-    """Return the stored form of the settings."""
-    return json.dumps(msgspec.to_builtins(settings), separators=(",", ":"))
-
-
-def decode_settings(text: str) -> OidcSettings:
-    """Return the stored settings. Raises `ValueError` or `RecursionError` if the text has another form."""
-    return msgspec.convert(json.loads(text), OidcSettings)
 
 
 def is_protected_url(url: str, *, allows_loopback: bool = True) -> bool:

@@ -8,11 +8,13 @@ GARRISON = "0.4.0"
 PROTOCOL = "4.14.7"
 """The newest supported Wazuh agent protocol version, which tools show and compare."""
 
-NODE_PROTOCOL = 1
+NODE_PROTOCOL = 2
 """Version of the messages between nodes and of the entries in the cluster engine.
 
 A minor release raises it when the previous release cannot ignore a change. Nodes whose versions differ by one work
 together: a node reads both versions, and writes the older version while an older node is running.
+
+Release 0.4.0 has version 1. Version 2 brought format 2 of the API's users.
 """
 
 

@@ -88,7 +88,7 @@ def make_node_info(
         shares_detection=bool(config.internal.garrison_shared_detection),
         takes_udp=remote is not None and "udp" in remote.protocols,
         is_member=placement.own is not None,
-        protocol=version.NODE_PROTOCOL,
+        protocol=version.NODE_PROTOCOL - config.internal.garrison_former_formats,
         config_digest=config_digest,
         host_name=host_name[:128],
     )

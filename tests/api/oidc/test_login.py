@@ -13,7 +13,6 @@ from typing import Any
 import jwt
 import pytest
 
-from garrison.access.model import decode_security, encode_security
 from garrison.api.oidc import provider_client
 from garrison.api.oidc.ticket import LIFETIME_S
 from garrison.api.security import accounts
@@ -433,16 +432,3 @@ async def test_caller_who_may_edit_only_other_roles_cannot_choose_the_provider(t
         own = lab.provider.settings | {"issuer": "https://other.example"}
         refusal = await lab.node.call("PUT", OIDC, body=own, token=token, status=403)
         assert "may change all mapped roles" in refusal["detail"]
-
-
-@played
-async def test_settings_survive_a_writer_that_keeps_only_the_members_of_0_3_0(tmp_path: Path) -> None:
-    async with oidc_lab(tmp_path) as lab:
-        await lab.log_in()
-        security = lab.node.store.current_security()
-        document = json.loads(encode_security(security))
-        known = "users roles policies rules highest generation token_s mode change".split()
-        assert (
-            decode_security(json.dumps({name: document[name] for name in known}).encode()).oidc
-            == security.oidc
-        )

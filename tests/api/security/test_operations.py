@@ -593,9 +593,9 @@ def test_stored_users_and_policies_from_an_older_version_get_defaults_for_missin
     """Built-in policies are those of this version, and missing members have their old meaning."""
     first = build_initial_security({"wazuh": "a", "wazuh-wui": "b"})
     values = json.loads(encode_security(first))
-    for user in values["users"]:
+    for user in values["security"]["users"]:
         del user["is_run_as_limited"]
-    for policy in values["policies"]:
+    for policy in values["security"]["policies"]:
         policy["actions"] = [each for each in policy["actions"] if each != "agent:read_key"]
     assert decode_security(json.dumps(values).encode()) == first
 
@@ -609,6 +609,7 @@ def test_decoding_corrupt_stored_user_and_role_data_raises_peer_error() -> None:
         good[:-5],
         good.replace(b'"white"', b'"gray"'),
         good.replace(b'"id":1', b'"id":"1"'),
+        good.replace(b'"format":2', b'"format":3'),
         b"[" * 5000,
     ):
         with pytest.raises(PeerError):

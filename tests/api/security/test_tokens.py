@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from garrison.access import passwords
 from garrison.access.change import add_named_token, add_user, delete_named_token
 from garrison.access.importing import import_users
-from garrison.access.model import build_initial_security, decode_security, encode_security, token_to_user
+from garrison.access.model import build_initial_security, token_to_user
 from garrison.access.newer_copy import build_newer_copy_marker
 from garrison.access.rights_table import USERS
 from garrison.api.backend.tools import LocalApiCallHandler
@@ -120,14 +118,6 @@ def test_a_token_that_is_newer_than_the_nodes_copy_gets_503_when_the_engine_is_n
             await node.call("GET", ME, token="garrison_1_" + "0" * 64, status=401)
 
     asyncio.run(work())
-
-
-def test_a_token_is_stored_as_a_user_without_a_password_so_that_older_nodes_keep_it() -> None:
-    values = json.loads(encode_security(WITH_TOKEN))
-    assert "tokens" not in values and values["users"][-1]["name"] == "token:edge"
-    assert not passwords.verify_password("a" * 64, values["users"][-1]["password"])
-    del values["roles"][-1]  # a cluster of 0.3.0 lacks the role events_ingest
-    assert decode_security(json.dumps(values).encode()) == WITH_TOKEN
 
 
 def test_a_backup_brings_tokens_into_a_new_cluster_but_no_revoked_token_back() -> None:

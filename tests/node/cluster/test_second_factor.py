@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import io
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import httpx2
 import pyotp
@@ -13,10 +15,9 @@ import pytest
 
 from garrison.api.http.application import LOG_IN, SECOND_FACTOR
 from garrison.cli.main import main
-from tests.node.cluster.test_previous_release import read_status, succeed
+from tests.node.cluster.test_previous_release import succeed
 from tests.node.test_secrets import client
-from tests.support.api.client import ApiClient
-from tests.support.cluster import Cluster, cluster
+from tests.support.cluster import GARRISON, Cluster, cluster
 from tests.support.peers.previous_release import previous_garrison
 
 
@@ -75,23 +76,40 @@ def test_a_code_works_once_on_three_nodes_and_the_last_node_still_admits_its_use
 
 
 @pytest.mark.long
-def test_a_node_of_the_previous_release_admits_no_user_with_a_factor_and_keeps_it(tmp_path: Path) -> None:
+def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) -> None:
     previous = previous_garrison()
-    with cluster(tmp_path, workers=1, has_api=True, start=False) as nodes:
-        nodes["w1"].program = previous
-        nodes.start()
-        password, other_password = (
-            reset_password(nodes, "m1", "wazuh"),
-            reset_password(nodes, "m1", "wazuh-wui"),
-        )
-        nodes.wait(lambda: log_in(nodes, "w1", password).status_code == 200, what="a login at the old node")
+    with cluster(tmp_path, workers=1, has_api=True, program=previous) as nodes:
+        password = reset_password(nodes, "m1", "wazuh")
+        api = nodes.wait(lambda: client(nodes, "wazuh", password), what="the API")
+        token = api.post("/x/v1/tokens", json={"name": "edge", "role": "readonly"})["data"]["token"]
+        provider = {"issuer": "https://id.example", "client_id": "g", "console_urls": ["https://c.example"]}
+        api.put("/x/v1/oidc", json=provider)
         _, recovery_codes = set_up(nodes, password)
-        nodes.wait(lambda: log_in(nodes, "w1", password).status_code == 401, what="its refusal")
-        old = ApiClient(nodes["w1"].address, int(nodes.api_port), "wazuh-wui", other_password)
-        old.ask("DELETE", "/security/users", user_ids="all")
-        old.post("/security/users", json={"username": "anna", "password": password})
-        old.token = log_in(nodes, "m1", password, recovery_codes[0]).text
-        old.ask("GET", "/security/users/me", expect=401)
-        assert " anna " in succeed(nodes, "m1", "users", "list")
-        assert log_in(nodes, "m1", password).json()["error"] == 6020
-        nodes.wait(lambda: "cannot check second factors (w1)" in read_status(nodes, "m1"))
+
+        def read_users(name: str) -> Any:
+            path = nodes[name].home / "api/configuration/security/security.json"
+            return json.loads(json.loads(path.read_text())["document"])
+
+        def get(name: str, path: str, bearer: str) -> Any:
+            url = f"https://{nodes[name].address}:{nodes.api_port}{path}"
+            return httpx2.get(url, headers={"Authorization": f"Bearer {bearer}"}, verify=False).json()
+
+        def install(name: str, program: tuple[str, ...], *, number: int) -> None:
+            nodes[name].stop()
+            nodes[name].program = program
+            nodes.start(name)
+            nodes.wait(lambda: all(read_users(each).get("format", 1) == number for each in nodes.nodes))
+            for each in nodes.nodes:
+                nodes.wait(lambda each=each: log_in(nodes, each, password).json()["error"] == 6020)
+                assert get(each, "/agents", token)["data"]["total_affected_items"] == 1
+                session = log_in(nodes, each, password, recovery_codes.pop()).text
+                assert provider["issuer"] in str(get(each, "/x/v1/oidc", session))
+
+        install("m1", GARRISON, number=1)
+        install("w1", GARRISON, number=2)
+        assert [user["name"] for user in read_users("w1")["security"]["users"]] == ["wazuh", "wazuh-wui"]
+        install("m1", previous, number=1)
+        install("m1", GARRISON, number=2)
+        with (nodes["w1"].home / "etc/local_internal_options.conf").open("a") as options:
+            options.write("\ngarrison.former_formats=1\n")
+        install("w1", GARRISON, number=1)

@@ -14,7 +14,7 @@ from scripts.packages.locked import locked, server_libraries
 
 from tests.support.client_venv import CACHE, INSTALL_WITHIN_S
 
-VERSION, COMMIT = "0.3.0", "d1c0fcdc3412a4d7857ae9a3aa14ce9d30fbf49d"
+VERSION, COMMIT = "0.4.0", "55f11eef37f499a99d413005052296cb79c0512c"
 """Each release moves these forward."""
 
 

@@ -58,6 +58,7 @@ from garrison.coordination.dispatcher import API_CALL
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.log import OssecFormatter, add_file_handler
 from garrison.core.tally import AlertCounts
 from garrison.core.tasks import Stop, TaskSet, run_periodically, run_with_restart_on_error
@@ -72,8 +73,12 @@ from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 
+log = logging.getLogger(__name__)
+
 SAMPLE_INTERVAL_S = 60.0
 """Seconds between two updates of the node's hourly event and alert counts."""
+
+FORMAT_CHECK_INTERVAL_S = 1.0
 
 RESTART_DELAY_S = 0.5
 """Delay before a requested restart, so that the HTTP response is sent first."""
@@ -260,8 +265,7 @@ class ApiService:
             shippers=self.shippers,
         )
         self.application = Application(_make_router, api)
-        self._users = UserHandlers(api)
-        parts.dispatcher.add(LocalApiCallHandler(self.application), self._users)
+        parts.dispatcher.add(LocalApiCallHandler(self.application), UserHandlers(api))
         self.server = HttpServer(self.application, self.settings, root, clock)
         self.application.connections = self.server.port.connection_limit.open_count
         self._console = (
@@ -288,6 +292,10 @@ class ApiService:
             ),
             name="hours",
         )
+        self._task_set.start(
+            run_periodically(self._clock, FORMAT_CHECK_INTERVAL_S, self._convert_users, stop, name="format"),
+            name="format",
+        )
         if self._console is not None:
             # Start the console first, because the first caller creates the certificate that both share.
             context = await asyncio.to_thread(self._make_tls_context)
@@ -299,7 +307,17 @@ class ApiService:
 
     def list_problems(self) -> list[str]:
         """Return the problems of the API for the node's status, each as "problem: remedy"."""
-        return [*self.shippers.list_problems(), *self._users.list_problems()]
+        return self.shippers.list_problems()
+
+    async def _convert_users(self) -> None:
+        """Keep the users readable for the oldest node. A node that is down counts too, because it may return."""
+        known, presence = self._parts.known_nodes, self._parts.presence
+        if known.is_caught_up and presence.settled.is_set():
+            nodes = (*presence.list_live_nodes(), *known.list_absent())
+            try:
+                await self.store.convert_document(min(node.protocol for node in nodes))
+            except (CoordinationError, Refused) as error:  # a restricted node only reads
+                log.debug("the format of the users is changed later: %s", error)
 
     def _make_tls_context(self) -> ssl.SSLContext | None:
         return create_tls_context(self._parts.home.root, self.settings, self._clock.now())

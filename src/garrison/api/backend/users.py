@@ -22,21 +22,6 @@ class UserHandlers:
     def __init__(self, api: Api) -> None:
         self._api = api
 
-    def list_problems(self) -> list[str]:
-        """Name the live nodes of 0.3.0 while second factors are in use."""
-        store = self._api.accounts.store
-        if not store.ready.is_set() or not (
-            store.current_security().factors or store.current_security().factor_roles
-        ):
-            return []
-        outdated = [
-            node.name for node in self._api.cluster.list_live_nodes() if not node.checks_second_factors
-        ]
-        if not outdated:
-            return []
-        names = printable(", ".join(outdated[:5]), 200).replace(":", "_")
-        return [f"some nodes cannot check second factors ({names}): upgrade them, and change no users there"]
-
     @handler
     async def _read_users(self, request: ReadUsers) -> Sequence[ListedUser]:
         security = self._api.accounts.store.current_security()

@@ -50,7 +50,7 @@ class NodeInfo:
     shares_detection: bool = False
     """False for a node of 0.3.0, and for one with `garrison.shared_detection=0`."""
     checks_second_factors: bool = False
-    """False for a node of 0.3.0."""
+    """Always set, because a node of 0.4.0 reports a problem without it. Release 0.6.0 removes it."""
     takes_udp: bool = False
     """True if the node's agent port also accepts UDP."""
     is_member: bool = False
