@@ -26,15 +26,6 @@ def home_with(root: Path, options: str, section: str = "output") -> Home:
     return home
 
 
-def test_output_filter_in_legacy_query_syntax_loads_but_fails_check_config(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    home = home_with(tmp_path, "<query>full_log~uid=0 gid=0</query>")
-    assert load_manager_config(home).config.outputs[0].filter.query == "full_log~uid=0 gid=0"
-    assert main(["check-config", "--home", str(home.root)]) == 1
-    assert "error: invalid value for element 'query'" in capsys.readouterr().err
-
-
 def test_output_filter_with_invalid_query_syntax_raises_config_error_on_load(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="at character"):
         load_manager_config(home_with(tmp_path, "<query>rule.level 10</query>"))

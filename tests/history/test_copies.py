@@ -59,22 +59,15 @@ def test_history_replica_mirrors_segment_merges_and_survives_deletion_of_the_sou
     link: Any = DirectLink()
     link.transfers = Transfers(SystemClock())
     Dispatcher(link, link, SystemClock()).add(HistorySource(own.logs, SystemClock(), link))
-    holder, copy = (
-        HistoryBackup(link, tmp_path, HistoryConfig(copy_from=("..",)), SystemClock(), lambda node: False),
-        SegmentFolder(tmp_path, "alerts", ".."),
-    )
+    client, copy = segment_client.SegmentClient(link, "m2", "m2"), SegmentFolder(tmp_path, "alerts", "..")
     for change, files in (
         (list, 2),
         (lambda: merge_segments(own, sorted(own.list_segments())), 1),
         (lambda: shutil.rmtree(own.path), 1),
     ):
         change()
-        asyncio.run(holder.copy_new_segments())
-        assert (holder.problems, len(copy.list_segments()), times_of(tmp_path, owner="..")) == (
-            [],
-            files,
-            [NOON, NOON + 1],
-        )
+        asyncio.run(client.update_copy(copy))
+        assert (len(copy.list_segments()), times_of(tmp_path, owner="..")) == (files, [NOON, NOON + 1])
     assert not times_of(tmp_path)
     with pytest.raises(Refused, match="no such segment"):
         asyncio.run(call_node(link, "m2", ReadSegment("alerts", "../../../etc/client.keys", 1)))
@@ -96,7 +89,7 @@ def test_s3_copy_repairs_a_damaged_segment_and_restores_the_history(
     link: Any = DirectLink()
     link.transfers = Transfers(SystemClock())
     wrong = HistoryBackup(
-        link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock(), bool
+        link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock()
     )
     asyncio.run(wrong.copy_new_segments())
     assert "s3://history/site/: SignatureDoesNotMatch" in wrong.problems[0]

@@ -91,18 +91,3 @@ def test_decoded_fields_keep_their_first_value_and_any_characters(tmp_path: Path
     expected = {"srcip": "::1", "file": 'a\x7f"\\', '%b"': "%s\n", "e": ""}
     rows = read_rows(tmp_path, 'fields, "source.ip", "file.path"')
     assert [(json.loads(fields), *rest) for fields, *rest in rows] == [(expected, "::1", 'a\x7f"\\')] * 2
-
-
-def test_lines_of_the_previous_release_are_read_and_sealed_beside_new_records(tmp_path: Path) -> None:
-    path = tmp_path / "history/spool/2026/Nov/events-25.json"
-    path.parent.mkdir(parents=True)
-    path.write_bytes(
-        b'{"t":%d,"n":0,"q":"1","m":"old \xff","a":{"o":"x","i":"007","n":"web","l":"/log"},"h":null,"p":"sshd",'
-        b'"c":"sshd","b":null,"r":{"i":"5710","l":5,"g":[],"t":["T1110"]},"s":"Why","d":{"src_ip":"10.0.0.1"}}\n'
-        b'{"t":17,"n\n' % (NOON * 1000) + record_of(b"new")
-    )
-    columns = '"event.original", "agent.id", "rule.level", "rule.groups", "threat.technique.id", "source.ip", fields'
-    unsealed = read_rows(tmp_path, columns)
-    assert unsealed[0] == ("old \U0010ffff", "007", 5, [], ["T1110"], "10.0.0.1", '{"src_ip":"10.0.0.1"}')
-    assert [(segment.records, segment.damaged) for segment in seal_all(tmp_path)] == [(2, 1)]
-    assert read_rows(tmp_path, columns) == unsealed and unsealed[1][0] == "new"

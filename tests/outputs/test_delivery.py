@@ -287,32 +287,3 @@ def test_an_output_query_filters_alerts_and_shows_a_hint_if_no_alert_has_the_que
     with peer.lab(f"<start_at>beginning</start_at><query>{query}</query>") as lab:
         assert lab.deliver().hint == hint
     assert peer.numbers == numbers
-
-
-def test_filter_query_in_legacy_syntax_still_selects_alerts_and_reports_a_warning(peer: Recorder) -> None:
-    with peer.lab("<query>id=2,full_log~uid=0 gid=0</query>") as lab:
-        status = lab.deliver(alert(1), alert(2))
-    assert peer.numbers == [2] and "read as in release 0.3.0" in status.problem
-
-
-def test_alerts_stay_queued_until_an_invalid_filter_query_is_corrected(peer: Recorder) -> None:
-    with peer.lab("<query>rule.level==10</query>") as lab:
-        status = lab.deliver(alert(1, level=3), alert(2, level=10))
-    assert not peer.numbers and status.state == "failing" and "at character 11" in status.problem
-    with peer.lab("<query>rule.level=10</query>") as lab:
-        assert not lab.deliver().problem
-    assert peer.numbers == [2]
-
-
-@pytest.mark.parametrize(("query", "is_named"), [("id=1*", True), ("id='1'", True), ("id=1;id!=2", False)])
-def test_hint_is_shown_once_after_an_upgrade_that_changes_the_meaning_of_a_filter_query(
-    peer: Recorder, query: str, is_named: bool
-) -> None:
-    def hint() -> str:
-        with peer.lab(f"<query>{query}</query>") as lab:
-            return lab.deliver().hint
-
-    assert not hint()
-    next(peer.root.rglob("query-language")).unlink()  # the folder is now that of 0.3.0
-    assert hint() == delivery.QUERY_MEANING_CHANGED_WARNING * is_named
-    assert not hint()

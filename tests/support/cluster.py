@@ -150,8 +150,8 @@ class Cluster:
             done = subprocess.run([*self.program, *words], capture_output=True, text=True, timeout=120)
         assert done.returncode == 0, done.stdout + done.stderr
         with (home / "etc/local_internal_options.conf").open("a") as file:
-            # Most tests count their own events and alerts. Release 0.3.0 does not know this option.
-            quiet = {"garrison.start_alert": 0} if self.program == GARRISON else {}
+            # Most tests count their own events and alerts.
+            quiet = {"garrison.start_alert": 0}
             file.writelines(f"{name}={value}\n" for name, value in (quiet | self.options).items())
         if self.api_port != "off":
             # Tests poll the API, so they would reach the rate limit.

@@ -54,15 +54,13 @@ class LocalSecurityFiles:
         """Return the saved users and roles, the token key pair, and the bucket revision that they came from.
 
         Returns None if a file is missing or damaged.
-
-        Files written by version 0.3.0 do not record the bucket's id.
         """
         document, keys = self._folder / "security.json", self._folder / "private_key.pem"
         try:
             if not document.is_file() or not keys.is_file():
                 return None
             values: Any = json.loads(document.read_bytes())
-            copy = TableCopy(decode_table_id(values.get("table", "{}").encode()), int(values["revision"]))
+            copy = TableCopy(decode_table_id(values["table"].encode()), int(values["revision"]))
             return decode_security(values["document"].encode()), KeyPair(keys.read_bytes()), copy
         except (OSError, ValueError, LookupError, TypeError, AttributeError, PeerError) as error:
             log.warning(

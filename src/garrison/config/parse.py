@@ -160,8 +160,8 @@ def _read_own_host_sections(
 ) -> ManagerConfig:
     """Return `config` with the log sources, scans and commands of the node's own host, and its collectors.
 
-    A section with an error is left out and added to `faulty`. It does not stop the node, because release 0.3.0 ignored
-    these sections.
+    A section with an error is left out and added to `faulty`. It does not stop the node, which can serve its
+    agents without that section.
     """
 
     def read_valid(read: Callable[[Section], T], section: Section) -> T | None:

@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 CHUNK_BYTES = 16 << 10
 """Size of one chunk message.
 
-Other messages wait behind a chunk, for one second at 128 kbit/s. Version 0.3.0 wrote 128 KiB.
+Other messages wait behind a chunk, for one second at 128 kbit/s.
 """
 
 MIN_LOCAL_BYTES = 256 << 10

@@ -127,7 +127,7 @@ def new_id_for_table_restored_from_copy(copy: TableCopy, entropy: Entropy) -> Ta
 
     Other nodes may have newer copies.
 
-    The lost table's ID is left out of `replaces`. Otherwise a node of version 0.3.0 would discard its newer copy.
+    The lost table's ID is left out of `replaces`.
     """
     table = renew_table_id(TableId(), [copy], entropy)
     return replace(table, replaces=tuple(name for name in table.replaces if name != copy.table.id))

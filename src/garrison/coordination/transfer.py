@@ -78,10 +78,7 @@ class Chunk(NamedTuple):
 Take = Callable[[bytes], Awaitable[object]]
 
 Move = Callable[[int, int, float], Awaitable[Chunk]]
-"""Callback that transfers one chunk, given its offset, its length and a timeout in seconds.
-
-A 0.3.0 node may return more bytes than requested.
-"""
+"""Callback that transfers one chunk, given its offset, its length and a timeout in seconds."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -106,7 +103,7 @@ class Transfer:
     It runs before the first request and after each interruption.
     """
     sha256: str = ""
-    """Expected SHA-256 of the whole data in hex, set before the first chunk returns. A 0.3.0 node may not report one."""
+    """Expected SHA-256 of the whole data in hex, set before the first chunk returns. Empty if the peer has none."""
     offset: int = 0
     hasher: hashlib._Hash = field(default_factory=hashlib.sha256, init=False)
 

@@ -43,7 +43,7 @@ class Diagnostic:
     drops_rule: bool = False
     """True for a warning about a rule that is left out of the ruleset."""
     needs_repair: bool = False
-    """True for an error that an earlier release accepted. At node startup, such an error counts only as a warning."""
+    """True for an error in a section that the node can leave out. At startup, it counts only as a warning."""
 
     def __str__(self) -> str:
         kind = "warning" if self.is_warning else "error"

@@ -64,7 +64,7 @@ class Via(Flag):
 
 
 Sha256 = Annotated[str, Meta(pattern=r"\A(?:[0-9a-f]{64})?\Z")]
-"""The SHA-256 of large data in hex. A 0.3.0 node sends an empty string."""
+"""The SHA-256 of large data in hex. Empty while it is unknown."""
 
 
 class Request(Struct, Generic[A_co], frozen=True):
@@ -85,7 +85,7 @@ class ChunkRequest(Request[A], frozen=True, kw_only=True):
 
     The response is MessagePack instead of JSON, because Base64 would make it a third larger.
 
-    Nodes of version 0.3.0 do not support `length`. They exchange chunks of a fixed size as JSON.
+    Without `length`, the response is JSON, and the handler chooses the size.
     """
 
     length: Annotated[int, Meta(ge=0, le=512 << 10)] = 0

@@ -5,6 +5,9 @@ from __future__ import annotations
 GARRISON = "0.4.0"
 """Version of this product. pyproject.toml repeats it, and a test compares both."""
 
+OLDEST_RELEASE = "0.4.0"
+"""A node refuses a home folder in which an earlier release ran last."""
+
 PROTOCOL = "4.14.7"
 """The newest supported Wazuh agent protocol version, which tools show and compare."""
 
@@ -37,5 +40,4 @@ DATA_FORMATS = {
 """The format version of each kind of data in a node's home folder.
 
 A release raises a version when the previous release would misread the files, and it still reads the previous version.
-Release 0.2.0 wrote version 1 of each kind that it had.
 """

@@ -1,13 +1,10 @@
 """Converts the records of the event spool into the columns of the history. Pure.
 
-`alerts.spool_record` describes a record. A spool can also hold the JSON lines of release 0.3.0, one for each event:
-
-    {"t":1795608000123,"n":17,"q":"1","m":"Nov 25 ...","a":{"o":"[001] (web01) any->/var/log/auth.log", ...}, ...}
+`alerts.spool_record` describes a record.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from io import BytesIO
@@ -15,25 +12,22 @@ from typing import Any
 
 import msgspec
 
-from garrison.alerts.json_text import encode_json
 from garrison.alerts.spool_record import (
     RULE_COLUMNS,
     SHORT_TEXTS,
     SOURCE_COLUMNS,
     VERDICT_COLUMNS,
     DamagedRecordError,
-    SpoolColumns,
     parse_spool_record,
-    pick_json_column_values,
 )
-from garrison.alerts.stored_text import PlainTexts, encode_plain_texts, to_duckdb_text
+from garrison.alerts.stored_text import PlainTexts, to_duckdb_text
 from garrison.history.columns import SHARED_COLUMNS, Rows, find_hashes
 from garrison.history.parquet import Column, DecodedKeys
 from garrison.history.segments import MAX_MS
 
 _SEARCHED_KEYS = ("verdict", "source.ip", "destination.ip", "source.user.name", "user.name")
 _NO_RULE = (None,) * len(RULE_COLUMNS)
-_pack, _unpack = msgspec.msgpack.encode, msgspec.msgpack.Decoder().decode
+_unpack = msgspec.msgpack.Decoder().decode
 
 
 def _to_valid_texts(texts: Iterable[bytes | None]) -> list[bytes | None]:
@@ -90,7 +84,7 @@ def parse_events(block: bytes) -> Rows:
     damaged = 0
     for line in BytesIO(block):
         try:
-            sequence, columns = (_parse_json_line if line[:1] == b"{" else parse_spool_record)(line)
+            sequence, columns = parse_spool_record(line)
         except DamagedRecordError as error:
             damaged += error.events
             continue
@@ -120,33 +114,3 @@ def join_messages(events: Rows) -> bytes:
 def join_searched_values(keys: Mapping[str, Sequence[Any]]) -> bytes:
     """Return a text with all else that the filters for an address, a user or a rule look at, from the keys of a batch."""
     return b"\n".join({text for key in _SEARCHED_KEYS for text in filter(None, keys[key])})
-
-
-def _parse_json_line(line: bytes) -> tuple[int, SpoolColumns]:
-    """Return the sequence number and the columns of an event that release 0.3.0 has spooled."""
-
-    def encode(text: str | None) -> bytes | None:
-        return None if text is None else text.encode("utf-8", "surrogateescape")
-
-    def encode_all(texts: Sequence[str]) -> list[bytes]:
-        return [encode(text) or b"" for text in texts]
-
-    try:
-        event = json.loads(line.decode("utf-8", "surrogateescape"))
-        if rule := event.get("r"):
-            techniques = None if rule["t"] is None else encode_all(rule["t"])
-            rule = encode(rule["i"]), int(rule["l"]) % 2**31, encode_all(rule["g"]), techniques
-        queue, message = encode_all((event["q"], event["m"]))
-        texts = [
-            _pack(encode_all([event["a"][key] for key in "oinl"])),
-            _pack((rule or None, encode(event.get("s")), queue, *(encode(event.get(key)) for key in "pcb"))),
-            encode(event.get("h")),
-            *pick_json_column_values(event.get("d", {})),
-        ]
-        fields = PlainTexts(b"0", b"")
-        if "d" in event:
-            fields = encode_plain_texts([to_duckdb_text(encode_json(event["d"]))])
-        messages = encode_plain_texts([to_duckdb_text(message)])
-        return int(event["n"]) % 2**63, SpoolColumns([int(event["t"]) * 1000], texts, messages, fields)
-    except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError) as error:
-        raise DamagedRecordError(1) from error

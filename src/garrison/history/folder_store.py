@@ -5,9 +5,8 @@
     logs/history/copies/KEY/alerts/DAY/ ...    copies of another node's segments
     logs/history/spool/                        events that are not sealed yet
 
-The folders of segments hold only Parquet files, because other readers fail on anything else. Version 0.3.0 kept the
-notes there too; they count in both places until `move_sidecar_files`. Files with other names are neither read nor
-deleted.
+The folders of segments hold only Parquet files, because other readers fail on anything else. On a full disk a marker
+stays there, and counts, until `move_sidecar_files`. Files with other names are neither read nor deleted.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ FILE_MODE, FOLDER_MODE = 0o640, 0o750
 class SegmentFolder:
     """The folder of Parquet segments of one kind (alerts or events).
 
-    `owner` is the key of a copy (or the name of a node of 0.3.0), and is empty for this node's segments.
+    `owner` is the key of a copy, and is empty for this node's segments.
     """
 
     logs: Path
@@ -182,7 +181,7 @@ class SegmentFolder:
         _sync_and_rename(temporary_path, path)
 
     def has_sidecar_file(self, segment: Segment, suffix: str) -> bool:
-        """Return True if the segment has an index of ids or sums. Copies and segments of release 0.3.0 have none."""
+        """Return True if the segment has an index of ids or sums. Copies have none."""
         return self._sidecar_file_path(segment, suffix).exists()
 
     def read_sidecar_file(self, segment: Segment, suffix: str) -> bytes | None:

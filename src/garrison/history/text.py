@@ -12,7 +12,7 @@ from garrison.alerts.stored_text import REPLACEMENT_BASE, REPLACEMENTS, to_duckd
 MAX_WORDS = 300_000
 """Maximum size of a segment's word index. A segment with more distinct words gets no index."""
 HAS_ADDRESSES = b"#addresses"
-"""A word which says that an index of alerts has the addresses of their columns. Those of release 0.3.0 have none."""
+"""A word which says that an index of alerts has the addresses of their columns. A search trusts no other index."""
 
 _ADDRESS_END = re.compile(rb"\.[0-9]+\.[0-9]+\.[0-9]+")
 _UUID_END = re.compile(rb"-(?=(%b{4}-%b{4}-%b{4}-%b{12}))" % ((b"[0-9a-fA-F]",) * 4))

@@ -67,10 +67,7 @@ CREATE TABLE IF NOT EXISTS syncs (
 ) WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS syncs_ended ON syncs (ended);
 """
-"""SQL that creates the table of synchronizations (`store.sync_store`).
-
-Files of 0.3.0 lack this table, and 0.3.0 ignores it, so it needs no new SCHEMA_VERSION.
-"""
+"""SQL that creates the table of synchronizations (`store.sync_store`)."""
 
 _PER_EXTRA_ZERO, _MAX_EXTRA_ZEROS = 10**9, 5
 """The id of an agent that can connect has three to eight digits."""

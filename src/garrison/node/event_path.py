@@ -310,7 +310,7 @@ class EventPath:
                 await self._delivery.send([agent], message)
 
         def find_serving_node(agent: str) -> str:
-            if is_node_host_id(agent):  # never by a status, because a gateway of 0.3.0 accepts one for any id
+            if is_node_host_id(agent):  # never by a status, which a restricted node may write
                 return self.find_host_node(agent)
             return status.node if (status := data.status_table.get(agent)) else ""
 

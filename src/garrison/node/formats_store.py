@@ -1,6 +1,6 @@
 """`queue/formats.json`: the versions of the data in a home folder. A node checks them before it opens any other data.
 
-{"release": "0.3.0", "formats": {"registry": 1, "history": 1}}
+{"release": "0.4.0", "formats": {"registry": 1, "history": 1}}
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
+from garrison.cluster.status.upgrade import parse_major_minor_version
 from garrison.config.home import Home
 from garrison.core import version
 from garrison.core.errors import PeerError, StoreError
@@ -17,6 +18,8 @@ from garrison.core.files import write_atomic
 from garrison.core.rpc import decode, encode
 
 log = logging.getLogger(__name__)
+
+_OLDEST = parse_major_minor_version(version.OLDEST_RELEASE) or (0, 0)
 
 
 class HomeFormats(Struct, frozen=True):
@@ -37,13 +40,19 @@ def validate_and_record_data_formats(
     try:
         stored = decode(path.read_bytes(), HomeFormats)
     except FileNotFoundError:
-        stored = HomeFormats(
-            "0.2.0", dict.fromkeys(current_formats, 1) if home.registry_view.exists() else {}
-        )
+        # Release 0.2.0 wrote neither this file nor the origin. A later one may have lost this file.
+        is_early = home.registry_view.exists() and not home.origin.exists()
+        stored = HomeFormats("0.2.0" if is_early else version.GARRISON, {})
     except OSError as error:
         raise StoreError(str(path), str(error.strerror)) from error
     except PeerError as error:
         raise StoreError(str(path), f"{error.reason}; delete it if no newer release ran here") from error
+    if (parse_major_minor_version(stored.release) or _OLDEST) < _OLDEST:
+        raise StoreError(
+            str(path),
+            f"Garrison {stored.release} ran here last, and this release reads no data from before "
+            f"{version.OLDEST_RELEASE}: upgrade one minor release at a time, or create a new home",
+        )
     for name, number in current_formats.items():
         if (written := stored.formats.get(name, number)) not in (number - 1, number):
             remedy = (

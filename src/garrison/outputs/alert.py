@@ -17,8 +17,7 @@ from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.match import build_record_predicate, get_alert_agent_id, get_alert_level
 from garrison.history.search.values import get_field_texts
 from garrison.query.checks import parse_record_query
-from garrison.query.former import has_meaning_changed_since_legacy, has_valid_value_types, parse_legacy_query
-from garrison.query.syntax import Condition, QueryError, iter_clauses
+from garrison.query.syntax import iter_clauses
 
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
 TEST_OFFSET = -1
@@ -141,28 +140,12 @@ class QueryPredicate:
     """A predicate that matches alerts against an output's `<query>`.
 
     It also tracks the query's fields that no alert has had so far.
-
-    A query that is now invalid but was valid in release 0.3.0 is evaluated as in that release, and `problem` holds a
-    warning. If the query cannot be evaluated at all, `is_usable` is False. The predicate then accepts every alert, so
-    the output must pause delivery.
     """
 
     def __init__(self, query: str) -> None:
-        self.problem, self.has_new_meaning = "", False
-        condition: Condition | None
-        try:
-            condition = parse_record_query(query)
-            self.has_new_meaning = has_meaning_changed_since_legacy(query, condition)
-        except QueryError as error:
-            former = parse_legacy_query(query)
-            condition = former if former is not None and has_valid_value_types(former) else None
-            effect = "alerts wait" if condition is None else "it is read as in release 0.3.0"
-            self.problem = f"its <query> is invalid, so {effect} until you correct it ({error})"
-        self.is_usable = condition is not None
-        self._matches = build_record_predicate(condition) if condition else lambda fields: True
-        self._unseen = (
-            list(dict.fromkeys(clause.field for clause in iter_clauses(condition))) if condition else []
-        )
+        condition = parse_record_query(query)
+        self._matches = build_record_predicate(condition)
+        self._unseen = list(dict.fromkeys(clause.field for clause in iter_clauses(condition)))
         self._tested = 0
 
     def __call__(self, alert: OutgoingAlert) -> bool:

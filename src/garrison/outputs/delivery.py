@@ -61,11 +61,6 @@ REFUSAL_SHOWN_S = 600.0
 """Time for which the status reports a new dead letter. At most one dead letter is logged in this time."""
 
 
-QUERY_MEANING_CHANGED_WARNING = (
-    "its <query> selects other alerts than in release 0.3.0; check it against docs/queries.md"
-)
-
-
 class OutputDelivery:
     """Reads the alert files and delivers their alerts to one output's destination, with retries and dead letters."""
 
@@ -76,7 +71,6 @@ class OutputDelivery:
         self._store = OutputStore(context)
         self._predicates = make_filter_predicates(context.config.filter)
         self._query = next((test for test in self._predicates if isinstance(test, QueryPredicate)), None)
-        self._upgrade_note = ""
         self._backoff = Backoff(entropy, first_s=FIRST_RETRY_S, max_s=MAX_RETRY_S)
         self._reading: tuple[AlertFileReader, OutputBacklog] | None = None
         self._saved: OutputCursor | None = None
@@ -111,10 +105,6 @@ class OutputDelivery:
         """
         if self._reading is None:
             cursor = await asyncio.to_thread(self._store.load_cursor)
-            is_upgraded = await asyncio.to_thread(self._store.write_query_language_marker)
-            if is_upgraded and self._query is not None and self._query.has_new_meaning:
-                self._upgrade_note = QUERY_MEANING_CHANGED_WARNING
-                log.warning("Output '%s': %s", self._name, QUERY_MEANING_CHANGED_WARNING)
             self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
             await self._save_dead_letters_and_cursor(cursor)
             # notices a file that lost its end, before it grows again
@@ -186,8 +176,6 @@ class OutputDelivery:
         await self._save_dead_letters_and_cursor(backlog.cursor)
         is_at_end = backlog.has_room(1) and not await self._read_into_backlog(reader, backlog)
         await self._update_lag_bytes(backlog)
-        if self._query is not None and not self._query.is_usable:
-            raise DestinationUnavailable(self._query.problem)
         destination = await self._connection.get_destination()
         self._is_waiting = False
         if not (oldest := backlog.peek_oldest(1)):
@@ -327,10 +315,6 @@ class OutputDelivery:
         lag_s = max(0.0, self._clock.now().timestamp() - since.timestamp()) if since else 0.0
         is_recent = self._clock.monotonic() - self._refused_at < REFUSAL_SHOWN_S
         problem = self._disk_error or (self._refusal if is_recent else "")
-        hints = [self._upgrade_note]
-        if self._query is not None:
-            problem = problem or self._query.problem
-            hints.append(self._query.unseen_field_hint)
         state: OutputState = "waiting" if self._is_waiting else "ok"
         if self._failure:
             state, problem = "failing", self._failure
@@ -347,7 +331,7 @@ class OutputDelivery:
             lag_s=round(lag_s, 1),
             lag_bytes=self._lag_bytes if since else 0,
             problem=problem[:MAX_TEXT],
-            hint="; ".join(filter(None, hints))[:MAX_TEXT],
+            hint=self._query.unseen_field_hint[:MAX_TEXT] if self._query is not None else "",
             sends_incidents=self.context.config.sends_incidents,
         )
 

@@ -84,18 +84,6 @@ class OutputStore:
         today = self._context.clock.now().astimezone().date()
         return OutputCursor(date.min) if self._context.config.sends_past else self.files.cursor_at_end(today)
 
-    def write_query_language_marker(self) -> bool:
-        """Write a marker file to record that the output uses the current query language.
-
-        Return True if the output has a cursor but had no marker, which means that release 0.3.0 last ran it.
-        """
-        mark = self._path.with_name("query-language")
-        if mark.exists():
-            return False
-        make_folder(mark.parent, FOLDER_MODE)
-        write_atomic(mark, b"2\n")
-        return self._path.exists() or self._checkpoint.exists()
-
     def find_saved_cursor(self) -> OutputCursor | None:
         """Return the output's saved cursor, or its checkpoint as a fallback. Return None if neither file is readable."""
         return _read_cursor(self._path) or _read_cursor(self._checkpoint)

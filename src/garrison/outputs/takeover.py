@@ -122,7 +122,6 @@ class OutputTakeover:
             store = OutputStore(context)
             cursor = cursor.advanced_by(store.find_saved_cursor() or cursor)
             if files.unread_bytes(cursor) and context not in contexts:
-                store.write_query_language_marker()
                 store.save_cursor(cursor, is_checkpoint=True)
                 contexts.append(context)
         return contexts, strangers

@@ -6,8 +6,8 @@
     op      := "=" | "!=" | "<" | "<=" | ">" | ">=" | "~"
 
 The API lists of Wazuh 4.x support only a part of this; see `Dialect`. Nodes send the tree to each other, so its tags
-and members must stay. A node of release 0.3.0 refuses a tree with an operator or tag that it does not know, and the
-search then reports that node.
+and members must stay. A node refuses a tree with an operator or tag that it does not know, and the search
+then reports that node.
 Source: docs/protocol/http-api.md 1.7.
 """
 
@@ -59,17 +59,11 @@ class Dialect:
     """If True, parentheses may group clauses."""
     is_plain_text: bool = False
     """If True, fields are untyped and case-sensitive, `null` is an ordinary string, and `!=` matches a missing value."""
-    is_lenient: bool = False
-    """If True, everything between an operator and the next separator is the value, including further operators and
-    keywords.
-    """
 
 
 SEARCH = Dialect(is_extended=True)
 DATABASE_LIST = Dialect()
 ARRAY_LIST = Dialect(may_nest=False, is_plain_text=True)
-FORMER_SEARCH = Dialect(is_lenient=True)
-"""The query dialect of release 0.3.0, which the outputs of an upgraded node may still use."""
 
 
 class Clause(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="clause"):
@@ -139,7 +133,6 @@ _KEYWORDS = {
 _QUOTED = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+\"""")
 _CLAUSE_START = r"[A-Za-z_][\w.\-]*+\s*+(?:!=|[=<>~])"
 _JOINED = rf"\s(?i:and|or)(?=[\s(])[\s(]*+(?:(?i:not)[\s(]++)*{_CLAUSE_START}"
-_NO_VALUE_END = re.compile(r"(?!)")
 _STOCK_VALUE_END = re.compile(_JOINED)
 _VALUE_END = re.compile(
     rf"{_JOINED}|\s(?:AND|OR|NOT)(?=[\s(]|\Z)|\s(?:&&|\|\|)\s*\(|(?:\s|&&|\|\|){_CLAUSE_START}"
@@ -214,8 +207,7 @@ class _QueryParser:
         if self._dialect.is_extended:
             condition = self._parse_extended_clause(field, op)
         else:
-            end = _NO_VALUE_END if self._dialect.is_lenient else _STOCK_VALUE_END
-            condition = Clause(field=field, op=op, value=self._parse_unquoted_value(end))
+            condition = Clause(field=field, op=op, value=self._parse_unquoted_value(_STOCK_VALUE_END))
         if self._validate_clause is not None:
             try:
                 for clause in iter_clauses(condition):
@@ -230,7 +222,7 @@ class _QueryParser:
         self._skip_blanks()
         begin, signs = self._position, self._consume_pattern(_SIGNS)
         if not self._dialect.is_extended:  # 4.x reads two signs at most
-            signs = signs[: 1 if self._dialect.is_lenient and not signs.startswith("!=") else 2]
+            signs = signs[:2]
             self._position = begin + len(signs)
         if signs in operators:
             return cast(Operator, signs)

@@ -73,7 +73,7 @@ class _PastsFile(Struct):
 
 
 def encode_pasts_file(local_copy: RegistryView) -> bytes:
-    """Encode the ended memberships. They have a file of their own, because release 0.3.0 reads the other one."""
+    """Encode the ended memberships, which have a file of their own."""
     return encode(
         _PastsFile(local_copy.position if local_copy.has_all_pasts else None, dict(local_copy.pasts))
     )
@@ -96,7 +96,7 @@ def encode_local_copy(local_copy: RegistryView) -> bytes:
     agent record with its own revision.
 
     A restored table gets an extra first line that lists the tables which it replaces. The plain table id line still
-    follows, because release 0.3.0 uses the last such line.
+    follows.
     """
     lines = [
         b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:])

@@ -3,7 +3,7 @@
     past.<id>    [[since_ms, until_ms, ["web"]], ...]     the ended memberships, oldest first
 
 The present membership is not in this entry: the agent's record has its groups and its start.
-The entry is apart from the record, so that it outlives a purge and a write by a node of 0.3.0.
+The entry is apart from the record, so that it outlives a purge.
 
 Source: docs/decisions/064-enrollment-tokens-and-memberships.md.
 """

@@ -44,7 +44,7 @@ class Agent:
     """A registered agent. `added_at` is seconds since 1970.
 
     `revision` is the record's revision in the cluster engine, 0 for an agent from the copy on disk. `member_since` is the
-    Unix time from which the agent has had its groups. It is 0 for an imported agent, and in a record of release 0.3.0.
+    Unix time from which the agent has had its groups. It is 0 for an imported agent.
     """
 
     id: str

@@ -72,7 +72,7 @@ class RegistrySync:
         It is set only if this node had no agents, in which case no data loss alarm is raised.
         """
         self._has_all_pasts = True
-        """False if the copy on disk lacks memberships, as after a run of 0.3.0. The whole bucket is then read."""
+        """False if the copy on disk lacks memberships, as after a crash. The whole bucket is then read."""
         self._is_detached = False
         self._missing: set[str] = set()
         """Agents that the cluster engine lacks without a deletion record.

@@ -19,7 +19,6 @@ from garrison.vulnerabilities.decisions import (
     MAX_DECISIONS,
     DecisionFile,
     FindingDecision,
-    find_superseded_legacy_decisions,
     with_author_time_and_id,
 )
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
@@ -136,7 +135,6 @@ class VulnerabilityCommands:
                 for decision in change.add
             ]
             removed = [by_id.pop(change.remove)] if change.remove in by_id else []
-            removed += [by_id.pop(old.id) for old in find_superseded_legacy_decisions(by_id.values(), added)]
             by_id |= {decision.id: decision for decision in added}
             file = DecisionFile(decisions=tuple(by_id.values()))
             if len(by_id) > MAX_DECISIONS or len(encode(file)) > MAX_FILE_BYTES // 2:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import date, datetime
 from typing import Annotated, Literal
 from urllib.parse import quote, unquote
@@ -60,8 +60,7 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     """An operator's triage decision about one CVE. An empty `agent`, `group`, `package` or `version` means all.
 
     `package` is a binary or a source package: its name, or its purl without a version (see `package_scope`).
-    `until` is the last valid day in UTC. The master sets `id`, `who`, `at` and `is_scoped`; `is_scoped` is False for
-    decisions stored by release 0.3.0.
+    `until` is the last valid day in UTC. The master sets `id`, `who` and `at`.
     """
 
     cve: CveId
@@ -76,7 +75,8 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     id: Name = ""
     who: Name = ""
     at: Annotated[datetime, Meta(tz=True)] | None = None
-    is_scoped: bool = False
+    is_scoped: bool = True
+    """Always set, because a master of 0.4.0 reports a problem without it. Release 0.6.0 removes it."""
 
     def __post_init__(self) -> None:
         if not self.reason.strip():
@@ -93,21 +93,12 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     def packages(self) -> PackageScope:
         """The packages that the decision applies to.
 
-        An unusable package URL (purl), which release 0.3.0 accepted, matches no package.
+        An unusable package URL (purl) matches no package.
         """
         try:
             return parse_package_scope(self.package)
         except ValueError:
             return PackageScope(self.package)
-
-    @property
-    def may_be_too_broad(self) -> bool:
-        """True if this decision may hide findings on more systems than intended.
-
-        Release 0.3.0 kept only the package name of a purl when it imported an OpenVEX statement about one system.
-        """
-        is_plain = bool(self.package) and not self.package.startswith("pkg:")
-        return is_plain and not self.is_scoped and (self.kind, self.scope) == ("not_affected", "fleet")
 
     @property
     def scope(self) -> str:
@@ -140,44 +131,7 @@ def with_author_time_and_id(decision: FindingDecision, author: str, decided_at: 
     Decisions about the same CVE, scope, package and version get the same id.
     """
     subject = encode([decision.cve, decision.scope, decision.package, decision.version])
-    return replace(
-        decision, id=hashlib.sha256(subject).hexdigest()[:16], who=author, at=decided_at, is_scoped=True
-    )
-
-
-def find_superseded_legacy_decisions(
-    existing: Iterable[FindingDecision], added: Iterable[FindingDecision]
-) -> list[FindingDecision]:
-    """Return the `existing` triage decisions that the `added` decisions replace.
-
-    These are decisions that release 0.3.0 imported from the same OpenVEX statements, but without the package URL.
-    """
-    statements = {
-        (new.cve, new.packages.name, new.version, new.reason)
-        for new in added
-        if new.scope == "fleet" and new.package.startswith("pkg:")
-    }
-    return [
-        old
-        for old in existing
-        if old.may_be_too_broad and (old.cve, old.package, old.version, old.reason) in statements
-    ]
-
-
-def format_broad_decisions_warning(decisions: Iterable[FindingDecision], current_time: datetime) -> str:
-    """Return a status warning about triage decisions from release 0.3.0 that may hide findings on too many systems.
-
-    Return "" if no such decision is still valid.
-    """
-    broad = [
-        decision for decision in decisions if decision.may_be_too_broad and decision.is_valid_at(current_time)
-    ]
-    if not broad:
-        return ""
-    return (
-        f"{len(broad)} decisions of version 0.3.0 hide findings on all systems, such as {broad[0].id} about"
-        f" {broad[0].cve}: import their OpenVEX documents again, or make each decision again to confirm it"
-    )
+    return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=author, at=decided_at)
 
 
 def _format_status_notes(decision: FindingDecision) -> str:

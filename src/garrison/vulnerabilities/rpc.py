@@ -68,7 +68,7 @@ class FeedImport(Struct, frozen=True):
 class SendFeedChunk(Request[Acknowledged], frozen=True):
     """Append a chunk to a vulnerability feed upload.
 
-    `offset` is the number of bytes uploaded so far; clients of release 0.3.0 omit it.
+    `offset` is the number of bytes uploaded so far.
     """
 
     upload: UploadName

@@ -13,7 +13,6 @@ from garrison.core.rpc import RPC_METHODS, A, get_response_type
 from garrison.core.tasks import Stop, run_periodically, sleep_or_stop, wait_for_first
 from garrison.vulnerabilities import reports, rpc
 from garrison.vulnerabilities.commands import VulnerabilityCommands
-from garrison.vulnerabilities.decisions import format_broad_decisions_warning
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.model import FeedError
@@ -140,9 +139,10 @@ class VulnerabilityService:
 
     def _describe_decision_problem(self) -> str:
         try:
-            return format_broad_decisions_warning(self._deps.folder.read_decisions(), self._deps.clock.now())
+            self._deps.folder.read_decisions()
         except StoreError as error:
             return f"the decisions about findings cannot be read: {printable(str(error), 300)}"
+        return ""
 
     def dropped(self) -> dict[str, int]:
         """Return the number of vulnerability alerts that were omitted since startup, under the key

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from garrison.agent import commands as c
 from garrison.agent.connection.session import FAILBACK_WINDOW_S, AgentSession, SessionPhase
 from garrison.agent.connection.watchdog import PING_AFTER_S, SEARCH_AFTER_S, SEARCH_IN_HANDSHAKE_AFTER_S
@@ -79,12 +77,6 @@ def test_a_silent_wazuh_manager_is_not_pinged_and_triggers_no_fast_failover() ->
     assert session.next_deadline() == 59 + ONE.retry_interval_s
 
 
-def test_failover_from_a_server_without_heartbeat_support_is_cancelled_if_it_answers_a_probe() -> None:
-    session = stalled(Agreement.RECEIPTS)
-    assert session.decide_failover_to_reachable_server(ONE, 8) == [] and not session.servers_to_probe
-    assert stalled(Agreement.RECEIPTS).decide_failover_to_reachable_server(TWO, 8)
-
-
 def test_the_agent_closes_a_silent_connection_if_a_probe_of_the_same_address_succeeds() -> None:
     assert kinds(stalled(Agreement.BOTH, ONE).decide_failover_to_reachable_server(ONE, 8)) == [
         "CloseConnection"
@@ -131,13 +123,8 @@ def left(order: bytes, agreement: Agreement = Agreement.BOTH, *, is_refused: boo
     return session
 
 
-@pytest.mark.parametrize(
-    ("order", "agreement"), [(NODE_STOPS, Agreement.BOTH), (control.FORCE_RECONNECT, Agreement.RECEIPTS)]
-)
-def test_the_agent_fails_back_to_its_previous_server_after_that_server_restarts(
-    order: bytes, agreement: Agreement
-) -> None:
-    session = left(order, agreement)
+def test_the_agent_fails_back_to_its_previous_server_after_that_server_restarts() -> None:
+    session = left(NODE_STOPS)
     assert session.servers_to_probe == (ONE,)
     assert session.decide_failover_to_reachable_server(ONE, 9) == [] and session.is_reconnection_due(9)
     assert c.Connect(ONE) in session.run_due_timers(9)

@@ -132,39 +132,16 @@ async def test_stored_events_keep_their_distances_across_restarts_and_jumps_of_t
     assert [event.read_at for event in run.left] == [-newest_age_s - 27, -newest_age_s - 5, -5]
 
 
-@pytest.mark.parametrize("has_times", [False, True])
-def test_a_spool_of_format_1_is_sent_and_converted(tmp_path: Path, has_times: bool) -> None:
-    (tmp_path / "a").mkdir()
-    with closing(sqlite3.connect(tmp_path / "a/spool.db")) as database, database:
-        database.execute("PRAGMA user_version = 1")
-        database.execute("CREATE TABLE events (row INTEGER PRIMARY KEY, number BLOB, message BLOB)")
-        database.executemany(
-            "INSERT INTO events VALUES (?, ?, ?)", [(4, b"f" * 16, b"a"), (5, b"0" * 16, b"b")]
-        )
-        if has_times:
-            database.execute("CREATE TABLE times (row INTEGER PRIMARY KEY, read_at REAL, unix_time REAL)")
-            database.execute("INSERT INTO times VALUES (5, 70, ?)", (FakeClock().now().timestamp() - 9,))
+def test_an_empty_spool_of_the_previous_release_takes_events(tmp_path: Path) -> None:
     run = Spooled(tmp_path / "a")
-    expected = [([b"a"], 2**64 - 1, None), ([b"b"], 0, -9 if has_times else None)]
-    assert [(batch.messages, batch.number, batch.read_at) for batch in run.left] == expected
-    run.spool.commit(0)
-    assert [(batch.messages, batch.number, batch.read_at) for batch in run.after_kill().left] == expected
-
-
-@pytest.mark.parametrize("is_confirmed", [False, True])
-def test_only_an_empty_spool_returns_to_the_format_of_the_previous_release(
-    tmp_path: Path, is_confirmed: bool
-) -> None:
-    run = Spooled(tmp_path)
-    batch = run.add(b"1")
-    run.spool.commit(0)
-    if is_confirmed:
-        batch.mark_sent()
     run.spool.commit(0, is_forced=True)
     run.spool.close(are_positions_saved=True)
-    with closing(sqlite3.connect(tmp_path / "spool.db")) as database:
-        assert database.execute("PRAGMA user_version").fetchone() == (1 if is_confirmed else 2,)
-    assert len(Spooled(tmp_path).left) == (not is_confirmed)
+    with closing(sqlite3.connect(tmp_path / "a/spool.db")) as database:
+        database.execute("PRAGMA user_version = 1")
+    run = Spooled(tmp_path / "a")
+    run.add(b"1")
+    run.spool.commit(0)
+    assert [batch.messages for batch in run.after_kill().left] == [[b"1"]]
 
 
 def test_the_rest_of_a_partly_confirmed_batch_keeps_its_numbers_after_a_kill(tmp_path: Path) -> None:

@@ -695,10 +695,9 @@ def test_after_nats_data_loss_a_worker_keeps_cached_users_and_rejects_changes_un
     run(work())
 
 
-@pytest.mark.parametrize("is_from_0_3_0", [False, True])
 @pytest.mark.parametrize("is_stale_first", [False, True])
 def test_deleted_role_stays_deleted_after_nats_data_loss_whichever_node_restarts_first(
-    tmp_path: Path, is_stale_first: bool, is_from_0_3_0: bool
+    tmp_path: Path, is_stale_first: bool
 ) -> None:
     async def work() -> None:
         hub = Hub()
@@ -709,10 +708,6 @@ def test_deleted_role_stays_deleted_after_nats_data_loss_whichever_node_restarts
             await master.call("DELETE", "/security/roles", {"role_ids": "100"})
             newest = master.store.current_security()
             assert 100 not in newest.roles
-        for path in tmp_path.glob("*/api/configuration/security/security.json") if is_from_0_3_0 else ():
-            path.write_text(
-                json.dumps({k: v for k, v in json.loads(path.read_text()).items() if k != "table"})
-            )
         hub.lose_data()
         one, other = ("old", "new") if is_stale_first else ("new", "old")
         async with api_node(tmp_path / one, hub=hub, name=one) as first:

@@ -285,17 +285,6 @@ def test_check_rules_prints_errors_with_file_and_line(
     assert main(["check-rules", str(tmp_path / "nowhere")]) == 1
 
 
-def test_init_force_deletes_obsolete_starter_rule_files_and_keeps_other_rule_files(tmp_path: Path) -> None:
-    home = tmp_path / "home"
-    assert init_manager(home) == 0
-    rules = home / "ruleset/rules"
-    for name in ("0100-sshd.xml", "0095-sshd_rules.xml"):
-        (rules / name).write_text("<group name='x,'></group>")
-    assert init_manager(home, "--force") == 0
-    assert not (rules / "0100-sshd.xml").exists()
-    assert (rules / "0095-sshd_rules.xml").exists()
-
-
 def test_init_reads_cluster_key_and_password_from_stdin_when_the_file_name_is_a_dash(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

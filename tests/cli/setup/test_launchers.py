@@ -6,13 +6,11 @@ import asyncio
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.setup.launchers import LAUNCHER, add_safe_path_flag_to_launchers
 from garrison.core.request_process import RequestProcess
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -29,45 +27,12 @@ def marker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder / "imported"
 
 
-def former_launcher(folder: Path) -> Path:
-    path = folder / "bin/wazuh-control"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(
-        LAUNCHER.format(tool=path.name, python=sys.executable, module="control").replace(" -P", "")
-    )
-    path.chmod(0o710)
-    return path
-
-
 def test_new_launcher_does_not_import_modules_from_the_working_directory(
     tmp_path: Path, marker: Path
 ) -> None:
     assert main(["init", "agent", "--home", str(tmp_path / "home"), "--manager", "192.0.2.1"]) == 0
     subprocess.run([tmp_path / "home/bin/wazuh-control", "--help"], capture_output=True, timeout=60)
     assert not marker.exists()
-
-
-def test_repair_adds_the_python_safe_path_flag_to_a_launcher_script_once_and_keeps_its_mode(
-    tmp_path: Path, marker: Path
-) -> None:
-    launcher = former_launcher(tmp_path)
-    subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
-    marker.unlink()  # fails unless the former launcher imported the module
-    add_safe_path_flag_to_launchers(launcher.parent)
-    add_safe_path_flag_to_launchers(launcher.parent)
-    subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
-    assert not marker.exists()
-    assert launcher.read_text().count(" -P") == 1 and launcher.stat().st_mode & 0o777 == 0o710
-
-
-@pytest.mark.parametrize("service", ["node", "agent"])
-def test_service_start_adds_the_safe_path_flag_to_old_launcher_scripts(tmp_path: Path, service: str) -> None:
-    launcher = former_launcher(tmp_path)
-    (tmp_path / "etc").mkdir()
-    (tmp_path / "etc/ossec.conf").write_text("<unclosed>")
-    command = [sys.executable, "-m", "garrison.cli.main", service, "--home", str(tmp_path)]
-    assert subprocess.run(command, capture_output=True, timeout=60).returncode == 1
-    assert " -P -m " in launcher.read_text()
 
 
 def test_child_process_does_not_import_modules_from_the_working_directory(marker: Path) -> None:

@@ -16,11 +16,7 @@ from garrison.cluster.joining.origin_store import (
 )
 from garrison.cluster.joining.plan import Origin, Place
 from garrison.config.home import Home
-from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import StoreError
-from garrison.core.rpc import encode
-from tests.support.idle_node import idle_node
-from tests.support.played import played
 
 OF_THE_CLUSTER = (
     *("etc/client.keys", "etc/authd.pass", "etc/shared/web/agent.conf", "etc/rules/own.xml", "etc/pushed/ossec.conf"),
@@ -62,24 +58,6 @@ def test_leaving_a_cluster_archives_shared_data_and_keeps_node_local_files_even_
     assert [path.name for path in home.shared.iterdir()] == ["default"]
     assert load_origin(home) is None
     assert f"garrison import-keys {folder}/etc/client.keys" in list_former_cluster_warnings(home)[folder]
-
-
-@pytest.mark.parametrize("has_worker", [False, True])
-@played
-async def test_previous_cluster_membership_is_inferred_from_data_files_if_it_was_never_recorded(
-    tmp_path: Path, has_worker: bool
-) -> None:
-    node = idle_node(tmp_path)
-    known = [NodeInfo(name="m1", address="10.0.0.1", is_member=True), NodeInfo(name="w1", address="10.0.0.2")]
-    node.context.home.known_nodes.write_bytes(encode(known[: 1 + has_worker]))
-    (node.context.home.engine / "layout").write_text("alone")
-    (node.context.home.queue / "shared-base.json").write_text("{}")
-    origin = load_origin(node.context.home)
-    assert origin is not None and origin.place.is_only_member and origin.place.node_name == "m1"
-    assert origin.place.authorities == node.data.cluster_keys.credentials.authority_digests
-    assert origin.has_other_nodes is has_worker
-    (node.context.home.engine / "tls/node.pem").unlink()
-    assert load_origin(node.context.home) == origin
 
 
 @pytest.mark.parametrize("has_joined", [False, True])

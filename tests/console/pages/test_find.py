@@ -122,28 +122,16 @@ async def test_the_agent_list_shows_the_selected_columns_and_always_the_name(tmp
 
 
 @played
-async def test_importing_the_views_of_a_browser_twice_overwrites_and_doubles_nothing(tmp_path: Path) -> None:
+async def test_a_saved_search_is_linked_until_it_is_deleted(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         keep_shared_files(lab.node)
         back = await lab.post(
             "/searches", page="agents", name="lost", query="status=pending", back="//evil.example"
         )
-        proof = lab.proof
-        form = {
-            "proof": proof,
-            "page": "agents",
-            "views": json.dumps([{"name": "lost", "filter": "group=a b"}]),
-        }
-        for _ in range(2):
-            assert (await lab.ask("POST", "/searches/import", form)).status == 200
-        saved = (await lab.node.call("GET", "/x/v1/searches"))["data"]["affected_items"]
-        assert {item["name"]: item["query"] for item in saved} == {
-            "lost": "status=pending",
-            "lost (2)": "group=a+b",
-        }
-        assert back == "/" and "/agents?group=a+b" in links(await lab.get("/agents"))
-        await lab.post("/searches/delete", id=saved[1]["id"], back="/agents")
-        assert "lost (2)" not in await lab.get("/agents")
+        [saved] = (await lab.node.call("GET", "/x/v1/searches"))["data"]["affected_items"]
+        assert back == "/" and f'value="{saved["id"]}"' in await lab.get("/agents")
+        await lab.post("/searches/delete", id=saved["id"], back="/agents")
+        assert f'value="{saved["id"]}"' not in await lab.get("/agents")
 
 
 @played

@@ -185,14 +185,6 @@ def test_a_node_with_a_full_spool_counts_alone_and_says_so(
     assert "this node counted alone" in status.nodes["b"].notes[0]
 
 
-def test_a_job_that_a_node_of_the_previous_release_started_is_partial(tmp_path: Path) -> None:
-    for node in "ab":
-        remember(tmp_path / node, [event(1)])
-    order = order_of(RehearsalTask(files={LOCAL: rule_file(SPRAY_RULE)}), "a", "b")
-    status = run_job(tmp_path, replace(order, has_collector=False))
-    assert status.state == "partial" and "each node counted alone" in status.nodes["b"].notes[0]
-
-
 def test_a_shared_rule_that_raised_an_alert_blocks_no_child_in_the_check_for_silence(tmp_path: Path) -> None:
     rules = rule_file(SPRAY_RULE, rule(104, "<if_sid>102</if_sid><user>ana</user>"))
 

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.analysis.lab import rule
-from tests.cli.rule_sets.lab import group, write_folder
+from garrison.config.home import Home
+from garrison.core.version import NODE_PROTOCOL
 from tests.node.cluster.test_drain import at, enroll, failed_login, users
 from tests.node.test_secrets import client
 from tests.support.api.client import first_password
@@ -26,7 +25,7 @@ def test_a_rolling_upgrade_and_a_downgrade_lose_no_log_line(tmp_path: Path) -> N
     previous = previous_garrison()
     with cluster(tmp_path, masters=3, has_api=True, program=previous) as nodes:
         nodes.wait(nodes.master, what="one master")
-        assert not any(runs_this_release(node) for node in nodes.nodes.values()), "the previous release runs"
+        wait_for_format(nodes, 1)
         password = nodes.wait(lambda: max(first_password(each.home) or "" for each in nodes.nodes.values()))
         crowd = [
             RoamingAgent(agent, at(nodes, *nodes.nodes), failed_login, send_every_s=0.5)
@@ -39,23 +38,14 @@ def test_a_rolling_upgrade_and_a_downgrade_lose_no_log_line(tmp_path: Path) -> N
             first, second, last = (each["node"] for each in safe_plan(nodes)["steps"])
             nodes.wait(lambda: users(nodes), what="alerts of the previous release")
             install(nodes, first, GARRISON)
-            assert runs_this_release(nodes[first])
-            wait_until_degraded(nodes, first, outdated=[second, last])
+            wait_for_format(nodes, 1)
             share_changes(nodes, master=last)
             share_changes(nodes, master=first)
-            pack = write_folder(tmp_path / "pack", {"a.xml": group(rule(100001, "<match>x</match>"))})
-            nodes.wait(
-                lambda: (
-                    "would not load the set"
-                    in nodes.try_garrison(first, "ruleset", "add", "p", "--from", str(pack), "--check").stderr
-                ),
-                what="the refusal of a set that the previous release ignores",
-            )
             install(nodes, second, GARRISON)
             install(nodes, last, GARRISON)
-            nodes.wait(lambda: "count alone" not in read_status(nodes, first), what="no outdated node")
+            wait_for_format(nodes, 2)
             install(nodes, second, previous)
-            wait_until_degraded(nodes, first, outdated=[second])
+            wait_for_format(nodes, 1)
 
         async def with_agents() -> None:
             async with roaming(crowd):
@@ -92,35 +82,27 @@ def test_unsealed_events_outlive_an_upgrade_a_kill_and_a_downgrade(tmp_path: Pat
         for program in (GARRISON, GARRISON, previous):
             asyncio.run(send_lines())
             nodes.wait(lambda: count_events() >= sender.sent, what="all events")
-            if program == previous:
-                node.stop()
-                succeed(nodes, "m1", "history", "seal")
-            else:
-                node.kill()
+            node.kill()
             node.program = program
             nodes.start("m1")
             nodes.wait(lambda: count_events() >= sender.sent, what="all events after the start")
 
 
-def runs_this_release(node: NodeProcess) -> bool:
-    """The previous release does not log which server it runs."""
-    return "The cluster engine is nats-server" in (node.home / "logs/cluster.log").read_text()
+def read_users(node: NodeProcess) -> Any:
+    """Return the node's copy of the security document."""
+    path = node.home / "api/configuration/security/security.json"
+    return json.loads(json.loads(path.read_text())["document"]) if path.exists() else {"format": 0}
+
+
+def wait_for_format(nodes: Cluster, number: int) -> None:
+    nodes.wait(
+        lambda: all(read_users(node).get("format", 1) == number for node in nodes.nodes.values()),
+        what=f"the users in format {number} on all nodes",
+    )
 
 
 def read_status(nodes: Cluster, name: str) -> str:
     return " ".join(nodes.try_garrison(name, "cluster", "status").stdout.split())
-
-
-def wait_until_degraded(nodes: Cluster, name: str, outdated: list[str]) -> None:
-    def is_degraded() -> bool:
-        status = read_status(nodes, name)
-        print(status)
-        named = re.search(r"some nodes count alone and hand over no counts \((.*?)\)", status)
-        return (
-            "needs attention" in status and named is not None and set(named[1].split(", ")) == set(outdated)
-        )
-
-    nodes.wait(is_degraded, what="a status that names the nodes of the previous release")
 
 
 def succeed(nodes: Cluster, name: str, *words: str) -> str:

@@ -15,7 +15,7 @@ import pytest
 
 from garrison.api.http.application import LOG_IN, SECOND_FACTOR
 from garrison.cli.main import main
-from tests.node.cluster.test_previous_release import succeed
+from tests.node.cluster.test_previous_release import read_users, succeed, wait_for_format
 from tests.node.test_secrets import client
 from tests.support.cluster import GARRISON, Cluster, cluster
 from tests.support.peers.previous_release import previous_garrison
@@ -86,10 +86,6 @@ def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) ->
         api.put("/x/v1/oidc", json=provider)
         _, recovery_codes = set_up(nodes, password)
 
-        def read_users(name: str) -> Any:
-            path = nodes[name].home / "api/configuration/security/security.json"
-            return json.loads(json.loads(path.read_text())["document"])
-
         def get(name: str, path: str, bearer: str) -> Any:
             url = f"https://{nodes[name].address}:{nodes.api_port}{path}"
             return httpx2.get(url, headers={"Authorization": f"Bearer {bearer}"}, verify=False).json()
@@ -98,7 +94,7 @@ def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) ->
             nodes[name].stop()
             nodes[name].program = program
             nodes.start(name)
-            nodes.wait(lambda: all(read_users(each).get("format", 1) == number for each in nodes.nodes))
+            wait_for_format(nodes, number)
             for each in nodes.nodes:
                 nodes.wait(lambda each=each: log_in(nodes, each, password).json()["error"] == 6020)
                 assert get(each, "/agents", token)["data"]["total_affected_items"] == 1
@@ -107,7 +103,7 @@ def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) ->
 
         install("m1", GARRISON, number=1)
         install("w1", GARRISON, number=2)
-        assert [user["name"] for user in read_users("w1")["security"]["users"]] == ["wazuh", "wazuh-wui"]
+        assert [user["name"] for user in read_users(nodes["w1"])["security"]["users"]] == ["wazuh", "wazuh-wui"]
         install("m1", previous, number=1)
         install("m1", GARRISON, number=2)
         with (nodes["w1"].home / "etc/local_internal_options.conf").open("a") as options:

@@ -265,8 +265,6 @@ class AgentSession:
             return []
         is_connected = self.phase is SessionPhase.CONNECTED
         self.watchdog.disarm()
-        if is_connected and server == self.servers.current_server and self.agreement is Agreement.RECEIPTS:
-            return []  # a node of 0.3.0 has no heartbeats: this is its sign of backpressure
         silent = self.servers.current_server_label
         self.servers.select_server(server)
         self._was_lost = self._was_lost or is_connected
@@ -437,10 +435,8 @@ class AgentSession:
     def _remember_failback_server(self, reconnect_message: bytes, now: float) -> None:
         """If the manager's reconnect message says that the node is shutting down, remember the node so that the agent
         can return to it later.
-
-        Nodes of version 0.3.0 send no reason, so their reconnect message is always treated as a shutdown.
         """
-        if reconnect_message != NODE_STOPS and self.agreement is not Agreement.RECEIPTS:
+        if reconnect_message != NODE_STOPS:
             self._forget_failback_server()
         elif self._failback_server is None:
             self._failback_server, self._failback_deadline = (

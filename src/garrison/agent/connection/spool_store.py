@@ -37,7 +37,7 @@ from garrison.wire.receipts import (
 )
 
 SPOOL_FORMAT = 2
-"""Format 1 had a row for each event. An empty spool returns to it at an orderly stop, so that 0.3.0 can use the file."""
+"""Release 0.4.0 marks an empty spool as format 1, and a new file has format 0. Both hold no events."""
 
 MAX_SPOOL_BYTES = 32 << 20
 """Log reading pauses when the unconfirmed events reach this size. The SQLite file is limited to twice this size."""
@@ -63,14 +63,12 @@ PRAGMA journal_size_limit = {4 << 20};
 CREATE TABLE IF NOT EXISTS positions (path BLOB PRIMARY KEY, generations BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS journal (row INTEGER PRIMARY KEY, cursor TEXT NOT NULL);
 """
-_UPGRADE = (
-    "DROP TABLE IF EXISTS events",
-    "DROP TABLE IF EXISTS times",
+_FIRST_STATEMENTS = (
     "CREATE TABLE IF NOT EXISTS batches"
     " (row INTEGER PRIMARY KEY, number BLOB NOT NULL, read_at REAL, unix_time REAL, events BLOB NOT NULL)",
     f"PRAGMA user_version = {SPOOL_FORMAT}",
 )
-"""Part of the first commit, which stores the events of format 1 again. A full disk thus hides no events at the start."""
+"""Part of the first commit, so that a full disk does not fail the start."""
 
 
 @dataclass(slots=True, eq=False)
@@ -166,21 +164,14 @@ class AgentSpool:
             return self.open()
         self._last_key = max((row.key for row in rows), default=0)
         self._bytes = sum(len(message) for row in rows for message in row.messages)
-        self._unstored = set(rows) if self._format < SPOOL_FORMAT else set()
         return [row.make_batch(0) for row in rows]
 
     def _load_rows(self, database: sqlite3.Connection) -> list[_Row]:
         """Return the stored rows with monotonic times. The time of day only tells the age of the newest one."""
-        tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master").fetchall()}
         stored = []
         if self._format == SPOOL_FORMAT:
             query = "SELECT row, number, read_at, unix_time, events FROM batches ORDER BY row"
             stored = [(*row[:4], unpack_events(row[4])) for row in database.execute(query).fetchall()]
-        elif "events" in tables:
-            times = "times" if "times" in tables else "(SELECT NULL row, NULL read_at, NULL unix_time)"
-            source = f"events LEFT JOIN {times} USING (row)"
-            query = f"SELECT row, number, read_at, unix_time, message FROM {source} ORDER BY row"
-            stored = [(*row[:4], [bytes(memoryview(row[4]))]) for row in database.execute(query).fetchall()]
         if timed := [(read_at, unix_time) for _, _, read_at, unix_time, _ in stored if read_at is not None]:
             read_at, unix_time = timed[-1]
             age_s = min(max(0.0, self._clock.now().timestamp() - unix_time), MAX_DOWNTIME_S)
@@ -200,6 +191,8 @@ class AgentSpool:
         (self._format,) = self._database.execute("PRAGMA user_version").fetchone()
         if self._format > SPOOL_FORMAT:
             raise OSError(f"it has the format {self._format} of a newer release")
+        if self._database.execute("SELECT 1 FROM sqlite_master WHERE name = 'events'").fetchall():
+            raise OSError("a release before 0.4.0 wrote it: run 0.4.0 once, or delete the file")
         self._database.executescript(
             f"{_SCHEMA} PRAGMA max_page_count = {2 * MAX_SPOOL_BYTES // _PAGE_BYTES};"
         )
@@ -280,7 +273,7 @@ class AgentSpool:
         try:
             with self._database as database:
                 database.execute("BEGIN")
-                for statement in _UPGRADE if self._format < SPOOL_FORMAT else ():
+                for statement in _FIRST_STATEMENTS if self._format < SPOOL_FORMAT else ():
                     database.execute(statement)
                 self._store_rows(database)
                 if progress != self.stored:
@@ -329,8 +322,6 @@ class AgentSpool:
         try:
             if are_positions_saved:
                 database.executescript("BEGIN; DELETE FROM positions; DELETE FROM journal; COMMIT;")
-                if self._format == SPOOL_FORMAT and not database.execute("SELECT 1 FROM batches").fetchall():
-                    database.execute("PRAGMA user_version = 1")
         except sqlite3.Error as error:
             self._log(AgentLogLine("ERROR", f"{self._path}: {error}. The next start may repeat lines."))
         finally:

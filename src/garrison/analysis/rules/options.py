@@ -55,8 +55,8 @@ RESERVED_FIELDS = frozenset(
 END_FIELD = b"garrison.until"
 """The name of the `<field>` that holds the time at which a rule stops matching.
 
-It is no element of its own, because release 0.3.0 and Wazuh refuse a file with an unknown element. They load this
-rule, and never match it.
+It is no element of its own, because Wazuh refuses a file with an unknown element. It loads this rule, and never
+matches it.
 """
 LIST_FIELDS = (
     "srcip srcport dstip dstport url id hostname program_name status action protocol system_name data extra_data"

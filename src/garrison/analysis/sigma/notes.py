@@ -2,7 +2,7 @@
 
     {"<Sigma id>": {"explanation": "Detects ...", "false_positives": ["Backup software"]}}
 
-They are not in the set, because the analysis does not need them, and release 0.3.0 refuses a set with further members.
+They are not in the set, because the analysis does not need them.
 """
 
 from __future__ import annotations

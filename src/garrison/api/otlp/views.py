@@ -12,7 +12,7 @@ from garrison.api.otlp.records import MAX_BODY_BYTES
 from garrison.api.ports import Api
 
 PATHS = ("/v1/logs", "/x/v1/otlp/logs")
-"""Shippers use the first path by default. Release 0.3.0 had only the second."""
+"""Shippers use the first path by default."""
 
 DECODING_BYTES_PER_S = 32 << 20
 """A second of CPU time for decoding counts as at least this many bytes in the sender's budget.

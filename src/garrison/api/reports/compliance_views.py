@@ -42,10 +42,7 @@ _CONNECTION_LOGS = (_STARTED, "ossec: Agent stopped", "ossec: Agent disconnected
 _CONNECTION_QUERY = "decoder.name=ossec AND ({})".format(
     " OR ".join(f"full_log~'{log}'" for log in _CONNECTION_LOGS)
 )
-"""Selects the alerts about agents' connections by their text, because rulesets give them different ids.
-
-It has no wildcard, because nodes of 0.3.0 refuse those.
-"""
+"""Selects the alerts about agents' connections by their text, because rulesets give them different ids."""
 
 
 def build_compliance_route() -> Route:

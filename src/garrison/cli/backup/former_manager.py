@@ -20,7 +20,7 @@ from garrison.filesync.local_store import LocalStore
 from garrison.filesync.manifest import shared_file_kind
 from garrison.registry.keys_view import decode_local_copy
 from garrison.registry.takeover_store import Takeover, key_file_to_text
-from garrison.ruleset import FORMER_NAMES, NAMES
+from garrison.ruleset import NAMES
 from garrison.wire.client_keys import decode_key_file
 
 
@@ -96,7 +96,6 @@ def _find_stock_ruleset_files(
     Files listed in `excluded` are skipped too. If the destination is already in `custom_paths`, the stock file gets the
     suffix `.stock.xml`, so that it loads before the custom file.
     """
-    starter_names = NAMES | {Path(name).name for name in FORMER_NAMES}
     paths = {}
     for folder, shared_folder in STOCK_FOLDERS.items():
         for path in sorted((source / folder).rglob("*")):
@@ -105,7 +104,7 @@ def _find_stock_ruleset_files(
                 shared = shared.removesuffix(".xml") + ".stock.xml"
                 if path.name in excluded:
                     continue
-            is_wanted = path.name not in starter_names and path.relative_to(source).as_posix() not in excluded
+            is_wanted = path.name not in NAMES and path.relative_to(source).as_posix() not in excluded
             if is_wanted and path.is_file() and shared_file_kind(shared) is not None:
                 paths[shared] = path.relative_to(source).as_posix()
     return paths

@@ -123,9 +123,7 @@ def _restore_users(restore: _Restore) -> None:
     home, report, is_dry_run = Home(restore.root), restore.report, restore.options.dry_run
     verb = "would be" if is_dry_run else "are"
     if USERS not in restore.archive.parts:
-        report.notes.append(
-            "The backup has no users and roles: it is from 0.3.0, or from a cluster without the API"
-        )
+        report.notes.append("The backup has no users and roles: it is from a cluster without the API")
     elif not home.api_yaml.is_file():
         report.left.append("users and roles: this node has no API")
     elif not is_node_running(restore.root):

@@ -12,7 +12,6 @@ from garrison.cli.terminal.confirmation import add_yes_option, require_operator_
 from garrison.cli.terminal.time_options import parse_duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
-from garrison.cluster.status.lost_agents import StrandedAgents
 from garrison.core.errors import Refused
 from garrison.core.log import printable
 
@@ -126,8 +125,6 @@ def _follow_drain_progress(
 def _print_drain_result(progress: DrainProgress) -> None:
     node = progress.node
     stranded = progress.stranded
-    if not stranded.count:  # a node of 0.3.0 names only the agents that it has given up
-        stranded = StrandedAgents(count=progress.strayed_count, named=progress.strayed)
     if stranded.count:
         print(
             f"{stranded.count} agents left {node} and have not reached another node: "

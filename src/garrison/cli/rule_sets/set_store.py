@@ -94,13 +94,7 @@ def require_nodes_to_load_sets(home: Path) -> None:
     if names := [node.name for node in nodes if node.report is not None and not node.report.loads_rule_sets]:
         raise Refused(
             f"some nodes would not load the set ({', '.join(names)}): "
-            "finish the upgrade, or add etc/rules to their <ruleset> as a <rule_dir>"
-        )
-    if names := [node.name for node in nodes if node.report is None]:
-        print(
-            f"WARNING: Some nodes do not answer ({', '.join(names)}). "
-            "A node of 0.3.0 would not load the set: upgrade it before it takes agents again.",
-            file=sys.stderr,
+            "add etc/rules to their <ruleset> as a <rule_dir>"
         )
 
 

@@ -15,7 +15,6 @@ import sys
 from pathlib import Path
 
 from garrison.agent.service import serve
-from garrison.cli.setup.launchers import add_safe_path_flag_to_launchers
 from garrison.cluster.control.client import find_home_directory
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
@@ -37,7 +36,6 @@ def run(arguments: argparse.Namespace) -> int:
         return 1
     if "GARRISON_BACKGROUND" not in os.environ:
         add_stderr_handler(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
-    add_safe_path_flag_to_launchers(home / "bin")
     return asyncio.run(_run_agent(home))
 
 

@@ -9,7 +9,6 @@ import sys
 
 import uvloop
 
-from garrison.cli.setup.launchers import add_safe_path_flag_to_launchers
 from garrison.cli.setup.script_python import renew_script_python
 from garrison.cluster.control.client import find_home_directory
 from garrison.config.home import Home
@@ -38,7 +37,6 @@ def run(arguments: argparse.Namespace) -> int:
     from garrison.processes.log_files import open_logs
 
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
-    add_safe_path_flag_to_launchers(home.bin)
     renew_script_python(home)
     status = uvloop.run(serve(home, SystemClock(), SystemEntropy()))
     if status == EXIT_RESTART:  # the same process, so that a service manager sees no exit

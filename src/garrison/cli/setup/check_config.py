@@ -1,7 +1,7 @@
 """`garrison check-config`: prints every error of a configuration with file and line.
 
 Nodes and agents use the same parser, so they accept the files that this command accepts. There is one exception: a node
-still starts if an alert output has an invalid query that release 0.3.0 accepted.
+still starts if a section about its own host has an error, and leaves that section out.
 """
 
 from __future__ import annotations

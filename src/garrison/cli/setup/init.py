@@ -41,7 +41,6 @@ from garrison.core.errors import ConfigError, Diagnostic, Refused, StoreError
 from garrison.core.files import make_closed_folder, write_atomic
 from garrison.enrollment.password_store import generate_password
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE
-from garrison.ruleset import FORMER_NAMES
 from garrison.wire.response_order import format_ar_conf
 
 MAX_SECRET_LINE = 2048
@@ -569,11 +568,8 @@ def _write_if_missing(path: Path, text: str, mode: int) -> None:
 def _install_starter_ruleset(home: Home) -> None:
     """Copy Garrison's built-in starter rules and decoders into the home folder's `ruleset/`.
 
-    Starter files of an earlier release are overwritten, or deleted if this release no longer has them. Other files are
-    not touched.
+    Starter files of an earlier release are overwritten. Other files are not touched.
     """
-    for name in FORMER_NAMES:
-        (home.ruleset / name).unlink(missing_ok=True)
     with resources.as_file(resources.files("garrison") / "ruleset") as source:
         for kind in ("decoders", "rules"):
             for path in sorted((source / kind).glob("*.xml")):

@@ -14,14 +14,9 @@ import shutil
 from dataclasses import replace
 from pathlib import Path
 
-from cryptography import x509
-from cryptography.x509.oid import NameOID
-
 from garrison.cluster.joining.plan import Origin, Place, collect_lineage_ids, has_foreign_engine_data
 from garrison.cluster.recovery.stores import list_cluster_data_paths
-from garrison.cluster.status.known_nodes import decode_nodes
 from garrison.config.home import NODE_FOLDERS, Home
-from garrison.coordination.identity.certificates import certificate_digests
 from garrison.coordination.nats.server import archive_engine_data, restore_single_member_data
 from garrison.coordination.records import decode_record, encode_record
 from garrison.core.errors import PeerError, StoreError, format_error
@@ -37,54 +32,21 @@ log = logging.getLogger(__name__)
 def load_origin(home: Home) -> Origin | None:
     """Read the record of which cluster this node's local data came from.
 
-    Return None if the node never ran or the record is unreadable. Raises `StoreError`.
-
-    Release 0.3.0 wrote no such record, so it is inferred from the node's certificates. It is saved at once, because
-    startup overwrites those certificates.
+    Return None if the node never ran or the record is unreadable.
     """
     try:
-        if home.origin.exists():
-            return decode_record(home.origin.read_bytes(), Origin)
-        origin = _infer_origin_from_0_3_0_home(home)
+        return decode_record(home.origin.read_bytes(), Origin) if home.origin.exists() else None
     except (OSError, PeerError, ValueError) as error:
         log.warning(
             "The origin of this node's data is unknown, and the node keeps it: %s", format_error(error)
         )
         return None
-    if origin is not None:
-        try:
-            save_origin(home, origin)
-        except StoreError as error:  # a full disk need not stop the start
-            log.warning("The origin of this node's data is not recorded: %s", error)
-    return origin
 
 
 def save_origin(home: Home, origin: Origin) -> None:
     """Atomically write the record of which cluster this node's local data came from. Raises `StoreError`."""
     make_folder(home.queue)
     write_atomic(home.origin, encode_record(origin))
-
-
-def _infer_origin_from_0_3_0_home(home: Home) -> Origin | None:
-    certificate_path = home.engine / "tls/node.pem"
-    if not certificate_path.exists() or not (home.root / BASE_FILE).exists():
-        return None
-    certificate = x509.load_pem_x509_certificate(certificate_path.read_bytes())
-    name = str(certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value)
-    known_nodes = decode_nodes(home.known_nodes.read_bytes()) if home.known_nodes.exists() else {}
-    own_address = known_nodes[name].address if name in known_nodes and known_nodes[name].is_member else None
-    members = tuple(dict.fromkeys(node.address for node in known_nodes.values() if node.is_member))
-    if _read_bytes_or_empty(home.engine / "layout").strip() == b"alone" and (own_address or not known_nodes):
-        own_address = own_address or "localhost"
-        members = (own_address,)
-    if not members:
-        return None
-    authorities = certificate_digests(_read_bytes_or_empty(home.engine / "tls/authority.pem"))
-    return Origin(
-        place=Place(node_name=name, members=members, own=own_address, authorities=authorities),
-        has_other_nodes=len(members) > 1 or any(not node.is_member for node in known_nodes.values()),
-        seen_at=home.known_nodes.stat().st_mtime if known_nodes else 0.0,
-    )
 
 
 def prepare_engine_data_folder(home: Home, origin: Origin, current_place: Place) -> Origin:

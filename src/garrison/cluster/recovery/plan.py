@@ -47,7 +47,7 @@ class Snapshot:
     users_alarm: _Text = ""
     """Why the node's API users are no longer synchronized from the cluster engine; empty if they are."""
     copies: _Copies = field(default_factory=dict)
-    """The source table and revision of each local copy, by data store name. A node of release 0.3.0 sends none."""
+    """The source table and revision of each local copy, by data store name."""
     former: _Copies = field(default_factory=dict)
     """The node's copies of lost tables that had nothing to restore, by data store name.
 
@@ -100,8 +100,7 @@ def choose_restore_source(store: DataStore, snapshots: Sequence[Snapshot]) -> Sn
     def sort_key(snapshot: Snapshot) -> tuple[int, str, int, int, str]:
         """Return the key that ranks a node as a restore source; the node with the highest key is chosen.
 
-        Copies made by release 0.3.0 carry no revision of their own, so they are ranked by the revision of the node's
-        agent list.
+        Copies that are equally new are ranked by the revision of the node's agent list.
         """
         table = snapshot.get_local_copy_origin(store).table.id
         return largest[table], table, snapshot.position, snapshot.files, snapshot.node

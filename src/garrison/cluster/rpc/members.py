@@ -212,7 +212,7 @@ class EnrollForWorker(Request[EnrolledRecord], frozen=True):
 
 @rpc("enroll_with_token_for", Via.CALL, ENROLL_TIMEOUT_S)
 class EnrollWithTokenForWorker(Request[EnrolledRecord], frozen=True):
-    """The same with an enrollment token. It is a request of its own, because a master of 0.3.0 would ignore the token."""
+    """The same with an enrollment token."""
 
     agent: EnrollForWorker
     token: Annotated[str, max_length_constraint(128)]

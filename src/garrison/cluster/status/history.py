@@ -135,7 +135,7 @@ def decode_per_minute_series(response: Document, minute_count: int) -> MinuteSer
 
 
 def decode_current_minute_alerts(response: Document) -> dict[str, int]:
-    """Extract the alert counts of the current minute from another node's response. Nodes of release 0.3.0 send none."""
+    """Extract the alert counts of the current minute from another node's response."""
     return validate_and_convert(response.get("running", {}), dict[str, int])
 
 

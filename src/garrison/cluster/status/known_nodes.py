@@ -36,6 +36,7 @@ def without_runtime_fields(node_info: NodeInfo) -> NodeInfo:
         can_enroll=node_info.can_enroll,
         answers_checks=node_info.answers_checks,
         takes_udp=node_info.takes_udp,
+        protocol=node_info.protocol,
     )
 
 

@@ -87,7 +87,7 @@ class NodeReport:
     engine_size: Count = 0
     rules: Count = 0
     loads_rule_sets: bool = False
-    """False for a node of 0.3.0, and for one whose `<ruleset>` does not name the folder of the sets."""
+    """False for a node whose `<ruleset>` does not name the folder of the sets."""
     config_digest: _Text = ""
     engine: _Text = ""
     """The state of the node's cluster engine connection: `connected`, `no majority` or `away` (unreachable)."""

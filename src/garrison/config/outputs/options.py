@@ -23,7 +23,6 @@ from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.query.checks import parse_record_query
-from garrison.query.former import parse_legacy_query
 from garrison.query.syntax import QueryError
 
 MIN_TOKEN_CHARS = 8
@@ -114,10 +113,7 @@ def _read_alert_filter_query(section: Section) -> str:
     try:
         parse_record_query(element.text)
     except QueryError as error:
-        expected = f"a query such as data.srcip=10.0.0.7 ({error})"
-        section.report_invalid_value(
-            element, expected, is_tolerated=parse_legacy_query(element.text) is not None
-        )
+        section.report_invalid_value(element, f"a query such as data.srcip=10.0.0.7 ({error})")
     return element.text
 
 

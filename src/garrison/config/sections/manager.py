@@ -167,8 +167,7 @@ def read_remote(section: Section) -> RemoteConfig:
 def _read_protocols(section: Section, connection: str) -> frozenset[Protocol]:
     """Parse `<protocol>` of a `<remote>` block.
 
-    A syslog listener defaults to both TCP and UDP. This keeps existing setups working, because stock Wazuh defaults to
-    TCP and Garrison 0.3.0 defaulted to UDP.
+    A syslog listener defaults to both TCP and UDP. Stock Wazuh defaults to TCP, and most senders to UDP.
     """
     element = section.find_last_option("protocol")
     if element is None:

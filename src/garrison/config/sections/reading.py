@@ -90,9 +90,7 @@ class Diagnostics:
         )
 
     def add_tolerated_error(self, line: int, problem: str, expected: str) -> None:
-        """Record a configuration error as a mere warning, because an earlier release accepted this mistake.
-
-        An upgraded node therefore still starts.
+        """Record a configuration error as a mere warning, so that the node still starts without the faulty part.
 
         When a new configuration is validated, `find_new_tolerated_errors` turns such a warning back into an error.
         """
@@ -272,12 +270,11 @@ class Section:
             return default
         return int(match[1]) * _BYTES[match[2].lower()]
 
-    def report_invalid_value(self, element: XmlElement, expected: str, *, is_tolerated: bool = False) -> None:
+    def report_invalid_value(self, element: XmlElement, expected: str) -> None:
         """Add an error about the value of `element`; `expected` describes valid values."""
         shown = printable(redact_text(element.text), _SHOWN_CHARS)
         message = f"invalid value for element '{element.name}': '{shown}'"
-        report = self.diagnostics.add_tolerated_error if is_tolerated else self.diagnostics.add
-        report(element.line, message, f"expected {expected}")
+        self.diagnostics.add(element.line, message, f"expected {expected}")
 
     def warn_value_not_applied(self, element: XmlElement, outcome: str) -> None:
         """Warn that Garrison does not apply a value that stock managers accept. `outcome` says what happens instead."""

@@ -2,21 +2,11 @@
 
 from __future__ import annotations
 
-import msgspec
-
-from garrison.console.page import File, PageRoute, Redirect, page_route, safe_local_path
-from garrison.console.ports import ApiFault
+from garrison.console.page import PageRoute, Redirect, page_route, safe_local_path
 from garrison.console.session import message
-from garrison.console.visit import JSON, FormFields, PageData, Visit, quote_path_segment
+from garrison.console.visit import PageData, Visit, quote_path_segment
 
 SEARCHES = "/x/v1/searches"
-MAX_BROWSER_VIEWS = 20
-"""A browser has kept at most this many views of one list."""
-
-
-class _BrowserView(msgspec.Struct):
-    name: str
-    filter: str
 
 
 def routes() -> list[PageRoute]:
@@ -24,7 +14,6 @@ def routes() -> list[PageRoute]:
     return [
         page_route("POST /searches", save_search),
         page_route("POST /searches/delete", delete_search),
-        page_route("POST /searches/import", import_browser_views),
     ]
 
 
@@ -52,25 +41,3 @@ async def delete_search(visit: Visit) -> Redirect:
     await visit.call_api("DELETE", f"{SEARCHES}/{quote_path_segment(visit.form['id'])}")
     visit.notify(message("The search was deleted."))
     return Redirect(safe_local_path(visit.form["back"]))
-
-
-async def import_browser_views(visit: Visit) -> File:
-    """Save the views that release 0.3.0 kept in the browser as private searches. A repeat adds nothing."""
-    page = visit.form["page"]
-    try:
-        views = msgspec.json.decode(visit.form["views"], type=list[_BrowserView])[:MAX_BROWSER_VIEWS]
-        queries = {view.name: FormFields(view.filter).with_changes() for view in views}
-    except (ValueError, RecursionError) as error:
-        raise ApiFault(400, "the saved views of this browser cannot be read") from error
-    listed = (await visit.get(SEARCHES, page=page))["affected_items"]
-    own = {search["name"]: search["query"] for search in listed if search["is_own"]}
-    for name, query in queries.items():
-        free_name, number = name, 1
-        while own.get(free_name, query) != query:
-            number += 1
-            free_name = f"{name} ({number})"
-        if free_name not in own:
-            await visit.call_api("POST", SEARCHES, {"page": page, "name": free_name, "query": query})
-            own[free_name] = query
-    visit.notify(message("The saved views of this browser are now saved searches in the cluster."))
-    return File(b"{}", JSON)

@@ -48,7 +48,7 @@ A page arrives within the client's timeout even at 128 kbit/s.
 """
 
 CHUNK_BYTES = 512 * 1024
-"""The size of a file chunk for nodes of version 0.3.0, whose requests specify no length."""
+"""The size of a file chunk if the request specifies no length."""
 
 LONG_POLL_S = 5.0
 """How long a gateway holds a request for changes open while there are none."""

@@ -58,7 +58,7 @@ class CopyInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryInfo:
-    """A node's history and its copies. A node of 0.3.0 has the defaults."""
+    """A node's history and its copies."""
 
     id: Annotated[str, Meta(pattern=r"\A(?:[0-9a-f]{16})?\Z")] = ""
     """A random id, which changes when the node starts with an empty disk or another name."""

@@ -12,7 +12,7 @@ from garrison.core.errors import PeerError
 from garrison.core.rpc import Count, decode, encode
 
 ASSUMED_FREE_CAPACITY = 10_000
-"""The free agent capacity that is assumed for a node of an earlier release. Such nodes do not report their capacity."""
+"""The free agent capacity that is assumed for a node that has not reported its capacity yet."""
 
 MAX_TEXT_CHARS = 256
 """The maximum length of a text field of `NodeInfo`."""
@@ -46,9 +46,9 @@ class NodeInfo:
     enroll_port: _Port = 1515
     can_enroll: bool = True
     answers_checks: bool = False
-    """True when its enrollment port answers the health checks of balancers. Nodes of 0.3.0 do not."""
+    """True when its enrollment port answers the health checks of balancers."""
     shares_detection: bool = False
-    """False for a node of 0.3.0, and for one with `garrison.shared_detection=0`."""
+    """False for a node with `garrison.shared_detection=0`."""
     checks_second_factors: bool = False
     """Always set, because a node of 0.4.0 reports a problem without it. Release 0.6.0 removes it."""
     takes_udp: bool = False
@@ -73,7 +73,7 @@ class NodeInfo:
     kept_agents: Count = 0
     """The number of agents that the node still retains locally although the cluster engine lost them."""
     protocol: int = 1
-    """The node's `version.NODE_PROTOCOL`. Older nodes without this member use 1."""
+    """The node's `version.NODE_PROTOCOL`."""
     left_at: _Time = 0.0
     """The time when a known node left the list of live nodes; 0 while it runs."""
     collectors: Annotated[tuple[Count, ...], Meta(max_length=MAX_NAMED_COLLECTORS)] = ()

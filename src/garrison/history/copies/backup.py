@@ -1,10 +1,9 @@
-"""Starts uploads to the S3 bucket, and fetches the segments of the nodes in `<copy_from>` that still run 0.3.0."""
+"""Starts the uploads of sealed segments to the S3 bucket."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -12,10 +11,7 @@ import msgspec
 from garrison.config.model import HistoryConfig
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import GarrisonError
-from garrison.core.log import printable
 from garrison.core.tasks import Stop, run_periodically
-from garrison.history.copies.segment_client import SegmentClient
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.keeper import run_history_child_process
 from garrison.history.segments import KINDS, Segment
@@ -26,26 +22,18 @@ COPY_INTERVAL_S = 60.0
 
 
 class HistoryBackup:
-    """Copies sealed files only. `is_mirrored` tells whether a node names its history, so that `holder` copies it."""
+    """Uploads this node's sealed files."""
 
-    def __init__(
-        self,
-        link: ClusterLink,
-        logs: Path,
-        config: HistoryConfig,
-        clock: Clock,
-        is_mirrored: Callable[[str], bool],
-    ) -> None:
+    def __init__(self, link: ClusterLink, logs: Path, config: HistoryConfig, clock: Clock) -> None:
         self._link = link
         self._logs = logs
         self._config = config
         self._clock = clock
-        self._is_mirrored = is_mirrored
         self._uploaded: set[Segment] | None = None
         self.problems: list[str] = []
 
     async def run(self, stop: Stop) -> None:
-        """Copy and upload new segments at least once a minute, until `stop` is set."""
+        """Upload new segments at least once a minute, until `stop` is set."""
         await run_periodically(
             self._clock,
             min(COPY_INTERVAL_S, self._config.seal_after_s),
@@ -55,20 +43,8 @@ class HistoryBackup:
         )
 
     async def copy_new_segments(self) -> None:
-        """Fetch new segments from the configured nodes, upload this node's new segments to S3, and update `problems`."""
-        problems = []
-        for node in self._config.copy_from:
-            try:
-                for kind in KINDS if node != self._link.node_name and not self._is_mirrored(node) else ():
-                    await SegmentClient(self._link, node, node).update_copy(
-                        SegmentFolder(self._logs, kind, node)
-                    )
-            except (GarrisonError, OSError) as error:
-                reason = printable(str(error), 200)
-                problems.append(
-                    f"the copy of {node}'s history is behind: check that node and <copy_from> ({reason})"
-                )
-        problems += [
+        """Upload this node's new segments to S3, and update `problems`."""
+        problems = [
             f"the history is not copied to its bucket: check <history><s3> ({error_message})"
             for error_message in await self._upload_to_s3()
         ]

@@ -40,10 +40,7 @@ class SegmentNames(Struct, frozen=True):
 
 
 class SegmentChunk(Struct, frozen=True):
-    """One chunk of a segment file, and the file's total size.
-
-    A 0.3.0 node sends no size, and marks the end with a short chunk.
-    """
+    """One chunk of a segment file, and the file's total size."""
 
     data: Annotated[bytes, Meta(max_length=MAX_CHUNK_BYTES)]
     size: Count = 0

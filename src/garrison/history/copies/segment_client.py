@@ -8,7 +8,6 @@ import fcntl
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import Chunk, Transfer
-from garrison.coordination.transfer_window import MAX_CHUNK_BYTES
 from garrison.core.errors import PeerError
 from garrison.history.copies.copy_store import require_free_space
 from garrison.history.copies.rpc import MAX_FILE_BYTES, PAGE_NAMES, ListSegments, ReadSegment
@@ -76,8 +75,7 @@ class SegmentClient:
         async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
             request = ReadSegment(folder.kind, segment.name, offset, self._history, length=length)
             chunk = await call_node(self._link, self._peer, request, timeout_s)
-            has_more = len(chunk.data) == MAX_CHUNK_BYTES
-            return Chunk(chunk.data, chunk.size or offset + len(chunk.data) + has_more)
+            return Chunk(chunk.data, chunk.size)
 
         await asyncio.to_thread(require_free_space, folder.logs, 0)
         name = f"the history of {self._node}"

@@ -170,10 +170,6 @@ class HistoryCopies:
         """Return the histories and their copies, or None while this node does not see the cluster."""
         return self._map_cluster() if self._sees_cluster() else None
 
-    def is_mirrored(self, node: str) -> bool:
-        """Return True if `node` names its history, as all releases after 0.3.0 do."""
-        return bool(self._map_cluster().keys.get(node))
-
     def _list_own_holders(self) -> list[str] | None:
         if not self._deps.presence.settled.is_set():
             return None

@@ -193,8 +193,6 @@ class ClusterJobs:
             progress, name = job.nodes.get(node, JobProgress(state="waiting")), printable(node)
             if not progress.is_finished:
                 gaps.append(f"Node {name} did not finish in time: the counts across agents lack its events.")
-            elif progress.spool is None and progress.state == "done":
-                gaps.append(f"Node {name} runs release 0.3.0 and counted alone: finish the upgrade.")
             elif progress.spool is not None and progress.spool.size_bytes:
                 if progress.spool.settings != own.settings:
                     gaps.append(

@@ -144,8 +144,6 @@ class HistoryJob:
             return join_node_reports(decode(order.earlier_report, NodeChanges), replay.build_report())
         if order.order.has_collector:
             self._spool = SpoolSummary(host_name=order.host_name[:255], settings=_hash_settings(order))
-        elif self._node_count > 1 and order.shares_detection:
-            self._gaps.append("A node of release 0.3.0 started this job, so each node counted alone.")
         if order.order.has_collector and order.shares_detection:
             self._replay_and_spool_history(replay)
         else:

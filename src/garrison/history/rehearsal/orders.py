@@ -88,7 +88,7 @@ class JobOrder(JobValue, frozen=True, kw_only=True):
     """The description of a history job that is sent to each node: its metadata, its task and the agents to include.
 
     `agents` are the agent ids in the job's group; None stands for all senders. With `has_collector`, the first of
-    the header's nodes replays the spools of all nodes. A node of 0.3.0 neither sets nor reads that member.
+    the header's nodes replays the spools of all nodes.
     """
 
     header: JobHeader

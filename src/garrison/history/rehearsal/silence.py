@@ -74,7 +74,7 @@ class NodeActivity(JobValue, frozen=True, kw_only=True, tag="quiet"):
     sigma_needs: tuple[SigmaRuleNeeds, ...] = ()
     sigma_sources: frozenset[str] = frozenset()
     has_all_sigma_sources: bool = False
-    """False if `sigma_sources` may lack log sources that sent events: after too many samples, or on a node of 0.3.0."""
+    """False if `sigma_sources` may lack log sources that sent events, after too many samples."""
 
 
 class SilentSource(JobValue, frozen=True, kw_only=True):
@@ -192,7 +192,7 @@ def find_silent_sources_and_decoders(
     fed_rules = find_rules_with_data(reports[0].positions, matched, decoders)
     fed_rules.difference_update(rule for group in idle_rules for rule in group.rules)
     sigma_sources = {source for report in reports for source in report.sigma_sources}
-    sigma_needs = max((report.sigma_needs for report in reports), key=len)  # a node of 0.3.0 sends none
+    sigma_needs = max((report.sigma_needs for report in reports), key=len)
     fed_sigma_rules, idle_sigma_rules = divide_sigma_rules(sigma_needs, sigma_sources, matched)
     return SilenceResult(
         watched=sum(pattern.slots.bit_count() >= MIN_ACTIVE_SLOTS for pattern in patterns.values()),

@@ -233,27 +233,16 @@ class ClusterSearch:
     async def _search_stand_in(
         self, node: str, request: SearchRequest, reply_type: type[Counted], holders: Sequence[str]
     ) -> tuple[Counted, int] | None:
-        """Search a copy of a node that does not answer. Return the reply and the end of the copy in milliseconds.
-
-        The copies that `<copy_from>` makes with nodes of 0.3.0 are not announced, so all `holders` are asked for one.
-        """
+        """Search a copy of a node that does not answer. Return the reply and the end of the copy in milliseconds."""
         source = self._sources.get(node)
-        copies = {source.holder: source.copy.key} if source is not None else dict.fromkeys(holders, node)
-        searches = {
-            holder: self.search_node(node, request, reply_type, (holder, key))
-            for holder, key in copies.items()
-            if holder in holders
-        }
-        replies = (await gather_responses(searches)).answers
-        ends = [
-            (source.get_end_time(request.filter.kind) * 1000 if source else reply.copied_until_ms, holder)
-            for holder, reply in replies.items()
-        ]
-        until_ms, holder = max(ends, default=(0, ""))
-        if not until_ms:
+        if source is None or source.holder not in holders:
             return None
-        self._read_copies[node] = holder, copies[holder]
-        return replies[holder], until_ms
+        copy, until_ms = (source.holder, source.copy.key), source.get_end_time(request.filter.kind) * 1000
+        replies = (await gather_responses({node: self.search_node(node, request, reply_type, copy)})).answers
+        if not (replies and until_ms):
+            return None
+        self._read_copies[node] = copy
+        return replies[node], until_ms
 
     async def build_search_result_hints(
         self, alert_filter: AlertFilter, group_by: Sequence[str] = (), records: Sequence[Any] = ()
@@ -348,7 +337,7 @@ class ClusterSearch:
 def _describe_failure(error: Exception) -> str:
     """Return the user's message for a failed node search.
 
-    If a node of version 0.3.0 rejects newer query syntax, the message advises upgrading that node.
+    If an older node rejects newer query syntax, the message advises upgrading that node.
     """
     is_older = str(error) == "not a search request"
     return "the node does not know a part of this query: finish its upgrade" if is_older else str(error)

@@ -60,7 +60,7 @@ class AlertFilter(SearchMessage, frozen=True, kw_only=True, omit_defaults=True):
     until: Moment
     kind: Kind = "alerts"
     owner: Annotated[str, Meta(max_length=128)] = ""
-    """The key of the copy that is searched, or the name of a node of 0.3.0.
+    """The key of the copy that is searched.
 
     If empty, the node that receives the request searches its own history.
     """
@@ -77,7 +77,7 @@ class AlertFilter(SearchMessage, frozen=True, kw_only=True, omit_defaults=True):
     readable: tuple[Id, ...] | None = None
     """Ids of the agents whose alerts the user may see; None for all."""
     periods: tuple[AgentPeriod, ...] = ()
-    """Further agents that the user may see only for these times. A node of 0.3.0 refuses a filter that has any."""
+    """Further agents that the user may see only for these times."""
     ids: Annotated[tuple[Id, ...], Meta(max_length=MAX_HITS)] = ()
     """The ids of the alerts to select. An empty tuple does not filter by id."""
 

@@ -66,8 +66,6 @@ class SearchHistory(Request[EncodedReply], frozen=True):
     """Runs an encoded `SearchRequest` on the receiving node.
 
     A reply larger than `inline_bytes` is stored there for a chunked download.
-
-    Nodes of version 0.3.0 neither send nor honor `inline_bytes`.
     """
 
     request: bytes

@@ -24,7 +24,7 @@ from garrison.hosts.reader import flag_store_as_possibly_corrupt
 from garrison.hosts.store.upkeep_store import copy_store
 
 MAX_CHUNK_BYTES = 512 << 10
-"""Maximum size of a snapshot chunk. A node of version 0.3.0 always gets chunks of this size."""
+"""Maximum size of a snapshot chunk."""
 SNAPSHOT_WAIT_S = 2.0
 """A chunk request waits this long for the snapshot to be created."""
 IDLE_S = 30.0

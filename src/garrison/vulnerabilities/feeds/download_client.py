@@ -119,7 +119,6 @@ def _download_redhat(client: httpx2.Client, folder: Path, warn: Callable[[str], 
         folder / "vex-feed.tar.zst",
     )
     _download_file_if_modified(client, f"{_REDHAT}/{latest}", archive)
-    (folder / "vex.tar.zst").unlink(missing_ok=True)  # release 0.3.0 kept the former feed there
     since = archive.stat().st_mtime - _ARCHIVE_BUILD_S
     changes = sorted(
         (moment, is_deleted, name)

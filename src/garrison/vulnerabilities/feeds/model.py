@@ -110,7 +110,7 @@ class AdvisoryStatement(Struct, frozen=True, array_like=True, omit_defaults=True
     key: bytes = b""
     """The sort key of the version `fixed`."""
     introduced: ShortText = ""
-    """The first affected version of a PyPI or npm package. Release 0.3.0 ignores this member and the next one."""
+    """The first affected version of a PyPI or npm package."""
     last_affected: ShortText = ""
 
     @property
