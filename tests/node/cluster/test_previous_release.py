@@ -10,8 +10,6 @@ from typing import Any
 
 import pytest
 
-from garrison.config.home import Home
-from garrison.core.version import NODE_PROTOCOL
 from tests.node.cluster.test_drain import at, enroll, failed_login, users
 from tests.node.test_secrets import client
 from tests.support.api.client import first_password

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -103,7 +102,10 @@ def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) ->
 
         install("m1", GARRISON, number=1)
         install("w1", GARRISON, number=2)
-        assert [user["name"] for user in read_users(nodes["w1"])["security"]["users"]] == ["wazuh", "wazuh-wui"]
+        assert [user["name"] for user in read_users(nodes["w1"])["security"]["users"]] == [
+            "wazuh",
+            "wazuh-wui",
+        ]
         install("m1", previous, number=1)
         install("m1", GARRISON, number=2)
         with (nodes["w1"].home / "etc/local_internal_options.conf").open("a") as options:
