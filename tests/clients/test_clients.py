@@ -79,7 +79,7 @@ def _agent_of(nodes: Cluster, folder: Path) -> Iterator[None]:
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     folder = tmp_path_factory.mktemp("clients")
     with cluster(folder, masters=1, workers=2, has_api=True) as nodes, _agent_of(nodes, folder):
-        word = nodes.wait(lambda: first_password(nodes["m1"].home), what="first passwords")
+        word = first_password(nodes["m1"].home)
         port = int(nodes.api_port)
         api = ApiClient(nodes["m1"].address, port, "wazuh", word)
 

@@ -211,7 +211,7 @@ def test_an_analyst_finds_follows_blocks_closes_silences_and_prints(tmp_path: Pa
             with (node.home / "etc/ossec.conf").open("a") as file:
                 file.write(RESPONSE)
         nodes.start()
-        password = nodes.wait(lambda: first_password(nodes["m1"].home), what="the first users")
+        password = first_password(nodes["m1"].home)
         url = f"https://{nodes['m1'].address}:{nodes.console_port}"
         with connect_fleet(nodes) as fleet, visitor(chromium, url, password) as page:
             send_noise(fleet)

@@ -34,6 +34,7 @@ from garrison.wire.health_check import (
     FRAMED_PING,
     FRAMED_PONG,
 )
+from tests.support.certificates import own_certificates
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_coordination import Hub
 from tests.support.ports import free_port
@@ -58,6 +59,7 @@ class Manager:
             group_exists=lambda name: name in groups,
             host_name="manager01",
             clock=self.clock,
+            certificates=own_certificates(root),
             is_cut_off=lambda: self.is_cut_off,
             takes_agents=lambda: self.takes_agents,
             record_refusal=lambda source, outcome, reason: self.refusals.append((source, outcome)),

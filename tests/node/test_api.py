@@ -28,7 +28,7 @@ def served(folder: Path, masters: int) -> Iterator[tuple[Cluster, dict[str, ApiC
     """A cluster whose nodes serve the API, with an administrator and a password."""
     with cluster(folder, masters=masters, has_api=True) as nodes:
         homes = [node.home for node in nodes.nodes.values()]
-        word = nodes.wait(lambda: next(filter(None, map(first_password, homes)), ""), what="first passwords")
+        word = next(filter(None, map(first_password, homes)), "")
         assert sum(bool(first_password(home)) for home in homes) == 1
         yield nodes, {name: client_of(nodes, name, word) for name in nodes.nodes}, word
 

@@ -53,7 +53,7 @@ def test_attack_is_detected_during_a_flood_and_status_lists_lost_events_and_skip
         assert "sender 127.0.0.22 lost" in text and "127.0.0.21" not in text
         check = nodes.try_garrison("m1", "check-rules")
         assert check.returncode == 1 and "That rule now has the id 210110." in check.stdout
-        password = nodes.wait(lambda: first_password(home), what="the first password")
+        password = first_password(home)
         listed = client_of(nodes, "m1", password).get("/rules", rule_ids="200110,210110")["data"][
             "affected_items"
         ]

@@ -58,7 +58,7 @@ def list_visible(nodes: Cluster, kind: str) -> list[str]:
 def test_a_group_keeps_the_alerts_of_its_members_time_after_a_kill_and_a_restore(tmp_path: Path) -> None:
     backup, expected = str(tmp_path / "backup.tar.gz"), ["u001x1", "u002x4", "u003x5"]
     with cluster(tmp_path / "old", has_api=True) as nodes:
-        password = nodes.wait(lambda: first_password(nodes["m1"].home))
+        password = first_password(nodes["m1"].home)
         create_user_of_blue(nodes.wait(lambda: client(nodes, "wazuh", password)))
         for group in ("blue", "red"):
             nodes.change("m1", "add_group", {"group": group})

@@ -12,10 +12,10 @@ import pytest
 
 from garrison.agent.enroll import EnrollmentRequest
 from garrison.agent.enroll_client import request_key
-from garrison.enrollment.tls_store import make_self_signed_certificate
 from garrison.wire.client_keys import KeyEntry
 from tests.node.test_api import items, served
 from tests.support.api.client import ApiClient
+from tests.support.certificates import make_self_signed_certificate
 from tests.support.cluster import Cluster
 from tests.support.dashboard import asked_series, given_series
 
@@ -71,7 +71,7 @@ def _enrollments_by_certificate(nodes: Cluster, api: ApiClient, file: Path) -> N
     none."""
     addresses = [each.address for each in nodes.nodes.values()]
     known = api.get("/x/v1/enrollment/trust", address=addresses[0], fallbacks="true")["data"]
-    assert known["reason"] == "" and known["certificates"].count("BEGIN CERTIFICATE") == len(addresses)
+    assert known["reason"] == "" and known["certificates"].count("BEGIN CERTIFICATE") == 1
 
     def enroll(address: str) -> KeyEntry | None:
         name = f"host-{addresses.index(address)}"
@@ -82,7 +82,7 @@ def _enrollments_by_certificate(nodes: Cluster, api: ApiClient, file: Path) -> N
 
     file.write_text(known["certificates"])
     assert all(map(enroll, addresses))
-    file.write_bytes(make_self_signed_certificate(datetime.now(UTC), addresses)[0])
+    file.write_bytes(make_self_signed_certificate(datetime.now(UTC))[0])
     assert not any(map(enroll, addresses))
 
 

@@ -83,7 +83,7 @@ def test_secrets_appear_in_no_api_response_tool_output_or_log(tmp_path: Path) ->
         (home / "etc/authd.pass").write_text(f"{ENROLLMENT}\n")
         (home / "etc/authd.pass").chmod(0o640)
         nodes.start()
-        word = nodes.wait(lambda: first_password(home), what="first passwords")
+        word = first_password(home)
         api = nodes.wait(lambda: client(nodes, "wazuh", word), what="the API")
         api.post("/agents/insert", json={"name": "web-1", "ip": "any", "key": AGENT_KEY})
         secrets = {

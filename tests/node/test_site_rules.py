@@ -150,7 +150,7 @@ def test_site_rules_alert_on_a_new_cluster_and_those_with_stock_parents_after_on
         wait_for_rules(nodes, "m1", "w1")
         alerts = raise_alerts(nodes, "w1", third, [*with_parents, f"8:syscheck:{json.dumps(UPLOAD)}"])
         assert list_ids(alerts) == [100030, 100031, 100032]
-        api = client_of(nodes, "m1", nodes.wait(lambda: first_password(home), what="the first password"))
+        api = client_of(nodes, "m1", first_password(home))
         (listed,) = api.get("/rules", rule_ids="5710")["data"]["affected_items"]
         assert (listed["relative_dirname"], listed["status"]) == ("ruleset/rules/stock", "enabled")
         assert nodes.garrison("m1", "ruleset", "undo", "stock").returncode == 0

@@ -169,17 +169,15 @@ class Cluster:
             self.wait(lambda node=node: self.is_ready(node.name), what=f"{node.name} ready")
 
     def is_ready(self, name: str) -> bool:
-        """True once the node serves agents and tools, and its API and console listen.
-
-        The node's own `ready` does not wait for these two ports.
-        """
+        """True once the node says so. The previous release says it before its API and its console listen."""
         node = self.nodes[name]
         assert node.process is None or node.process.poll() is None, f"{name} ended:\n{node.log()[-3000:]}"
         try:
             is_ready = self.ask(name, "status")["ready"]
         except GarrisonError:
             return False
-        ports = (self.api_port, self.console_port) if node.can_serve_http() else ()
+        is_early = node.program != GARRISON and node.can_serve_http()
+        ports = (self.api_port, self.console_port) if is_early else ()
         return is_ready and all(is_listening(node.address, int(port)) for port in ports if port != "off")
 
     def ask(self, name: str, command: str, arguments: dict[str, Any] | None = None) -> Any:

@@ -250,6 +250,7 @@ class MetricFigures(Struct, kw_only=True, frozen=True):
     """Maps each data folder's name to (free bytes, total bytes) of its file system."""
     resident_bytes: Mapping[str, int] = {}
     host_memory: Mapping[str, int] = {}
+    certificate_ends: Mapping[str, float] = {}
 
 
 @rpc("metrics", Via.API, RPC_TIMEOUT_S)

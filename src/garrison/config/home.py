@@ -41,6 +41,8 @@ class Home:
     authd_pass = _HomePath("etc/authd.pass")
     sslmanager_cert = _HomePath("etc/sslmanager.cert")
     sslmanager_key = _HomePath("etc/sslmanager.key")
+    certificates = _HomePath("etc/certificates")
+    """The authority that signs the certificates of the ports."""
     shared = _HomePath("etc/shared")
     agent_conf = _HomePath("etc/shared/agent.conf")
     merged = _HomePath("etc/shared/merged.mg")

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Protocol
 
 from garrison.config.model import AuthConfig
+from garrison.coordination.identity.server_certificate_store import ServerCertificates
 from garrison.core.clock import Clock
 from garrison.core.errors import (
     ClusterUnavailable,
@@ -111,7 +112,7 @@ class EnrollmentRegistry(Protocol):
 class EnrollmentDependencies:
     """The node's services and settings that the enrollment server needs.
 
-    `host_name` is reserved, so no agent may enroll under it. `address` is the address that agents connect to.
+    `host_name` is reserved, so no agent may enroll under it.
     """
 
     root: Path
@@ -119,7 +120,7 @@ class EnrollmentDependencies:
     group_exists: Callable[[str], bool]
     host_name: str
     clock: Clock
-    address: str = ""
+    certificates: ServerCertificates
     may_make_password: Callable[[], bool] = lambda: True
     """Returns True if this node may create a missing password: it is the master and has the cluster's shared files."""
     proxies: tuple[str, ...] = ()
@@ -167,8 +168,7 @@ class EnrollmentServer:
     async def run(self, stop: Stop) -> None:
         """Serve enrollments until `stop` is set. Requests in progress still get a response within their deadlines."""
         deps = self._deps
-        names = (deps.address, deps.host_name)
-        self._context = tls_store.build_server_tls_context(deps.root, self._config, deps.clock.now(), names)
+        self._context = deps.certificates.open_context(tls_store.describe_tls_port(deps.root, self._config))
         if self._password is not None:
             self._password.get_password()
         listener = open_listener(self._config)

@@ -45,6 +45,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.rpc import Via
 from garrison.incidents import rpc as incident_rpc
 from garrison.node.analysis import find_ruleset_errors, read_ruleset
+from garrison.node.certificate_watch import CertificateWatch
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_duties import ClusterDuties
 from garrison.node.config_reload import ConfigReload
@@ -86,6 +87,13 @@ class Node:
         self.duties = ClusterDuties(
             context, data, events, pushed, lambda: self.recovery.seed_engine_from_local_data()
         )
+        self.certificates: CertificateWatch = CertificateWatch(
+            home,
+            lambda: self.config_reload.active_config,
+            data.certificates,
+            self._get_provider_authorities,
+            clock,
+        )
         self.status = NodeStatus(
             context,
             data,
@@ -96,6 +104,7 @@ class Node:
             self.supervised,
             backup=lambda: self.backup,
             users_alarm=lambda: self.api.store.data_loss_alarm() if self.api is not None else "",
+            certificate_problems=self.certificates.list_problems,
             upgrade_problems=lambda: self.upgrades.problems(),
             api_problems=lambda: self.api.list_problems() if self.api is not None else [],
         )
@@ -125,6 +134,12 @@ class Node:
         self.control = ControlServer(
             home.control_socket, data.dispatcher.list_served_requests(Via.SOCKET), self.audit.run_and_audit
         )
+
+    def _get_provider_authorities(self) -> str:
+        if self.api is None or not self.api.store.ready.is_set():
+            return ""
+        oidc = self.api.store.current_security().oidc
+        return oidc.ca_certificates if oidc is not None else ""
 
     def _command_dependencies(self) -> CommandDependencies:
         context, data = self.context, self.data
@@ -178,7 +193,12 @@ class Node:
             self.events.upgrade_transfers,
             DriftCommands(deps, pushed, entropy, self.config_reload.describe_unapplied_changes),
             StatusCommands(deps, clock, self.status.build_report),
-            NetworkCommands(deps, duties.current_placement, data.cluster_keys.credentials.files),
+            NetworkCommands(
+                deps,
+                duties.current_placement,
+                data.cluster_keys.credentials.files,
+                self.certificates.list_problems,
+            ),
             MemberCommands(deps, duties.membership),
             self.recovery,
             RotationCommands(deps, data.cluster_keys, data.restricted_nodes, clock, entropy),
@@ -221,6 +241,8 @@ class Node:
             alerts=self.features.alert_search,
             clear_hosts=events.hosts.clear_tables,
             stream=events.alert_stream,
+            certificates=self.data.certificates,
+            end_dates=self.certificates.get_end_dates,
             make_console=make_console,
         )
         api = ApiService(command_deps, deps, context.clock, context.entropy)

@@ -13,6 +13,7 @@ from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.identity.server_certificate_store import ServerCertificates
 from garrison.coordination.lease import Lease
 from garrison.coordination.nats.server import NatsServer
 from garrison.coordination.presence import Presence
@@ -35,6 +36,10 @@ class ClusterData:
         config, home, clock, entropy = context.config, context.home, context.clock, context.entropy
         self.placement = resolve_placement(config, home, entropy)
         self.cluster_keys = ClusterKeys(home, self.placement, entropy, lambda: self.engine)
+        names = (self.placement.address, context.host_name)
+        self.certificates = ServerCertificates(
+            context.home, self.cluster_keys.get_authority_secret, context.clock, names
+        )
         self.engine: NatsServer | None = make_nats_server(
             config, home, self.placement, self.cluster_keys.credentials, clock, entropy
         )

@@ -276,7 +276,7 @@ class EventPath:
             group_exists=data.shared.group_exists,
             host_name=context.host_name,
             clock=context.clock,
-            address=data.placement.address,
+            certificates=data.certificates,
             proxies=remote.proxy_trusted if remote is not None and remote.proxy_protocol else (),
             may_make_password=lambda: data.lease.is_held() and data.shared.settled.is_set(),
             is_cut_off=data.is_cut_off_from_cluster,

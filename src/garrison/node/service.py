@@ -270,6 +270,7 @@ async def _start_periodic_tasks_and_servers(
     await node.events.ruleset_audit.report_changes_at_start()
     await node.duties.load.publish_load()
     await node.status.sample_metrics()
+    await node.certificates.check()
     duties: dict[str, Duty] = {
         "rates": partial(
             run_periodically, clock, SAMPLE_INTERVAL_S, node.status.sample_metrics, name="rates"
@@ -281,6 +282,7 @@ async def _start_periodic_tasks_and_servers(
             node.duties.group_faults.validate_changed_agent_conf_files,
             name="groups",
         ),
+        "certificates": node.certificates.run,
         "garbage collection": partial(collect_periodically, clock),
         "ruleset": node.events.analysis.ruleset_reloader.reload_on_changes,
         "watch": node.duties.agent_watch.run,
@@ -359,14 +361,15 @@ def should_start_without_master(has_local_registry: bool, has_master: bool, wait
 async def _wait_for_ports_and_mark_ready(node: Node, clock: Clock) -> None:
     """Wait until all configured ports are open, then mark the node as ready.
 
-    If this node is founding a new cluster, also wait up to `READY_TIMEOUT_S` for its data to be loaded into NATS
-    JetStream.
+    A founder of a cluster also waits until the engine has its data, and each node until logins work. After
+    `READY_TIMEOUT_S` the node serves its agents without them, and its status names what is missing.
     """
     deadline = clock.monotonic() + READY_TIMEOUT_S
     while not node.context.stop.is_set():
-        if node.status.are_ports_open() and not (
-            node.duties.joining.is_seeding_new_cluster() and clock.monotonic() < deadline
-        ):
+        is_waiting = node.duties.joining.is_seeding_new_cluster() or (
+            node.api is not None and node.api.is_starting()
+        )
+        if node.status.are_ports_open() and not (is_waiting and clock.monotonic() < deadline):
             node.events.local.announce_start()
             node.context.is_ready = True
             gc.freeze()

@@ -48,6 +48,7 @@ class NodeStatus:
         *,
         backup: Callable[[], BackupCommands],
         users_alarm: Callable[[], str],
+        certificate_problems: Callable[[], list[str]],
         upgrade_problems: Callable[[], list[str]],
         api_problems: Callable[[], list[str]],
     ) -> None:
@@ -60,6 +61,7 @@ class NodeStatus:
         self._supervised = supervised
         self._backup = backup
         self._users_alarm = users_alarm
+        self._certificate_problems = certificate_problems
         self._upgrade_problems = upgrade_problems
         self._api_problems = api_problems
         self._alert_rate, self._alerts_per_s = SmoothedEventRate(), 0.0
@@ -315,6 +317,7 @@ class NodeStatus:
             self._events.kill_loss.problem(self._context.clock.monotonic()),
             self._events.wals.problem(),
             *self._api_problems(),
+            *self._certificate_problems(),
             *self._upgrade_problems(),
             *self._events.local.problems(),
             *self._events.collectors.problems(),

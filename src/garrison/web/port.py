@@ -75,6 +75,12 @@ class HttpPort:
         They differ from the configured port if that is 0, which lets the kernel choose.
         """
 
+    def describe_closed_port(self) -> str:
+        """Return "problem: remedy" until the port listens, then an empty string."""
+        if self.listening.is_set():
+            return ""
+        return f"port {self._port} of the API or the console is not open: see logs/ossec.log"
+
     async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
         """Serve until `stop`, over TLS when `ssl_context` is given."""
         sockets = await self._bind_all_hosts_with_retry(stop)

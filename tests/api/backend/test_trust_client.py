@@ -16,26 +16,35 @@ from garrison.api.backend.trust_client import (
 )
 from garrison.config.model import AuthConfig
 from garrison.core.rpc import to_json_values
-from garrison.enrollment.tls_store import ensure_certificate, make_self_signed_certificate
+from garrison.enrollment.tls_store import describe_tls_port
+from tests.support.certificates import make_self_signed_certificate, own_certificates
+from tests.support.clock import FakeClock
 
 NOW = datetime.now(UTC)
 
 
+def ensure_certificate(root: Path, now: datetime, names: tuple[str, ...] = ()) -> tuple[Path, Path]:
+    port = describe_tls_port(root, AuthConfig())
+    own_certificates(root, FakeClock(now), names).open_context(port)
+    return port.certificate, port.key
+
+
 def test_a_generated_certificate_contains_the_names_of_its_node(tmp_path: Path) -> None:
     names = ("192.0.2.1", "mgr-a", "mgr-a", "not a name", "")
-    pair = ensure_certificate(tmp_path, AuthConfig(), NOW, names)
+    pair = ensure_certificate(tmp_path, NOW, names)
     found = to_json_values(
         inspect_enrollment_certificate(*pair, ["192.0.2.1", "MGR-A", "192.0.2.2", "siem.example.org"])
     )
-    assert found == {"trusted": pair[0].read_text(), "named": ["192.0.2.1", "MGR-A"], "fault": ""}
+    authority = (tmp_path / "etc/certificates/authority.crt").read_text()
+    assert found == {"trusted": authority, "named": ["192.0.2.1", "MGR-A"], "fault": ""}
 
 
-def test_each_node_certificate_verifies_against_a_bundle_of_all_node_certificates(tmp_path: Path) -> None:
-    """All certificates have the same subject, so the key identifiers tell them apart."""
-    pairs = [ensure_certificate(tmp_path / name, AuthConfig(), NOW) for name in ("a", "b", "c")]
-    texts = [certificate.read_text() for certificate, _ in pairs]
-    assert [find_certificate_rejection_reason(*pair, "".join(texts)) for pair in pairs] == ["", "", ""]
-    assert find_certificate_rejection_reason(*pairs[0], "".join(texts[1:])) == "authority"
+def test_the_file_of_one_node_verifies_the_other_nodes_of_its_cluster(tmp_path: Path) -> None:
+    one, other = (ensure_certificate(tmp_path / name, NOW) for name in ("a", "b"))
+    assert find_certificate_rejection_reason(*one, other[0].read_text()) == ""
+    assert (
+        find_certificate_rejection_reason(*one, make_self_signed_certificate(NOW)[0].decode()) == "authority"
+    )
 
 
 def test_a_ca_signed_enrollment_certificate_verifies_only_if_the_ca_certificate_is_included(
@@ -61,7 +70,7 @@ def test_a_ca_signed_enrollment_certificate_verifies_only_if_the_ca_certificate_
 
 
 def test_an_expired_or_missing_certificate_is_reported(tmp_path: Path) -> None:
-    pair = ensure_certificate(tmp_path, AuthConfig(), NOW - timedelta(days=400))
+    pair = ensure_certificate(tmp_path, NOW - timedelta(days=400))
     assert inspect_enrollment_certificate(*pair, []).fault == "expired"
     pair[1].write_text("no key")
     assert inspect_enrollment_certificate(*pair, []).fault == "silent"

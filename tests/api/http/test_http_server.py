@@ -11,16 +11,15 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from garrison.api.http.http_server import HttpServer
-from garrison.core.clock import SystemClock
+from garrison.api.http.settings_reader import describe_tls_port
 from garrison.core.errors import ConfigError
-from garrison.core.tasks import Stop
 from garrison.history.search.live import AlertBatch
 from garrison.web import port as web_port
 from garrison.web import protocol as web_protocol
 from garrison.web import request as web_request
-from tests.support.api.node import api_node, settings_of
+from tests.support.api.node import settings_of
 from tests.support.api.port import ADDRESS, own, served
+from tests.support.certificates import own_certificates
 from tests.support.wait import until
 
 
@@ -199,12 +198,10 @@ def test_x_forwarded_for_is_honored_only_from_trusted_proxies(tmp_path: Path) ->
 def test_invalid_tls_cipher_setting_raises_config_error_at_startup(tmp_path: Path) -> None:
     settings = own(https={"ssl_ciphers": "NO-SUCH-CIPHER"})
 
-    async def work() -> None:
-        async with api_node(tmp_path, settings=settings) as node:
-            with pytest.raises(ConfigError, match="TLS"):
-                await HttpServer(node.application, settings, tmp_path, SystemClock()).run(Stop())
-
-    asyncio.run(work())
+    port = describe_tls_port(tmp_path, settings)
+    assert port is not None
+    with pytest.raises(ConfigError, match="TLS"):
+        own_certificates(tmp_path).open_context(port)
 
 
 def test_all_invalid_api_settings_are_listed_in_a_single_config_error() -> None:

@@ -126,7 +126,7 @@ def get_cookies(response: httpx2.Response) -> dict[str, str]:
 def test_groups_and_realm_roles_of_keycloak_give_roles_on_every_node(tmp_path: Path) -> None:
     archive, authority = download_keycloak(), certificate(tmp_path)
     with cluster(tmp_path / "nodes", masters=1, workers=1, has_console=True) as nodes:
-        password = nodes.wait(lambda: first_password(nodes["m1"].home), what="first passwords")
+        password = first_password(nodes["m1"].home)
         with keycloak(archive, tmp_path, authority) as issuer:
             api, worker = (
                 ApiClient(nodes[name].address, int(nodes.api_port), "wazuh", password)

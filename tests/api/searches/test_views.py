@@ -95,7 +95,7 @@ def test_searches_saved_at_once_on_three_nodes_outlive_the_master_and_are_in_the
 ) -> None:
     with cluster(tmp_path, masters=3, has_api=True) as nodes:
         master = nodes.wait(nodes.master, what="one master")
-        password = nodes.wait(lambda: max(first_password(node.home) for node in nodes.nodes.values()))
+        password = max(first_password(node.home) for node in nodes.nodes.values())
         for node in nodes.nodes.values():
             nodes.wait((node.home / "api/configuration/security/public_key.pem").exists, what="the users")
         apis = {

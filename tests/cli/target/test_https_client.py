@@ -23,7 +23,7 @@ from garrison.cli.target.https_client import RemoteTarget
 from garrison.cluster.control.context_store import contexts_path, load_contexts
 from garrison.core import version
 from garrison.core.errors import Refused
-from garrison.enrollment.tls_store import make_self_signed_certificate
+from tests.support.certificates import make_self_signed_certificate
 from tests.support.cluster import Cluster, cluster
 from tests.support.dashboard import ALERT_RULES, promtool
 
@@ -54,7 +54,6 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         patch.delenv("GARRISON_HOME", raising=False)
         api = nodes["m1"].home / "api/configuration"
         passwords, certificate = api / "security/first-passwords.txt", api / "ssl/server.crt"
-        nodes.wait(lambda: passwords.exists() and certificate.exists())
         said(f"context add far --cluster {nodes['m1'].address}:{nodes.api_port} --ca-file {certificate}")
         said(f"context add near --home {nodes['m1'].home}")
 
@@ -150,9 +149,7 @@ def test_cli_commands_are_limited_to_the_permissions_of_the_logged_in_user(
 def test_token_is_not_sent_to_an_untrusted_certificate_or_a_different_host(
     tmp_path: Path, nodes: Cluster
 ) -> None:
-    (tmp_path / "other").write_bytes(
-        make_self_signed_certificate(datetime.now(UTC), [nodes["m1"].address])[0]
-    )
+    (tmp_path / "other").write_bytes(make_self_signed_certificate(datetime.now(UTC), nodes["m1"].address)[0])
     assert "the certificate is not trusted" in said(f"agents list --ca-file {tmp_path}/other", 1)
     assert "no token for this cluster" in said("agents list --cluster other.example", 1)
     assert contexts_path().stat().st_mode & 0o777 == 0o600

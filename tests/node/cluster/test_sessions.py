@@ -46,7 +46,7 @@ def test_a_session_survives_a_failover_and_a_login_works_without_a_majority(tmp_
     ):
         master = nodes.wait(nodes.master)
         second, third = sorted(set(nodes.nodes) - {master})
-        password = nodes.wait(lambda: max(first_password(node.home) for node in nodes.nodes.values()))
+        password = max(first_password(node.home) for node in nodes.nodes.values())
         before, during = Browser(nodes, client), Browser(nodes, client)
         nodes.wait(lambda: before.try_log_in(master, password) and before.is_confirmed(master))
         nodes[master].kill()

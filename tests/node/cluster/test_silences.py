@@ -50,7 +50,7 @@ def test_silence_stops_only_its_alerts_and_ends_on_a_restarted_worker_without_a_
             return find_alert(user)
 
         rule = log_in("first")["rule"]["id"]
-        password = nodes.wait(lambda: first_password(nodes["m1"].home), what="the first users")
+        password = first_password(nodes["m1"].home)
         apis = [client_of(nodes, name, password) for name in ("m1", "w1")]
 
         def add_silence(number: int) -> Any:

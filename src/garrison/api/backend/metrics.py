@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 
 from garrison.api.rpc import MetricFigures
@@ -33,12 +33,14 @@ class NodeMetricsCollector:
         status: Callable[[], OwnStatus],
         alerts: Callable[[], AlertCounts],
         waiting_bytes: Callable[[], int],
+        end_dates: Callable[[], Mapping[str, float]],
         clock: Clock,
     ) -> None:
         self._parts = parts
         self._status = status
         self._alerts = alerts
         self._waiting_bytes = waiting_bytes
+        self._end_dates = end_dates
         self._clock = clock
         self._started_at = clock.monotonic()
         self._start_time = clock.now().timestamp()
@@ -78,6 +80,7 @@ class NodeMetricsCollector:
             },
             resident_bytes=resident,
             host_memory=host,
+            certificate_ends=dict(self._end_dates()),
         )
 
     async def _read_replica_lag(self) -> dict[str, int]:

@@ -9,7 +9,7 @@ import ssl
 import sys
 import threading
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -44,7 +44,7 @@ from garrison.api.http.application import Application
 from garrison.api.http.http_server import HttpServer
 from garrison.api.http.routes import Router
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_reader import create_tls_context, load_settings
+from garrison.api.http.settings_reader import describe_tls_port, load_settings
 from garrison.api.nodes.statistics import HourlyStatistics
 from garrison.api.ports import Api
 from garrison.api.ruleset.store import RulesetFiles
@@ -55,6 +55,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
 from garrison.config.model import RulesetConfig
 from garrison.coordination.dispatcher import API_CALL
+from garrison.coordination.identity.server_certificate_store import ServerCertificates
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -72,6 +73,7 @@ from garrison.registry.memberships import Past
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
+from garrison.web.port import HttpPort
 
 log = logging.getLogger(__name__)
 
@@ -102,11 +104,15 @@ class ApiDependencies:
     alerts: AlertSearch
     clear_hosts: ClearTables
     stream: AlertStream
+    certificates: ServerCertificates
+    end_dates: Callable[[], Mapping[str, float]]
     make_console: Callable[[Application, ApiSettings], ConsolePort]
 
 
 class ConsolePort(Protocol):
     """The web console, which runs beside the API and calls it."""
+
+    port: HttpPort
 
     async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
         """Serve the web console until `stop` is set."""
@@ -232,7 +238,7 @@ class ApiService:
             hours=HourlyStatistics(),
             status=deps.status,
             figures=NodeMetricsCollector(
-                parts, deps.status, deps.alert_counts, deps.waiting_bytes, clock
+                parts, deps.status, deps.alert_counts, deps.waiting_bytes, deps.end_dates, clock
             ).collect,
             reload=deps.reload,
             read_ruleset=deps.read_ruleset,
@@ -266,7 +272,7 @@ class ApiService:
         )
         self.application = Application(_make_router, api)
         parts.dispatcher.add(LocalApiCallHandler(self.application), UserHandlers(api))
-        self.server = HttpServer(self.application, self.settings, root, clock)
+        self.server = HttpServer(self.application, self.settings, clock)
         self.application.connections = self.server.port.connection_limit.open_count
         self._console = (
             deps.make_console(self.application, self.settings)
@@ -296,18 +302,29 @@ class ApiService:
             run_periodically(self._clock, FORMAT_CHECK_INTERVAL_S, self._convert_users, stop, name="format"),
             name="format",
         )
-        if self._console is not None:
-            # Start the console first, because the first caller creates the certificate that both share.
-            context = await asyncio.to_thread(self._make_tls_context)
-            self._task_set.start(self._console.run(context, stop), name="console")
         try:
-            await self.server.run(stop)
+            context = await asyncio.to_thread(self._open_tls_context)
+            if self._console is not None:
+                self._task_set.start(self._console.run(context, stop), name="console")
+            await self.server.port.run(context, stop)
         finally:
             await self._task_set.cancel_all()
 
     def list_problems(self) -> list[str]:
         """Return the problems of the API for the node's status, each as "problem: remedy"."""
-        return self.shippers.list_problems()
+        problems = [*self.shippers.list_problems(), *self._list_closed_ports()]
+        if not self.store.ready.is_set():
+            problems.append("the API has no users yet: wait for a master that serves the API too")
+        return problems
+
+    def is_starting(self) -> bool:
+        """Return True until the ports are open and the users are loaded. Without a master, no users can come."""
+        awaits_users = not self.store.ready.is_set() and bool(self._parts.lease.get_holder())
+        return awaits_users or bool(self._list_closed_ports())
+
+    def _list_closed_ports(self) -> list[str]:
+        ports = [self.server.port, *([self._console.port] if self._console is not None else [])]
+        return [problem for port in ports if (problem := port.describe_closed_port())]
 
     async def _convert_users(self) -> None:
         """Keep the users readable for the oldest node. A node that is down counts too, because it may return."""
@@ -319,8 +336,9 @@ class ApiService:
             except (CoordinationError, Refused) as error:  # a restricted node only reads
                 log.debug("the format of the users is changed later: %s", error)
 
-    def _make_tls_context(self) -> ssl.SSLContext | None:
-        return create_tls_context(self._parts.home.root, self.settings, self._clock.now())
+    def _open_tls_context(self) -> ssl.SSLContext | None:
+        port = describe_tls_port(self._parts.home.root, self.settings)
+        return None if port is None else self._deps.certificates.open_context(port)
 
     def _schedule_node_restart(self) -> None:
         self._task_set.start(self._restart_node_after_delay(), name="restart")

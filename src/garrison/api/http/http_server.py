@@ -5,9 +5,7 @@ Source: docs/protocol/http-api.md 1.1, 1.11.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 
 from starlette.requests import Request
 from starlette.types import Receive, Scope, Send
@@ -17,9 +15,7 @@ from garrison.api.http.application import Application
 from garrison.api.http.errors import ApiError
 from garrison.api.http.request import RequestHead
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_reader import create_tls_context
 from garrison.core.clock import Clock
-from garrison.core.tasks import Stop
 from garrison.web import request as web_request
 from garrison.web.port import HttpPort
 from garrison.web.response import make_response, send_with_timeout
@@ -30,18 +26,12 @@ CSP_HEADER = ("Content-Security-Policy", "default-src 'none'; frame-ancestors 'n
 class HttpServer:
     """Serves the API on every configured address."""
 
-    def __init__(self, application: Application, settings: ApiSettings, root: Path, clock: Clock) -> None:
+    def __init__(self, application: Application, settings: ApiSettings, clock: Clock) -> None:
         self._application = application
         self._settings = settings
-        self._root = root
         self._clock = clock
         self._proxies = web_request.parse_networks(settings.get("access.trusted_proxies"))
         self.port = HttpPort("The API", self.serve, settings.get("host"), settings.get("port"), clock)
-
-    async def run(self, stop: Stop) -> None:
-        """Serve the API until `stop` is set. Raise `ConfigError` if the certificate or the TLS settings do not work."""
-        context = await asyncio.to_thread(create_tls_context, self._root, self._settings, self._clock.now())
-        await self.port.run(context, stop)
 
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle one ASGI HTTP request: pass it to the API application and send the response."""

@@ -132,7 +132,7 @@ KEYS: dict[str, Any] = {
         "cert": Key(
             "server.crt",
             _find_file_name_problem,
-            "The certificate in that folder. The node creates both if none exists.",
+            "The certificate in that folder. The node issues and renews it, unless it is yours.",
         ),
         "use_ca": Key(False, _find_boolean_problem, "Clients need a certificate."),
         "ca": Key(

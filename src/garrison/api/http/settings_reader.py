@@ -2,31 +2,20 @@
 
 from __future__ import annotations
 
-import ipaddress
-import re
-import socket
 import ssl
 from collections.abc import Mapping
-from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import yaml
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import rsa
-from cryptography.x509.oid import NameOID
 
 from garrison.api.http.settings import ApiSettings, read_settings
 from garrison.config.home import Home
+from garrison.coordination.identity.server_certificate_store import TlsPort
 from garrison.core.errors import ConfigError, Diagnostic
-from garrison.core.files import write_atomic
 
 FOLDER = "api/configuration"
 MAX_FILE_BYTES = 1 << 20
-
-CERTIFICATE_LIFETIME_DAYS = 365
-"""Lifetime of the API's self-signed certificate."""
 
 
 _MIN_TLS = {"tlsv1": ssl.TLSVersion.TLSv1, "tlsv1.1": ssl.TLSVersion.TLSv1_1}
@@ -88,83 +77,31 @@ def _make_diagnostic(path: Path, problem: str, expected: str, line: int = 0) -> 
     return Diagnostic(path=str(path), line=line, found=problem, expected=expected)
 
 
-def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tuple[Path, Path]:
-    """Return the paths of the API's TLS certificate and key.
-
-    If neither exists, create a self-signed pair (mode 0400) first.
-
-    Source: docs/protocol/http-api.md 1.1.
-    """
+def describe_tls_port(root: Path, settings: ApiSettings) -> TlsPort | None:
+    """Return the TLS settings of the API and the console, or None if TLS is off."""
     folder = root / FOLDER / "ssl"
-    certificate, key = folder / settings.get("https.cert"), folder / settings.get("https.key")
-    if not certificate.exists() and not key.exists():
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        certificate_pem, key_pem = _make_self_signed_certificate(now, _list_certificate_names(settings))
-        write_atomic(key, key_pem, 0o400)
-        write_atomic(certificate, certificate_pem, 0o400)
-    return certificate, key
 
-
-def _list_certificate_names(settings: ApiSettings) -> list[x509.GeneralName]:
-    """Return the subject alternative names for the API's certificate: localhost, the host name, and the addresses on
-    which the API listens.
-    """
-    names: list[x509.GeneralName] = [x509.DNSName("localhost")]
-    host = socket.gethostname()
-    if re.fullmatch(r"[A-Za-z0-9.-]{1,250}", host) and host != "localhost":
-        names.append(x509.DNSName(host))
-    for host_setting in settings.get("host"):
-        try:
-            address = ipaddress.ip_address(host_setting)
-        except ValueError:
-            continue
-        if not address.is_unspecified:
-            names.append(x509.IPAddress(address))
-    return names
-
-
-def _make_self_signed_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[bytes, bytes]:
-    key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "garrison-api")])
-    certificate = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=CERTIFICATE_LIFETIME_DAYS))
-        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(x509.SubjectAlternativeName(names), critical=False)
-        .sign(key, hashes.SHA256())
-    )
-    key_pem = key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )
-    return certificate.public_bytes(serialization.Encoding.PEM), key_pem
-
-
-def create_tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLContext | None:
-    """Create the TLS context of the API server, or return None if TLS is off.
-
-    Raise `ConfigError` if the TLS files or settings do not work.
-    """
-    if not settings.get("https.enabled"):
-        return None
-    certificate, key = ensure_certificate(root, settings, now)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = _MIN_TLS.get(settings.get("https.ssl_protocol").lower(), ssl.TLSVersion.TLSv1_2)
-    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
-    context.set_alpn_protocols(["http/1.1"])
-    try:
+    def make_context() -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.minimum_version = _MIN_TLS.get(
+            settings.get("https.ssl_protocol").lower(), ssl.TLSVersion.TLSv1_2
+        )
+        context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
+        context.set_alpn_protocols(["http/1.1"])
         if settings.get("https.ssl_ciphers"):
             context.set_ciphers(settings.get("https.ssl_ciphers"))
-        context.load_cert_chain(certificate, key)
         if settings.get("https.use_ca"):
-            context.load_verify_locations(root / FOLDER / "ssl" / settings.get("https.ca"))
+            context.load_verify_locations(folder / settings.get("https.ca"))
             context.verify_mode = ssl.CERT_REQUIRED
-    except (ssl.SSLError, OSError) as error:
-        message = f"the API's TLS settings do not work: {error.strerror or error}"
-        expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
-        raise ConfigError([_make_diagnostic(certificate, message, expected)]) from error
-    return context
+        return context
+
+    if not settings.get("https.enabled"):
+        return None
+    return TlsPort(
+        name="API",
+        certificate=folder / settings.get("https.cert"),
+        key=folder / settings.get("https.key"),
+        key_mode=0o400,
+        names=(*settings.get("host"), *(settings.get("console.host") or ())),
+        make_context=make_context,
+    )

@@ -127,6 +127,12 @@ def _build_disk_and_memory_metrics(node_metrics: MetricFigures) -> list[Metric]:
             "folder", "garrison_disk_size_bytes", "Size of the file system of a folder.", sizes
         ),
         build_labeled_metric(
+            "file",
+            "garrison_certificate_end_timestamp_seconds",
+            "Time at which a certificate of the node ends.",
+            node_metrics.certificate_ends,
+        ),
+        build_labeled_metric(
             "process",
             "garrison_resident_memory_bytes",
             "Resident memory of the node and its children.",

@@ -9,6 +9,7 @@ import argparse
 import logging
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 
 from garrison.cli.cluster.status_text import format_problems
 from garrison.cli.terminal.output import format_table
@@ -30,6 +31,7 @@ from garrison.coordination.nats.probe_client import Reach
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import GarrisonError
+from garrison.node.certificate_watch import list_certificate_problems
 
 EXIT_BROKEN = 2
 
@@ -78,6 +80,18 @@ def run(options: argparse.Namespace) -> int:
             return EXIT_BROKEN
         placement = resolve_placement(config, home, entropy)
         examination = collect_network_diagnostics(config, placement, SystemClock(), entropy)
+        warnings = [  # the files count also while this node is stopped
+            *list_certificate_problems(home, config, SystemClock().now()),
+            *(
+                text
+                for one in examination.surveys
+                if one.node == examination.own.node
+                for text in one.warnings
+            ),
+        ]
+        examination = replace(
+            examination, own=replace(examination.own, warnings=list(dict.fromkeys(warnings)))
+        )
     except GarrisonError as error:
         print(error, file=sys.stderr)
         return EXIT_BROKEN

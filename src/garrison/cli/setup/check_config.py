@@ -35,10 +35,12 @@ from garrison.config.reader import (
 from garrison.config.sections.cloud_scripts import ScriptSource
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.config.xml import decode_xml
+from garrison.core.clock import SystemClock
 from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.interpreter import find_interpreter_problem
 from garrison.core.log import printable
 from garrison.local.command import find_program
+from garrison.node.certificate_watch import list_certificate_problems
 
 
 @dataclass(slots=True)
@@ -100,6 +102,7 @@ def find_home_config_problems(home: Home) -> CheckReport:
             *loaded.warnings,
             *_find_security_warnings(loaded.config, str(home.conf)),
             *_find_cluster_address_problems(loaded.config, home),
+            *_find_certificate_problems(loaded.config, home),
             *(find_script_problems(loaded.config, home) if isinstance(loaded.config, ManagerConfig) else ()),
         ]
         report = CheckReport(len(loaded.files), loaded.options, warnings)
@@ -123,6 +126,17 @@ def _find_security_warnings(config: ManagerConfig | AgentConfig, path: str) -> l
     message = f"anybody who reaches port {config.auth.port} can enroll an agent"
     expected = "<use_password>yes</use_password> in <auth>, or a network that only your hosts reach"
     return [Diagnostic(path=path, line=0, found=message, expected=expected, is_warning=True)]
+
+
+def _find_certificate_problems(config: ManagerConfig | AgentConfig, home: Home) -> list[Diagnostic]:
+    """Return a warning for each certificate that ends soon, and that the node cannot renew."""
+    if not isinstance(config, ManagerConfig):
+        return []
+    problems = (text.partition(": ") for text in list_certificate_problems(home, config, SystemClock().now()))
+    return [
+        Diagnostic(path=str(home.conf), line=0, found=problem, expected=remedy, is_warning=True)
+        for problem, _, remedy in problems
+    ]
 
 
 def list_script_names(config: ManagerConfig) -> list[str]:

@@ -32,6 +32,9 @@ from garrison.core.rpc import A, Document, Request, encode, get_response_type, p
 CONNECT_TIMEOUT_S = 10.0
 LOG_IN, RENEW = "/security/user/authenticate", "/x/v1/token"
 
+_OUT_OF_PERIOD = (9, 10)
+"""OpenSSL's codes for a certificate that is not yet valid, or has expired."""
+
 
 class IssuedToken(Struct, frozen=True):
     """The API's response to a login or token renewal."""
@@ -155,6 +158,12 @@ class RemoteTarget(CommandTarget):
 def _describe_connection_error(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError) and cause.verify_code in _OUT_OF_PERIOD:
+            return (
+                f"the {cause.verify_message}. Check the clocks of this host and of the node. "
+                "On the node, garrison cluster status names the file to renew. If it names none, copy the node's "
+                "api/configuration/ssl/server.crt again"
+            )
         if isinstance(cause, ssl.SSLCertVerificationError):
             return (
                 f"the certificate is not trusted: {cause.verify_message.rstrip('.')}. Give --ca-file with a copy of the "

@@ -118,6 +118,11 @@ class ClusterKeys:
         """
         return self._key
 
+    def get_authority_secret(self) -> bytes:
+        """Return the secret of the ports' authority. A node without the cluster key has an authority of its own."""
+        bundle = self._placement.bundle
+        return bundle.leaf.key_pem if bundle else f"{self._key} {self._placement.cluster.name}".encode()
+
     def trust_key(self, key: str) -> None:
         """Also accept nodes that authenticate with `key` (step 1 of a key rotation). The call is idempotent."""
         self._validate_rotation_key(key)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.network.placement import Placement
@@ -21,11 +22,16 @@ class NetworkCommands:
     """
 
     def __init__(
-        self, deps: CommandDependencies, placement: Callable[[], Placement], files: IdentityFiles
+        self,
+        deps: CommandDependencies,
+        placement: Callable[[], Placement],
+        files: IdentityFiles,
+        warnings: Callable[[], list[str]],
     ) -> None:
         self._deps = deps
         self._placement = placement
         self._files = files
+        self._warnings = warnings
         self._lock = asyncio.Lock()
 
     @handler
@@ -40,4 +46,4 @@ class NetworkCommands:
             )
 
         async with self._lock:
-            return await asyncio.to_thread(run_probes)
+            return replace(await asyncio.to_thread(run_probes), warnings=self._warnings())

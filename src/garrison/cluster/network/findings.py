@@ -113,9 +113,10 @@ def find_network_problems(examination: Examination) -> list[Problem]:
     """Return all problems found with the nodes and the network paths between them."""
     problems = [*_find_problems_of_this_host(examination), *_warn_about_unprobed_network_paths(examination)]
     for survey in examination.list_host_surveys():
-        for error in survey.faults:
+        for error in (*survey.faults, *survey.warnings):
             description, _, remedy = error.partition(": ")
-            problems.append(_make_problem(Severity.CRITICAL, survey.node, description, remedy))
+            severity = Severity.CRITICAL if error in survey.faults else Severity.WARNING
+            problems.append(_make_problem(severity, survey.node, description, remedy))
         problems += _find_dns_problems(survey)
         problems += _find_addresses_reaching_wrong_node(survey, examination)
         problems += _find_slow_or_unreachable_ports(survey)

@@ -57,6 +57,8 @@ class Survey:
     paths: Sequence[Path]
     faults: Sequence[Text] = ()
     """Errors in the node's own configuration, each as "problem: remedy"."""
+    warnings: Sequence[Text] = ()
+    """The problems of the node's certificates, in the same form."""
     live: Sequence[NodeInfo] = ()
     absent: Sequence[NodeInfo] = ()
     """The nodes that belong to the cluster and are not connected."""

@@ -138,7 +138,8 @@ STORES = (
     DataStore(
         name="certificates, scripts and the files in ruleset/",
         paths=(
-            *("etc/sslmanager.cert", "etc/sslmanager.key", "etc/internal_options.conf", "api/configuration"),
+            *("etc/sslmanager.cert", "etc/sslmanager.key", "etc/certificates"),
+            *("etc/internal_options.conf", "api/configuration"),
             *("integrations", "wodles", "framework", "active-response", "ruleset"),
         ),
         remedy="copy them from the node's home",

@@ -126,7 +126,7 @@ def _derive_named_authority(key: str, cluster_name: str, salt: bytes, common_nam
         raise ConfigError([diagnostic])
     derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=salt, info=cluster_name.encode())
     private = Ed25519PrivateKey.from_private_bytes(derivation.derive(key.encode()))
-    name = _build_x509_name(common_name, cluster_name, "authority")
+    name = build_x509_name(common_name, cluster_name, "authority")
     return Authority(
         certificate=_build_authority_certificate(name, private.public_key(), private, 1), key=private
     )
@@ -159,7 +159,7 @@ def _build_authority_certificate(
         .not_valid_before(NOT_BEFORE)
         .not_valid_after(NOT_AFTER)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(_build_key_usage(signs_certificates=True), critical=True)
+        .add_extension(build_key_usage(signs_certificates=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
         .add_extension(_build_authority_key_identifier(signer.public_key()), critical=False)
         .sign(signer, None)
@@ -189,14 +189,14 @@ def issue_node_certificate(
     uses = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
     certificate = (
         x509.CertificateBuilder()
-        .subject_name(_build_x509_name(node_name, cluster_name, role))
+        .subject_name(build_x509_name(node_name, cluster_name, role))
         .issuer_name(issuer)
         .public_key(public)
         .serial_number(int.from_bytes(entropy.bytes(16), "big") >> 1 or 1)
         .not_valid_before(NOT_BEFORE)
         .not_valid_after(NOT_AFTER)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_build_key_usage(signs_certificates=False), critical=True)
+        .add_extension(build_key_usage(signs_certificates=False), critical=True)
         .add_extension(uses, critical=False)
         .add_extension(_build_subject_alternative_names(user, addresses), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
@@ -244,7 +244,7 @@ def certificate_digests(pem: bytes) -> frozenset[str]:
     )
 
 
-def _build_x509_name(common_name: str, cluster_name: str, unit: str) -> x509.Name:
+def build_x509_name(common_name: str, cluster_name: str, unit: str) -> x509.Name:
     parts = [
         (NameOID.COMMON_NAME, common_name),
         (NameOID.ORGANIZATION_NAME, cluster_name),
@@ -253,7 +253,7 @@ def _build_x509_name(common_name: str, cluster_name: str, unit: str) -> x509.Nam
     return x509.Name([x509.NameAttribute(kind, text[:_MAX_NAME_CHARACTERS] or "-") for kind, text in parts])
 
 
-def _build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
+def build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not signs_certificates,
         key_cert_sign=signs_certificates,
