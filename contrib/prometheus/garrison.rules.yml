@@ -169,6 +169,14 @@ groups:
           summary: "A disk of {{ $labels.instance }} is more than 90 % full"
           description: Make room, or lower the limits in <history>. A full node takes no agents.
 
+      - alert: GarrisonCertificateEnds
+        expr: garrison_certificate_end_timestamp_seconds - time() < 30 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate {{ $labels.file }} of {{ $labels.instance }} ends within 30 days"
+          description: garrison cluster status names the remedy.
+
       - alert: GarrisonMemoryLow
         expr: garrison_host_memory_bytes{kind="available"} / ignoring (kind) garrison_host_memory_bytes{kind="total"} < 0.05
         for: 10m

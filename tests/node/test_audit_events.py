@@ -57,6 +57,14 @@ def test_guesses_across_nodes_and_changes_of_accounts_and_rules_raise_one_alert_
         assert wait_for_alert(nodes, 201622)[0]["srcuser"] == "wazuh"
         wait_for_rule_count(nodes, names, count + 1)
 
+        decoder = b'<decoder name="door"><program_name>door</program_name></decoder>'
+        api[worker].put("/decoders/files/door.xml", content=decoder)
+        assert wait_for_alert(nodes, 201626)[0]["garrison"]["target"] == "etc/decoders/door.xml"
+        nodes.change(worker, "issue", {"node": "w9", "role": "worker"})
+        assert wait_for_alert(nodes, 201627)[0]["garrison"]["target"] == "w9 as worker"
+        api[worker].post("/x/v1/enrollment/tokens", json={"name": "web", "groups": ["default"]})
+        assert wait_for_alert(nodes, 201628)[0]["srcuser"] == "wazuh"
+
         nodes[master].kill()
         names.remove(master)
         master = nodes.wait(lambda: next((name for name in names if name == nodes.master_of(names)), None))
@@ -67,5 +75,7 @@ def test_guesses_across_nodes_and_changes_of_accounts_and_rules_raise_one_alert_
         assert wait_for_alert(nodes, 201623)[0]["garrison"]["silenced"] == "201623"
         wait_for_rule_count(nodes, names, count + 1)
         assert any("(new silences)" in notice for notice in nodes.ask(worker, "status")["notices"])
-        counts = Counter({201602: 1, 201606: 1, 201620: 1, 201622: 2, 201623: 1})
+        counts = Counter(
+            {201602: 1, 201606: 1, 201620: 1, 201622: 2, 201623: 1, 201626: 1, 201627: 1, 201628: 1}
+        )
         assert {rule_id: len(list_alerts(nodes, rule_id)) for rule_id in counts} == counts

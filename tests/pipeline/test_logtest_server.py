@@ -129,6 +129,8 @@ def test_ruleset_edits_take_effect_in_the_next_session(tmp_path: Path) -> None:
 
 def test_third_party_wazuhtester_client_gets_correct_results_from_the_logtest_socket(tmp_path: Path) -> None:
     async def script(path: Path) -> None:
+        # The first session compiles the ruleset. On a busy machine that outlasts the client's fixed five seconds.
+        await ask(path, "log_processing", event=LOG, log_format="syslog", location="stdin")
         client = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "wazuhtester", "--socket", str(path), "--json",
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,

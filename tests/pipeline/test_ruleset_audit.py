@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from dataclasses import replace
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
@@ -105,3 +106,12 @@ async def test_a_quiet_rule_that_an_overwrite_widens_is_a_new_silence(tmp_path: 
     wider = silence("door").replace('level="1"', 'level="1" overwrite="yes"')
     await audit.review_ruleset(*load(PARENT, silence("door 2"), wider), "files")
     assert take_changes(lab) == [("silence added", "119000")]
+
+
+@played
+async def test_a_list_that_appears_changes_or_goes_is_reported(tmp_path: Path) -> None:
+    lab, (program, source) = AuditLab(), load(PARENT)
+    audit = await start(tmp_path, lab, PARENT, masters=[True])
+    for lists in ({"etc/lists/bad": b"a:"}, {"etc/lists/bad": b"a:"}, {"etc/lists/bad": b""}, {}):
+        await audit.review_ruleset(program, replace(source, lists=lists), "files")
+    assert take_changes(lab) == [("lists changed", "etc/lists/bad")] * 3

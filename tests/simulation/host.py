@@ -164,7 +164,7 @@ class SimNode:
             NodeCommands(self.deps),
             AgentCommands(self.deps),
             GroupCommands(self.deps),
-            AgentOrderCommands(self.deps),
+            AgentOrderCommands(self.deps, lambda address: False),
             LeadershipCommands(self.deps, clock),
             DrainCommands(self.deps, self.drains, self.draining, clock),
             BalanceCommands(self.deps, self.balancer),

@@ -138,6 +138,7 @@ class ProviderAccount:
 
     id_token: Claims
     userinfo: Claims
+    refresh_token: str = field(default="", repr=False)
 
     @property
     def subject(self) -> str:

@@ -31,6 +31,12 @@ IDLE_TIMEOUT_S = 1800
 MAX_SESSION_AGE_S = 12 * 3600
 """A session ends this long after its login, and the token of a login can be renewed for this long."""
 
+PROVIDER_CHECK_INTERVAL_S = 300
+"""A node asks the identity provider this often whether the user of a session may go on."""
+
+MAX_UNCONFIRMED_S = 3600
+"""A session of a provider's user ends this long after the provider last confirmed the user."""
+
 MAX_SESSIONS, MAX_SESSIONS_OF_USER = 2000, 20
 """Sessions of the cluster, and of one user. A further login ends the least recently used one."""
 
@@ -62,6 +68,7 @@ class Identity:
     user: str
     roles: tuple[int, ...]
     method: LoginMethod
+    refresh_token: str = field(default="", repr=False)
 
 
 class Session(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,13 +87,29 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     last_used_at: int
     is_ended: bool = False
     """Marks the record of an ended session. Without this record, a ticket would start the session again."""
+    refresh_token: str = ""
+    """The provider's token, with which a node asks about the user. It never leaves the cluster's record."""
+    asked_at: int = 0
+    confirmed_at: int = 0
+    """The last time when a node asked the provider, and when the provider agreed. Both are 0 after the login."""
+
+    def needs_provider_check(self, timestamp: float) -> bool:
+        """Return True if it is time to ask the provider again."""
+        return (
+            bool(self.refresh_token)
+            and timestamp - max(self.asked_at, self.started_at) >= PROVIDER_CHECK_INTERVAL_S
+        )
 
     def is_over(self, timestamp: float) -> bool:
-        """Return True if the session was ended, is idle for too long, or is too old."""
+        """Return True if the session was ended, is idle or unconfirmed for too long, or is too old."""
         return (
             self.is_ended
             or timestamp - self.last_used_at > IDLE_TIMEOUT_S
             or timestamp - self.started_at > MAX_SESSION_AGE_S
+            or (
+                self.method == "oidc"
+                and timestamp - max(self.confirmed_at, self.started_at) > MAX_UNCONFIRMED_S
+            )
         )
 
 
@@ -157,7 +180,8 @@ def decode_session(content: bytes) -> Session:
 
 def format_session_text(secret: bytes, session: Session, key: bytes, *, has_ticket: bool) -> str:
     """Return the text of the cookie, signed with `key`."""
-    ticket = base64.urlsafe_b64encode(encode_session(session)).rstrip(b"=") if has_ticket else b""
+    public = msgspec.structs.replace(session, refresh_token="")
+    ticket = base64.urlsafe_b64encode(encode_session(public)).rstrip(b"=") if has_ticket else b""
     text = f"{PREFIX}{secret.hex()}.{ticket.decode()}"
     return f"{text}.{_sign(text, key)}"
 

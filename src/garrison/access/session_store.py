@@ -53,6 +53,7 @@ SHORT_WAIT_S, LOGIN_WAIT_S, ELECTION_WAIT_S = 1.0, 3.0, 15.0
 """How long a request waits for the engine: with a recent copy of its session, at a login, and otherwise."""
 
 RETRY_S = 0.25
+MAX_CONFLICTS = 5
 MAX_COPIES = 2 * MAX_SESSIONS
 """Sessions that a node keeps in memory, including ended ones. It reads a dropped one again."""
 
@@ -142,6 +143,43 @@ class SessionStore:
                 self._remember(session_id, _Copy(used, copy.read_at, revision))
 
         self._start("use", session_id, write, 0.0)
+
+    async def check_with_provider(self, session_id: str, ask: Callable[[str], Awaitable[str | None]]) -> bool:
+        """Ask the provider about a session's user if that is due. Return False if it has ended the session.
+
+        `ask` returns the next refresh token, or None for a refusal. Its errors and `CoordinationError` pass. Only the
+        node that wins the write of `asked_at` asks, because a provider may accept each token only once.
+        """
+        bucket, timestamp = await self._open_bucket(), self._timestamp()
+
+        async def change_record(change: Callable[[Session], Session | None]) -> Session | None:
+            for _ in range(MAX_CONFLICTS):
+                read_at, entry = self._clock.monotonic(), await bucket.get(session_id)
+                stored = _decode_entry(entry) if entry is not None else None
+                if entry is None or stored is None or stored.is_ended or (changed := change(stored)) is None:
+                    break
+                with suppress(WrongRevision):
+                    revision = await bucket.update(session_id, encode_session(changed), entry.revision)
+                    self._remember(session_id, _Copy(changed, read_at, revision))
+                    return changed
+            return None
+
+        claimed = await change_record(
+            lambda stored: (
+                structs.replace(stored, asked_at=timestamp)
+                if stored.needs_provider_check(timestamp)
+                else None
+            )
+        )
+        if claimed is None:
+            return True
+        if (token := await ask(claimed.refresh_token)) is None:
+            await self.end(session_id)
+            return False
+        await change_record(
+            lambda stored: structs.replace(stored, refresh_token=token, confirmed_at=timestamp)
+        )
+        return True
 
     async def list_sessions(self) -> list[Session]:
         """Return the sessions that are not over. Raises `ClusterUnavailable`."""

@@ -211,9 +211,10 @@ class SecurityStore:
         Returns False if JetStream is unavailable or has lost its data. Also returns False if reloads exceed the rate
         limit.
         """
-        return self._lookups.try_acquire("engine", self._clock.monotonic()) and await self._reload()
+        return self._lookups.try_acquire("engine", self._clock.monotonic()) and await self.reload()
 
-    async def _reload(self) -> bool:
+    async def reload(self) -> bool:
+        """The same without the rate limit."""
         try:
             bucket = await self._open_bucket()
             if not await self._verify_cached_users_not_lost(bucket):
@@ -427,7 +428,7 @@ class SecurityStore:
                 and await sleep_or_stop(self._clock, WATCH_DELAY_S, stop)
                 and is_behind(revision)
             ):
-                await self._reload()  # without the rate limit, which any holder of an old token can use up
+                await self.reload()  # without the rate limit, which any holder of an old token can use up
 
     async def _reset_watch_revision(self) -> bool:
         """Reset the last seen bucket revision after a reconnect, because a rebuilt NATS JetStream cluster numbers its

@@ -6,7 +6,7 @@ The agent does not reply to an order (restart, scan, reconnect, active response)
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from garrison.cluster.answers import MANAGER_ID
@@ -35,12 +35,15 @@ from garrison.cluster.rpc.agents import (
 )
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import Refused
+from garrison.core.log import printable
 from garrison.ingest.ports import AgentTraffic
 from garrison.wire import control
 
 MAX_RESPONSE_BYTES = 50_000
 """Maximum size of an active response message, including its arguments."""
 
+_ADDRESS_PATHS = ("data.srcip", "data.win.eventdata.ipAddress")
+"""The members of an alert from which the programs of responses take the address."""
 
 RESTART_MESSAGE = b'{"version":1,"origin":{"name":"","module":""},"command":"restart-wazuh0",' + (
     b'"parameters":{"extra_args":[],"alert":{"data":{"srcip":"null"}}}}'
@@ -52,8 +55,9 @@ class AgentOrderCommands:
     cluster.
     """
 
-    def __init__(self, deps: CommandDependencies) -> None:
+    def __init__(self, deps: CommandDependencies, is_white_listed: Callable[[bytes], bool]) -> None:
         self._deps = deps
+        self._is_white_listed = is_white_listed
         self._delivery = AgentMessageSender(deps.link, deps.status_table, deps.agents, deps.order_own_host)
 
     @handler
@@ -79,6 +83,7 @@ class AgentOrderCommands:
         name, ip = request.response, request.ip
         if name not in await self._list_active_response_names():
             raise Refused("Selected active response does not exist.", 1655)
+        self._refuse_white_listed([ip])
         message = _encode_active_response(name, {"name": "", "module": ""}, [], {"data": {"srcip": ip}})
         return await self._send_to_agents(request, control.encode_active_response(message))
 
@@ -87,12 +92,24 @@ class AgentOrderCommands:
         name, arguments, alert = request.response, request.arguments, request.alert
         if not name.startswith("!") and name not in await self._list_active_response_names():
             raise Refused("Command used is not defined in the configuration", 1652)
+        self._refuse_white_listed([*(_find_member(alert, path) for path in _ADDRESS_PATHS), *arguments])
         message = _encode_active_response(
             name, {"name": self._deps.link.node_name, "module": "api"}, arguments, alert
         )
         if len(message) > MAX_RESPONSE_BYTES:
             raise Refused("the response with its arguments is too long for an agent", 1000)
         return await self._send_to_agents(request, control.encode_active_response(message))
+
+    def _refuse_white_listed(self, addresses: Sequence[object]) -> None:
+        for address in addresses:
+            if (
+                isinstance(address, str)
+                and address
+                and self._is_white_listed(address.strip().encode(errors="replace"))
+            ):
+                raise Refused(
+                    f"{printable(address, 60)} is on the <white_list>, so no response may concern it", 1690
+                )
 
     @handler
     async def _list_active_responses(self, request: ListResponses) -> Sequence[ListedResponse]:
@@ -175,6 +192,12 @@ class AgentOrderCommands:
     async def _release_agent_to_other_node(self, request: ReleaseAgent) -> ReleaseOutcome:
         agents = self._deps.agents
         return ReleaseOutcome(agents is None or await agents.release_agent(normalize_agent_id(request.id)))
+
+
+def _find_member(value: object, path: str) -> object:
+    for name in path.split("."):
+        value = value.get(name) if isinstance(value, Mapping) else None
+    return value
 
 
 def _encode_active_response(

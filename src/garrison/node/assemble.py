@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.access.commands import UserCommands
+from garrison.alerts.response import WhiteList
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.agent_order_commands import AgentOrderCommands
 from garrison.cluster.audit.commands import AuditCommands
@@ -141,6 +142,9 @@ class Node:
         oidc = self.api.store.current_security().oidc
         return oidc.ca_certificates if oidc is not None else ""
 
+    def _is_white_listed(self, address: bytes) -> bool:
+        return address in WhiteList(self.config_reload.active_config.responding.white_list)
+
     def _command_dependencies(self) -> CommandDependencies:
         context, data = self.context, self.data
         return CommandDependencies(
@@ -177,7 +181,7 @@ class Node:
             GroupCommands(deps),
             UserCommands(deps, is_restricted=data.is_restricted),
             TokenCommands(deps),
-            AgentOrderCommands(deps),
+            AgentOrderCommands(deps, self._is_white_listed),
             LeadershipCommands(deps, clock),
             DrainCommands(deps, data.drains, duties.draining, clock),
             BalanceCommands(deps, duties.balancer),

@@ -1,4 +1,4 @@
-"""Reports removed rules and new silences as audit events, and checks that audit events raise alerts.
+"""Reports removed rules, new silences and changed decoders and lists, and checks that audit events raise alerts.
 
 Each loaded ruleset is compared with the former one, so it does not matter whether the API, an editor, a rule set or
 the configuration changed it. `queue/ruleset/audited.json` keeps the former one across a restart.
@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -33,6 +33,8 @@ from garrison.wire.audit_event import (
     ADMINISTRATOR_ADDED,
     AUDIT_NAME,
     AUDIT_QUEUE,
+    DECODERS_CHANGED,
+    LISTS_CHANGED,
     LOGIN,
     PASSWORD_CHANGED,
     RULES_REMOVED,
@@ -81,6 +83,8 @@ class Inventory(msgspec.Struct, frozen=True):
     alerting: frozenset[int]
     silences: dict[str, QuietRule]
     files: dict[str, str]
+    decoder_files: frozenset[str] = frozenset()
+    list_files: frozenset[str] = frozenset()
 
 
 def take_inventory(program: Program, source: Source) -> Inventory:
@@ -94,6 +98,8 @@ def take_inventory(program: Program, source: Source) -> Inventory:
             for rule in _iter_quiet_site_rules(source)
         },
         {printable(path, None): hashlib.sha256(text).hexdigest() for path, text in contents.items()},
+        frozenset(printable(file.path, None) for file in source.decoders),
+        frozenset(printable(path, None) for path in dict(source.lists)),
     )
 
 
@@ -200,7 +206,7 @@ class RulesetAudit:
     def _record_changes(
         self, before: Inventory, after: Inventory, files: list[str], authors: list[str]
     ) -> bool:
-        """Record one event for all removed rules and one for all new silences. Return False if there are none."""
+        """Record one event for each kind of change. Return False if there are none."""
         removed = sorted(before.alerting - after.alerting)
         silences = [rule for key, rule in after.silences.items() if key not in before.silences]
         silences = [rule for rule in silences if rule.id not in before.alerting]  # these count as removed
@@ -210,12 +216,17 @@ class RulesetAudit:
             ),
             "reason": silences[0].description if len(silences) == 1 else "",
         }
-        for action, rule_ids, details in (
+        decoders = [path for path in files if path in before.decoder_files or path in after.decoder_files]
+        lists = [path for path in files if path in before.list_files or path in after.list_files]
+        changes: tuple[tuple[str, Sequence[int | str], dict[str, str]], ...] = (
             (RULES_REMOVED, removed, {}),
             (SILENCE_ADDED, [rule.id for rule in silences], silence_details),
-        ):
-            if rule_ids:
-                target = join_first(rule_ids, MAX_LISTED)
+            (DECODERS_CHANGED, decoders, {}),
+            (LISTS_CHANGED, lists, {}),
+        )
+        for action, targets, details in changes:
+            if targets:
+                target = join_first(targets, MAX_LISTED)
                 log.info("The ruleset has changed: %s: %s", action, target)
                 self._recorder.record(
                     action,
@@ -224,11 +235,11 @@ class RulesetAudit:
                     target=target,
                     outcome="success",
                     via="",
-                    count=len(rule_ids),
+                    count=len(targets),
                     files=join_first(files, MAX_LISTED),
                     **details,
                 )
-        return bool(removed or silences)
+        return any(targets for _, targets, _ in changes)
 
     def _read_inventory(self) -> Inventory | None:
         try:

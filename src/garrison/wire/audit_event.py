@@ -23,6 +23,8 @@ ADMINISTRATOR_ADDED: Final = "administrator added"
 PASSWORD_CHANGED: Final = "password changed"
 FACTOR_REMOVED: Final = "second factor removed"
 RULES_REMOVED: Final = "rules removed"
+DECODERS_CHANGED: Final = "decoders changed"
+LISTS_CHANGED: Final = "lists changed"
 SILENCE_ADDED: Final = "silence added"
 
 MAX_VALUE_CHARS: Final = 300

@@ -432,3 +432,40 @@ async def test_caller_who_may_edit_only_other_roles_cannot_choose_the_provider(t
         own = lab.provider.settings | {"issuer": "https://other.example"}
         refusal = await lab.node.call("PUT", OIDC, body=own, token=token, status=403)
         assert "may change all mapped roles" in refusal["detail"]
+
+
+@played
+async def test_a_session_goes_on_while_the_provider_agrees_and_ends_after_its_refusal(tmp_path: Path) -> None:
+    async with (
+        oidc_lab(tmp_path / "1") as lab,
+        api_node(tmp_path / "2", hub=lab.node.hub, clock=lab.node.clock, name="n2", is_master=False) as other,
+    ):
+        lab.provider.refresh_token = "planted-"
+        grant = await lab.log_in()
+        assert "planted-" not in f"{grant} {await lab.node.call('GET', '/x/v1/sessions')}"
+        for _ in range(5):
+            await lab.node.clock.advance(900)
+            await asyncio.gather(
+                *(node.call("GET", "/security/users/me", token=grant["token"]) for node in (lab.node, other))
+            )
+        assert lab.provider.refresh_token == "planted-rrrrr"
+        lab.provider.refresh_token = ""
+        await lab.node.clock.advance(300)
+        await other.call("GET", "/security/users/me", token=grant["token"], status=401)
+        await lab.assert_ended(grant)
+
+
+@pytest.mark.parametrize("refresh_token", ["", "of a provider that is down"])
+@played
+async def test_a_session_that_the_provider_does_not_confirm_ends_after_an_hour(
+    tmp_path: Path, refresh_token: str
+) -> None:
+    async with oidc_lab(tmp_path) as lab:
+        lab.provider.refresh_token = refresh_token
+        grant = await lab.log_in()
+        lab.provider.answers["/token"] = (503, {})
+        for _ in range(4):
+            await lab.node.clock.advance(900)
+            assert await lab.get_roles(grant) == ["readonly"]
+        await lab.node.clock.advance(1)
+        await lab.assert_ended(grant)

@@ -138,3 +138,19 @@ def test_a_token_and_a_user_cannot_have_the_same_name() -> None:
         add_user(WITH_TOKEN, "edge", "hash")
     with pytest.raises(Refused, match="edge is taken"):
         add_named_token(add_user(NEW, "edge", "hash")[0], "edge", "a" * 64, 8, created_at=5, expires_at=0)
+
+
+def test_a_node_that_is_cut_off_accepts_a_token_for_five_minutes(tmp_path: Path) -> None:
+    async def work() -> None:
+        async with api_node(tmp_path) as node:
+            token = await create_token(node, "edge")
+            await node.clock.advance(600)
+            node.hub.cut_all()
+            await node.clock.advance(230)
+            await node.call("GET", ME, token=token)
+            await node.clock.advance(71)
+            assert "was revoked" in (await node.call("GET", ME, token=token, status=503))["detail"]
+            node.hub.heal_all()
+            await node.call("GET", ME, token=token)
+
+    asyncio.run(work())

@@ -56,6 +56,8 @@ class ScriptedProvider(ThreadingHTTPServer):
         }
         self.sign: Callable[[dict[str, Any]], str] = lambda claims: jwt.encode(claims, self.key, "ES256")
         self.answers: dict[str, tuple[int, Any]] = {}
+        self.refresh_token = ""
+        """The only valid one, which changes with each use. Without it, a login gets none."""
         self._get_timestamp = get_timestamp
         self._requests_by_code: dict[str, dict[str, str]] = {}
         if tls:
@@ -100,6 +102,11 @@ class ScriptedProvider(ThreadingHTTPServer):
     def _redeem_code(self, authorization: str, form: dict[str, str]) -> tuple[int, Any]:
         if authorization != f"Basic {base64.b64encode(f'{CLIENT_ID}:{CLIENT_SECRET}'.encode()).decode()}":
             return 401, {"error": "invalid_client"}
+        if form["grant_type"] == "refresh_token":
+            if form["refresh_token"] != self.refresh_token:
+                return 400, {"error": "invalid_grant"}
+            self.refresh_token += "r"
+            return 200, {"access_token": "a", "token_type": "Bearer", "refresh_token": self.refresh_token}
         request = self._requests_by_code.pop(form["code"], {})
         challenge = base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).decode()
         if (request.get("code_challenge"), request.get("redirect_uri")) != (
@@ -115,4 +122,5 @@ class ScriptedProvider(ThreadingHTTPServer):
             "exp": now + 300,
             "nonce": request["nonce"],
         }
-        return 200, {"access_token": "a", "token_type": "Bearer", "id_token": self.sign(claims | self.claims)}
+        tokens = {"access_token": "a", "token_type": "Bearer", "id_token": self.sign(claims | self.claims)}
+        return 200, tokens | ({"refresh_token": self.refresh_token} if self.refresh_token else {})

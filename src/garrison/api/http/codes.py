@@ -79,6 +79,7 @@ _TABLE = """
 1603 400 there is no such status
 1650 400 no command was given
 1652 400 the command is not defined
+1690 400 the address is on the white list
 1701 404 the agent does not exist
 1703 400 not possible for the manager (agent 000)
 1705 400 the name is taken by another agent
@@ -296,6 +297,7 @@ _REMEDIES = """
 1507 make the folder on the master first
 1650 name a command
 1652 use a command of etc/shared/ar.conf, or !script for a script on the agent
+1690 remove the address from <white_list> if you mean to block it
 1701 list the agents with GET /agents
 1703 name agents without 000
 1705 use another name, or delete the old agent first

@@ -108,7 +108,7 @@ async def _admit_account(
             raise Refused(_CHANGED, oidc.REFUSED_CODE)
     security = store.current_security()
     name = _choose_name(require_settings(security), account)  # a parallel login may have come first
-    return Identity(name, _require_roles(security, settings, account, name), "oidc")
+    return Identity(name, _require_roles(security, settings, account, name), "oidc", account.refresh_token)
 
 
 def _choose_name(settings: OidcSettings, account: ProviderAccount) -> str:

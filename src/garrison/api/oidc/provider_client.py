@@ -36,6 +36,9 @@ TIMEOUT_S = 8.0
 
 MAX_RESPONSE_BYTES = 256 << 10
 
+MAX_REFRESH_TOKEN_CHARS = 8192
+"""A longer token is dropped, and its session ends like one without a token."""
+
 
 class Discovery(msgspec.Struct, frozen=True):
     """The provider's description of itself. Source: OpenID Connect Discovery 1.0, 3."""
@@ -73,7 +76,7 @@ class _BoundedClient(AsyncOAuth2Client):
 
 async def fetch_authorization_url(settings: OidcSettings, ticket: LoginTicket) -> str:
     """Return the provider's login page for this ticket. Raises API error 6090 or 6091."""
-    async with _connect(settings, ticket) as (client, discovery):
+    async with _connect(settings, ticket.redirect_uri) as (client, discovery):
         # A test asks for the password again, so that an administrator can try another account.
         options: dict[str, Any] = {"prompt": "login"} if ticket.is_test else {}
         return client.create_authorization_url(
@@ -85,16 +88,41 @@ async def fetch_account(
     settings: OidcSettings, ticket: LoginTicket, code: str, timestamp: float
 ) -> ProviderAccount:
     """Redeem the code, and return the verified claims of its account. Raises API error 6090 or 6091."""
-    async with _connect(settings, ticket) as (client, discovery):
+    async with _connect(settings, ticket.redirect_uri) as (client, discovery):
         tokens = await _redeem_code(client, discovery, ticket, code)
         keys = orjson.loads((await _get(client, discovery.jwks_uri)).content)
         claims = verify_id_token(tokens["id_token"], keys, settings, ticket.nonce, timestamp)
         if not discovery.userinfo_endpoint:
-            return ProviderAccount(claims, {})
+            return ProviderAccount(claims, {}, _get_refresh_token(tokens))
         userinfo = await _fetch_userinfo(client, discovery.userinfo_endpoint, tokens["access_token"], keys)
         if userinfo.get("sub") != claims["sub"]:
             raise Refused("userinfo describes another account than the ID token", REFUSED_CODE)
-        return ProviderAccount(claims, userinfo)
+        return ProviderAccount(claims, userinfo, _get_refresh_token(tokens))
+
+
+async def redeem_refresh_token(settings: OidcSettings, refresh_token: str) -> str | None:
+    """Return the token for the next check, or None if the provider has ended the login or has disabled its user.
+
+    Raises API error 6090 or 6091 if the provider gives no verdict. Source: RFC 6749, 5.2 and 6.
+    """
+    async with _connect(settings, None) as (client, discovery):
+        client.scope = None  # the scopes of the login stay; a provider refuses those that it has not granted
+        try:
+            tokens = await client.refresh_token(discovery.token_endpoint, refresh_token=refresh_token)
+        except OAuthError as error:
+            if error.error in ("invalid_grant", "access_denied"):
+                return None
+            raise Refused(describe_provider_error(error.error, ""), REFUSED_CODE) from error
+        if not isinstance(tokens.get("access_token"), str):
+            raise _build_unusable_error("it sent no access token")
+        return _get_refresh_token(tokens) or refresh_token
+
+
+def _get_refresh_token(tokens: Claims) -> str:
+    token = tokens.get("refresh_token")
+    return (
+        token if isinstance(token, str) and token.isascii() and len(token) <= MAX_REFRESH_TOKEN_CHARS else ""
+    )
 
 
 def describe_provider_error(code: object, description: object) -> str:
@@ -104,7 +132,7 @@ def describe_provider_error(code: object, description: object) -> str:
 
 @asynccontextmanager
 async def _connect(
-    settings: OidcSettings, ticket: LoginTicket
+    settings: OidcSettings, redirect_uri: str | None
 ) -> AsyncIterator[tuple[_BoundedClient, Discovery]]:
     try:
         async with (
@@ -113,7 +141,7 @@ async def _connect(
                 settings.client_id,
                 settings.client_secret or None,
                 scope=settings.scopes,
-                redirect_uri=ticket.redirect_uri,
+                redirect_uri=redirect_uri,
                 code_challenge_method="S256",  # Authlib leaves PKCE off without it
                 verify=await asyncio.to_thread(_build_tls_context, settings.ca_certificates),
                 timeout=None,
@@ -121,7 +149,11 @@ async def _connect(
                 headers={"Accept-Encoding": "identity"},
             ) as client,
         ):
-            yield client, await _discover(client, settings.issuer)
+            discovery = await _discover(client, settings.issuer)
+            methods = discovery.token_endpoint_auth_methods_supported
+            if client.client_secret and methods is not None and "client_secret_basic" not in methods:
+                client.token_endpoint_auth_method = "client_secret_post"
+            yield client, discovery
     except TimeoutError as error:
         raise _build_unusable_error(f"it gives no answer within {TIMEOUT_S:g} seconds") from error
     except httpx2.HTTPStatusError as error:
@@ -157,9 +189,6 @@ async def _discover(client: _BoundedClient, issuer: str) -> Discovery:
 async def _redeem_code(
     client: _BoundedClient, discovery: Discovery, ticket: LoginTicket, code: str
 ) -> Claims:
-    methods = discovery.token_endpoint_auth_methods_supported
-    if client.client_secret and methods is not None and "client_secret_basic" not in methods:
-        client.token_endpoint_auth_method = "client_secret_post"
     try:
         tokens = await client.fetch_token(
             discovery.token_endpoint,

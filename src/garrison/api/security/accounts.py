@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import os
 import sys
 import threading
@@ -14,6 +15,7 @@ from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from garrison.access import context, named_token, passwords, second_factor
@@ -44,10 +46,10 @@ from garrison.cluster.audit.recorder import AuditRecorder
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ClusterUnavailable, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError, Refused
 from garrison.core.limits.rate import RateLimit, WindowLimit
 from garrison.core.log import join_first, printable
-from garrison.core.tasks import Stop, run_concurrently
+from garrison.core.tasks import Stop, run_concurrently, run_periodically, wait_for_first
 from garrison.core.token_text import SECRET_BYTES
 from garrison.wire.audit_event import ADMINISTRATOR_ADDED, FACTOR_REMOVED, LOGIN, PASSWORD_CHANGED
 
@@ -67,6 +69,11 @@ HASHING_NICENESS = 5
 
 MAX_LISTED_NAMES = 10
 """Maximum number of accounts that one audit event names. Others are counted."""
+
+MAX_TOKENS_UNVERIFIED_S = 300.0
+"""A node accepts named tokens for this long after it has read them from the engine. Then it answers with status 503."""
+
+TOKEN_READ_INTERVAL_S, TOKEN_READ_WAIT_S = 60.0, 3.0
 
 TOKEN_LOOKUPS_BURST, TOKEN_LOOKUPS_PER_S = 5, 1
 """Rate limit for the cluster engine reads that unknown named tokens trigger, because a stranger can invent them."""
@@ -150,6 +157,7 @@ class Accounts:
         self._token_lookups = RateLimit(burst=TOKEN_LOOKUPS_BURST, per_s=TOKEN_LOOKUPS_PER_S)
         self._session_starts = RateLimit(burst=sessions.LOGINS_BURST, per_s=sessions.LOGINS_PER_S)
         self._refusal_log_limit = RateLimit(burst=5, per_s=1 / 60)
+        self._tokens_read_at = -math.inf
         self.failed_logins = 0
 
     def _record_security_change(self, writes: Collection[SecurityWrite]) -> None:
@@ -163,7 +171,24 @@ class Accounts:
 
     async def run(self, stop: Stop) -> None:
         """Do the background work of sessions and named tokens until `stop` is set."""
-        await run_concurrently(self.sessions.run(stop), self.token_uses.run(stop), name="api.accounts")
+        reads = run_periodically(self._clock, TOKEN_READ_INTERVAL_S, self._read_tokens, stop, name="tokens")
+        await run_concurrently(self.sessions.run(stop), self.token_uses.run(stop), reads, name="api.accounts")
+
+    async def _read_tokens(self) -> None:
+        """Read the named tokens from the engine, because a silent watch does not prove that none was revoked."""
+        began = self._clock.monotonic()
+        if self.store.ready.is_set() and self.store.current_security().tokens and await self.store.reload():
+            self._tokens_read_at = began
+
+    async def _require_recent_tokens(self) -> None:
+        def is_stale() -> bool:
+            return self._clock.monotonic() - self._tokens_read_at > MAX_TOKENS_UNVERIFIED_S
+
+        if is_stale() and self._token_lookups.try_acquire("stale", self._clock.monotonic()):
+            await wait_for_first(self._read_tokens(), self._clock.sleep(TOKEN_READ_WAIT_S))
+        if is_stale():
+            reason = "this node cannot ask the cluster whether the token was revoked: use another node"
+            raise build_api_error(4021, reason, status=503, Retry_After="5")
 
     def generate_token_secret(self) -> bytes:
         """Return the secret of a new named token."""
@@ -375,6 +400,8 @@ class Accounts:
 
         A shipper drops its logs after a 401. So the status is 503 while this node cannot tell whether the token exists.
         """
+        if (token := self.store.current_security().tokens.get(token_id)) and token.has_secret(secret):
+            await self._require_recent_tokens()
         is_known = token_id <= self.store.current_security().highest["users"] or (
             self._token_lookups.try_acquire("", self._clock.monotonic())
             and await self.store.reload_from_cluster()
@@ -445,6 +472,7 @@ class Accounts:
             user_agent=sessions.clean_user_agent(user_agent),
             started_at=timestamp,
             last_used_at=timestamp,
+            refresh_token=identity.refresh_token,
         )
         is_stored = await self.sessions.add(session)
         if not is_stored:
@@ -492,6 +520,8 @@ class Accounts:
             await self.store.reload_from_cluster()  # the node of the login may have had newer users
         if session is None or (user := self._find_unchanged_user(session)) is None:
             raise build_unauthorized_error("The session has ended: log in again", "Bearer")
+        if is_verified and session.needs_provider_check(self._clock.now().timestamp()):
+            await self._check_with_provider(session)
         if address:
             self.sessions.record_use(session.id, address)
         rights = self.store.current_security().rights_for_roles(user.roles)
@@ -500,6 +530,23 @@ class Accounts:
         return self._restrict_without_factor(
             Caller(user, user.roles, rights, session=session, is_verified=is_verified)
         )
+
+    async def _check_with_provider(self, session: Session) -> None:
+        """Raise HTTP error 401 if the provider ends the session. Without an answer, `Session.is_over` ends it later."""
+        from garrison.api.oidc.provider_client import redeem_refresh_token  # its libraries are large
+
+        if (settings := self.store.current_security().oidc) is None:
+            return
+        try:
+            is_valid = await self.sessions.check_with_provider(
+                session.id, partial(redeem_refresh_token, settings)
+            )
+        except (Refused, CoordinationError) as error:
+            log.warning("The provider has not confirmed the user %s: %s", printable(session.user, 120), error)
+            return
+        if not is_valid:
+            log.info("The provider has ended a session of %s", printable(session.user, 120))
+            raise build_unauthorized_error("The session has ended: log in again", "Bearer")
 
     def _find_session_user(self, name: str, roles: tuple[int, ...], method: str) -> User | None:
         """Return the user of a login. A provider can never name a local user, and its login has its own roles."""

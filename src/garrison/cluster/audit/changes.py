@@ -65,6 +65,9 @@ Kind = Literal[
     "package imported",
     "incident changed",
     "incidents merged",
+    "identity issued",
+    "identity revoked",
+    "cluster key changed",
 ]
 
 NODE_KINDS: frozenset[Kind] = frozenset(
@@ -89,6 +92,21 @@ EVENT_KINDS: frozenset[Kind] = frozenset(
         "node configured",
         "configuration pushed",
         "configuration rolled back",
+        "enrollment token created",
+        "enrollment token revoked",
+        "identity issued",
+        "identity revoked",
+        "cluster key changed",
+        "members changed",
+        "node dismissed",
+        "cluster recovered",
+        "agents taken over",
+        "agent removed",
+        "response sent",
+        "package imported",
+        "upgrade ordered",
+        "feed imported",
+        "finding decided",
     }
 )
 """The kinds of entries that also become audit events. `pipeline.ruleset_audit` reports rule files and silences."""

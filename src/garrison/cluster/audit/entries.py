@@ -31,7 +31,14 @@ from garrison.cluster.rpc.groups import (
     UnassignedGroups,
     UnassignGroup,
 )
-from garrison.cluster.rpc.members import ChangeMembers, DismissNode
+from garrison.cluster.rpc.members import (
+    ChangeMembers,
+    DismissNode,
+    IssueIdentity,
+    RevokeIdentities,
+    RotateKey,
+    RotationOutcome,
+)
 from garrison.cluster.rpc.recovery import (
     ImportAgents,
     ImportedUsers,
@@ -102,6 +109,12 @@ def _describe_cluster_command(request: object, response: object) -> tuple[Kind, 
                 return "cluster recovered", "the loss accepted" if is_accepted else f"from {', '.join(used)}"
         case ImportUsers(is_tried=False), ImportedUsers(users=count) if count:
             return "cluster recovered", f"{count} users from a backup"
+        case IssueIdentity(node, role), _:
+            return "identity issued", f"{_sanitize_text(node)} as {_sanitize_text(role)}"
+        case RevokeIdentities(node), _:
+            return "identity revoked", _sanitize_text(node)
+        case RotateKey(), RotationOutcome(finished=is_finished):
+            return "cluster key changed", "finished" if is_finished else "the former key still works"
         case DrainNode(node, force), DrainOutcome(was_drained=False):
             return "node drained", _sanitize_text(node) + (" by force" if force else "")
         case UndrainNode(node), UndrainOutcome(was_drained=True):

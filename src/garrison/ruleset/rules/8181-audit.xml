@@ -180,4 +180,26 @@
     <mitre><id>T1556.006</id></mitre>
     <group>account_changed,pci_dss_10.2.5,</group>
   </rule>
+
+  <rule id="201626" level="5">
+    <if_sid>201600</if_sid>
+    <action type="pcre2">^(?:decoders|lists) changed$</action>
+    <description>Garrison: $(garrison.target) has changed, which can hide attacks.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>config_changed,pci_dss_10.6.1,</group>
+  </rule>
+
+  <rule id="201627" level="7">
+    <if_sid>201600</if_sid>
+    <action>identity issued</action>
+    <description>Garrison: a node has got an identity: $(garrison.target).</description>
+    <group>config_changed,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="201628" level="3">
+    <if_sid>201600</if_sid>
+    <action>enrollment token created</action>
+    <description>Garrison: an enrollment token was created.</description>
+    <group>config_changed,pci_dss_10.2.5,</group>
+  </rule>
 </group>
