@@ -9,6 +9,7 @@ import pytest
 from garrison.core.clock import SystemClock
 from garrison.core.errors import CoordinationError
 from garrison.core.tasks import (
+    Retry,
     Stop,
     TaskSet,
     Wakeup,
@@ -20,6 +21,7 @@ from garrison.core.tasks import (
     wait_for_first,
 )
 from tests.support.clock import FakeClock
+from tests.support.played import played
 
 
 def test_parent_cancellation_propagates_while_a_child_task_is_shutting_down() -> None:
@@ -188,3 +190,17 @@ def test_watch_restarts_after_a_coordination_error_but_propagates_other_exceptio
 
     with pytest.raises(KeyError, match="bug"):
         asyncio.run(keep_bucket_watch_running(SystemClock(), watch, Stop(), name="table"))
+
+
+@played
+async def test_a_retry_keeps_the_last_error_until_the_work_succeeds() -> None:
+    clock, errors, seen = FakeClock(), [OSError("full"), OSError("read-only")], []
+    retry = Retry(clock, "not written", (OSError,), 0.0)
+
+    async def work() -> None:
+        seen.append(retry.last_error)
+        if errors:
+            raise errors.pop(0)
+
+    assert await retry.run(work, Stop())
+    assert (seen, retry.last_error) == (["", "full", "read-only"], "")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import json
 import lzma
@@ -221,17 +222,15 @@ def test_old_feed_copies_are_pruned_to_the_size_limit_and_the_rest_are_evenly_sp
 def test_feed_download_sends_if_modified_since_and_keeps_the_file_when_unchanged(tmp_path: Path) -> None:
     changed, asked = "Tue, 01 Dec 2026 00:00:00 GMT", []
     answers = [
-        httpx2.Response(200, headers={"Last-Modified": changed}, content=b"{}"),
+        httpx2.Response(200, headers={"Last-Modified": changed}, stream=httpx2.ByteStream(b"{}")),
         httpx2.Response(304),
         httpx2.Response(503),
     ]
-    with httpx2.Client(
-        transport=httpx2.MockTransport(lambda request: asked.append(request) or answers.pop(0))
-    ) as client:
-        download_source(client, "kev", tmp_path, pytest.fail)
-        download_source(client, "kev", tmp_path, pytest.fail)
-        with pytest.raises(FeedError, match=r"kev cannot be downloaded.*503"):
-            download_source(client, "kev", tmp_path, pytest.fail)
+    transport = httpx2.MockTransport(lambda request: asked.append(request) or answers.pop(0))
+    for _ in range(2):
+        asyncio.run(download_source(httpx2.AsyncClient(transport=transport), "kev", tmp_path, pytest.fail))
+    with pytest.raises(FeedError, match=r"kev cannot be downloaded.*503"):
+        asyncio.run(download_source(httpx2.AsyncClient(transport=transport), "kev", tmp_path, pytest.fail))
     assert asked[1].headers["If-Modified-Since"] == changed
     assert (tmp_path / "kev/catalog.json").read_bytes() == b"{}"
 

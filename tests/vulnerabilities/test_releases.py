@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import json
 from pathlib import Path
@@ -168,10 +169,12 @@ def download(source: str, folder: Path, files: dict[str, bytes]) -> None:
     def respond(request: httpx2.Request) -> httpx2.Response:
         content = files.get(request.url.path.removeprefix("/data/csaf/v2"))
         headers = {"Last-Modified": "Thu, 10 Dec 2026 00:00:00 GMT"}
-        return httpx2.Response(404 if content is None else 200, headers=headers, content=content)
+        return httpx2.Response(
+            404 if content is None else 200, headers=headers, stream=httpx2.ByteStream(content or b"")
+        )
 
-    with httpx2.Client(transport=httpx2.MockTransport(respond)) as client:
-        download_source(client, source, folder, pytest.fail)
+    client = httpx2.AsyncClient(transport=httpx2.MockTransport(respond))
+    asyncio.run(download_source(client, source, folder, pytest.fail))
 
 
 def test_amazon_advisories_are_downloaded_through_the_mirror_lists(tmp_path: Path) -> None:
@@ -227,7 +230,6 @@ def test_red_hats_changes_and_deletions_replace_the_documents_of_its_archive(tmp
         f"/vex-feed/{name}": redhat(A, "known_not_affected"),
     }
     (tmp_path / "redhat").mkdir()
-    (tmp_path / "redhat/vex.tar.zst").write_bytes(b"the former feed")
     (tmp_path / "redhat/other.json").write_bytes(redhat(C, "known_affected"))
     new, old = (f'"{name}","2026-12-{day}T00:00:00+00:00"\n'.encode() for day in ("11", "01"))
     for changed, deleted, verdict in [

@@ -20,6 +20,9 @@ from garrison.core.errors import PeerError
 ISSUER, AUDIENCE, ALGORITHM = "wazuh", "Wazuh API REST", "ES512"
 MAX_TOKEN_CHARS = 8192
 
+MALFORMED_TOKEN_ERRORS = (ValueError, TypeError, LookupError, AttributeError, AssertionError, RecursionError)
+"""Beside its own errors, joserfc raises all of these for JSON of an unexpected shape."""
+
 MAX_CLOCK_DIFFERENCE_S = 60
 """Allowed difference between the clocks of two nodes."""
 
@@ -70,7 +73,7 @@ class KeyPair:
 
     def sign_token(self, claims: TokenClaims, issued_at: datetime, lifetime_s: int) -> str:
         """Return a signed JWT that is valid from `issued_at` for `lifetime_s` seconds."""
-        import jwt  # at the first login, because it loads an HTTP client
+        from joserfc import jwk, jwt  # at the first login, because an idle node does not need it
 
         values: dict[str, Any] = {
             "iss": ISSUER,
@@ -86,32 +89,22 @@ class KeyPair:
         }
         if claims.is_run_as:
             values["hash_auth_context"] = claims.context_digest
-        return jwt.encode(values, self._key, algorithm=ALGORITHM)
+        return jwt.encode({"alg": ALGORITHM}, values, jwk.ECKey.import_key(self._key), [ALGORITHM])
 
     def verify_token(self, token: str, current_time: datetime) -> TokenClaims:
         """Verify the token and return its claims.
 
         Raises `PeerError` with the reason if it is invalid, expired or not yet valid.
         """
-        import jwt
+        from joserfc import errors, jwk, jwt
 
         if len(token) > MAX_TOKEN_CHARS:
             raise PeerError("the token is too long")
         try:
-            values = jwt.decode(
-                token,
-                self._public,
-                algorithms=[ALGORITHM],
-                audience=AUDIENCE,
-                issuer=ISSUER,
-                options={
-                    "verify_exp": False,
-                    "verify_nbf": False,
-                    "verify_iat": False,
-                    "require": ["exp", "nbf", "sub"],
-                },
-            )
-        except jwt.InvalidTokenError as error:
+            values = jwt.decode(token, jwk.ECKey.import_key(self._public), [ALGORITHM]).claims
+            if (values["iss"], values["aud"]) != (ISSUER, AUDIENCE):
+                raise ValueError("another issuer or audience")
+        except (errors.JoseError, *MALFORMED_TOKEN_ERRORS) as error:
             raise PeerError("the token is malformed or not signed by this cluster") from error
         _require_within_validity_period(values, current_time)
         try:
@@ -121,7 +114,7 @@ class KeyPair:
                 roles=tuple(int(role_id) for role_id in _require_claim(values, "rbac_roles", list)),
                 mode=_require_claim(values, "rbac_mode", str),
                 stamp=_require_claim(values, "stamp", str),
-                since=int(values.get("since", values["nbf"])),
+                since=_require_claim(values, "since", int),
                 context_digest=str(values.get("hash_auth_context", "")),
             )
         except (ValueError, TypeError, KeyError) as error:
@@ -138,7 +131,7 @@ def new_key_pair() -> KeyPair:
 
 
 def _require_within_validity_period(claims: dict[str, Any], current_time: datetime) -> None:
-    begin, end = claims["nbf"], claims["exp"]
+    begin, end = claims.get("nbf"), claims.get("exp")
     if not isinstance(begin, int | float) or not isinstance(end, int | float):
         raise PeerError("the token has no time")
     if current_time.timestamp() >= end:

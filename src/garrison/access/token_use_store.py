@@ -17,7 +17,7 @@ from garrison.access.named_token import NamedToken
 from garrison.coordination.link import BucketEntry, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError
-from garrison.core.tasks import Stop, Wakeup, sleep_or_stop
+from garrison.core.tasks import Retry, Stop, Wakeup, sleep_or_stop
 
 log = logging.getLogger(__name__)
 
@@ -64,12 +64,10 @@ class TokenUseStore:
 
     async def run(self, stop: Stop) -> None:
         """Write the noted uses until `stop` is set."""
-        while await self._wakeup.wait(stop):
-            try:
-                await self._write_uses()
-            except CoordinationError as error:
-                log.debug("The last uses of tokens are not written yet: %s", error)
-                self._wakeup.set()
+        retry = Retry(
+            self._clock, "The last uses of tokens are not written yet", (CoordinationError,), WRITE_INTERVAL_S
+        )
+        while await self._wakeup.wait(stop) and await retry.run(self._write_uses, stop):
             await sleep_or_stop(self._clock, WRITE_INTERVAL_S, stop)
 
     async def _write_uses(self) -> None:

@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
+from garrison.core.addresses import parse_ip_address
+
 EntityKind = Literal["address", "network", "hash", "file", "host", "user"]
 
 MAX_ENTITY_CHARS = 400
@@ -45,11 +47,7 @@ class Entity(NamedTuple):
 
 def parse_address(text: str) -> str:
     """Return the usual spelling of an IP address, or "" for any other text."""
-    try:
-        address = ipaddress.ip_address(text.partition("%")[0])
-    except ValueError:
-        return ""
-    return str(getattr(address, "ipv4_mapped", None) or address)
+    return str(parse_ip_address(text) or "")
 
 
 def list_readings(text: str) -> list[Entity]:

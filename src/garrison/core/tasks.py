@@ -113,6 +113,43 @@ async def run_periodically(
             log.exception("%s failed; next try in %s s", name, interval_s)
 
 
+class Retry:
+    """Repeats work after the expected `errors`. `last_error` is for the status, and is empty after a success.
+
+    The log gets `failure` with each error that differs from the one before.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        failure: str,
+        errors: tuple[type[Exception], ...],
+        pause_s: float,
+        level: int = logging.DEBUG,
+    ) -> None:
+        self._clock = clock
+        self._failure = failure
+        self._errors = errors
+        self._pause_s = pause_s
+        self._level = level
+        self.last_error = ""
+
+    async def run(self, work: Callable[[], Awaitable[object]], stop: Stop) -> bool:
+        """Return True as soon as `work` succeeds, or False if `stop` is set before."""
+        while not stop.is_set():
+            try:
+                await work()
+            except self._errors as error:
+                if (text := str(error) or type(error).__name__) != self.last_error:
+                    log.log(self._level, "%s: %s", self._failure, text)
+                self.last_error = text
+                await sleep_or_stop(self._clock, self._pause_s, stop)
+            else:
+                self.last_error = ""
+                return True
+        return False
+
+
 async def keep_bucket_watch_running(
     clock: Clock, watch: Callable[[Stop], Awaitable[None]], stop: Stop, *, name: str
 ) -> None:

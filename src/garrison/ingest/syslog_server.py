@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from typing import Protocol, cast
 
 from garrison.config.model import InternalOptions, RemoteConfig
+from garrison.core.addresses import parse_ip_address
 from garrison.core.clock import Clock
 from garrison.core.errors import ConfigError
 from garrison.core.limits.budget import Budget
@@ -100,9 +101,9 @@ def _is_in_networks(
 
 def normalize_address(text: str) -> str:
     """Return an IP address as events show it: without an IPv6 zone, and an IPv4-mapped address as plain IPv4."""
-    address = ipaddress.ip_address(text.partition("%")[0])
-    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
-    return str(mapped or address)
+    if (address := parse_ip_address(text)) is None:
+        raise ValueError("not an IP address")
+    return str(address)
 
 
 class SyslogServer:

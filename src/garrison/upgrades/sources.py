@@ -48,7 +48,7 @@ async def _fetch(url: str, max_bytes: int, timeout_s: float) -> bytes:
     from garrison.web.download_client import download  # an idle node needs no HTTP client
 
     body = io.BytesIO()
-    await download(url, body, max_bytes=max_bytes, timeout_s=timeout_s)
+    await download(url, body.write, max_bytes=max_bytes, timeout_s=timeout_s)
     return body.getvalue()
 
 

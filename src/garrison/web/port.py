@@ -11,6 +11,7 @@ import logging
 import socket
 import ssl
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from starlette.types import ASGIApp
@@ -18,7 +19,7 @@ from starlette.types import ASGIApp
 from garrison.core.clock import Clock
 from garrison.core.limits.connections import ConnectionLimit
 from garrison.core.listener import PortListener
-from garrison.core.tasks import Stop, TaskSet, sleep_or_stop
+from garrison.core.tasks import Retry, Stop, TaskSet
 
 if TYPE_CHECKING:
     from garrison.web.protocol import HttpConnections
@@ -68,6 +69,9 @@ class HttpPort:
         self._loading = asyncio.Lock()
         self._accepting = TaskSet("web")
         self.connection_limit = ConnectionLimit(MAX_CONNECTIONS, MAX_PER_ADDRESS)
+        self._binding = Retry(
+            clock, f"{service_name} cannot listen on port {port}", (OSError,), BIND_RETRY_S, logging.ERROR
+        )
         self.listening = asyncio.Event()
         self.ports: list[int] = []
         """The port numbers that are actually bound.
@@ -79,7 +83,7 @@ class HttpPort:
         """Return "problem: remedy" until the port listens, then an empty string."""
         if self.listening.is_set():
             return ""
-        return f"port {self._port} of the API or the console is not open: see logs/ossec.log"
+        return f"port {self._port} of the API or the console is not open: {self._binding.last_error or 'it is starting'}"
 
     async def run(self, ssl_context: ssl.SSLContext | None, stop: Stop) -> None:
         """Serve until `stop`, over TLS when `ssl_context` is given."""
@@ -147,25 +151,23 @@ class HttpPort:
 
     async def _bind_all_hosts_with_retry(self, stop: Stop) -> list[socket.socket]:
         sockets = list[socket.socket]()
-        for host in self._hosts:
-            while not stop.is_set():
-                try:
-                    sockets += await self._open_sockets(host)
-                except OSError as error:
-                    if host == "::" and sockets:
-                        log.info(
-                            "%s does not listen on ::, this host has no IPv6 or the port is taken: %s",
-                            self._service_name,
-                            error,
-                        )
-                        break
-                    log.error(
-                        "%s cannot listen on %s port %s: %s", self._service_name, host, self._port, error
-                    )
-                    await sleep_or_stop(self._clock, BIND_RETRY_S, stop)
-                    continue
+
+        async def bind(host: str) -> None:
+            try:
+                sockets.extend(await self._open_sockets(host))
+            except OSError as error:
+                if host != "::" or not sockets:
+                    raise
+                log.info(
+                    "%s does not listen on ::, this host has no IPv6 or the port is taken: %s",
+                    self._service_name,
+                    error,
+                )
+            else:
                 self.ports.append(sockets[-1].getsockname()[1])
-                break
+
+        for host in self._hosts:
+            await self._binding.run(partial(bind, host), stop)
         if sockets:
             self.listening.set()
             log.info("%s listens on port %s of %s", self._service_name, self.ports[0], ", ".join(self._hosts))

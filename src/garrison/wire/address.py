@@ -9,6 +9,7 @@ from __future__ import annotations
 import ipaddress
 from functools import lru_cache
 
+from garrison.core.addresses import parse_ip_address
 from garrison.core.errors import PeerError
 
 ANY = "any"
@@ -21,13 +22,9 @@ def normalize_source_address(address: str) -> str:
 
     Invalid text is returned unchanged.
     """
-    try:
-        parsed = ipaddress.ip_address(address.partition("%")[0])
-    except ValueError:
+    if (parsed := parse_ip_address(address)) is None:
         return address
-    if isinstance(parsed, ipaddress.IPv6Address):
-        return str(parsed.ipv4_mapped) if parsed.ipv4_mapped else parsed.exploded.upper()
-    return str(parsed)
+    return parsed.exploded.upper()
 
 
 def host_identifying_ip_prefix(source: str) -> str:

@@ -7,12 +7,13 @@ import contextlib
 import re
 import socket
 from collections.abc import Callable, Iterable, Iterator
-from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+from ipaddress import IPv4Address, IPv6Address, ip_network
 from pathlib import Path
 
 import psutil
 
 from garrison.agent.responses import ResponseFailed
+from garrison.core.addresses import parse_ip_address
 from garrison.core.clock import Clock
 from garrison.core.connect import resolve_host
 
@@ -46,7 +47,7 @@ class AddressGuard:
 
     async def check_address(self, text: str) -> str:
         """Return the usual form of an address that may be blocked. Raises `ResponseFailed` for any other text."""
-        address = _parse_address(text) if _ADDRESS.fullmatch(text) else None
+        address = parse_ip_address(text) if _ADDRESS.fullmatch(text) else None
         if address is None:
             raise ResponseFailed("its alert has no valid address")
         if role := await self._find_protected_role(address):
@@ -59,16 +60,16 @@ class AddressGuard:
         names = []
         for manager in dict.fromkeys(self._list_managers()):
             try:
-                if address in ip_network(_parse_address(manager) or manager, strict=False):
+                if address in ip_network(parse_ip_address(manager) or manager, strict=False):
                     return "a manager"
             except ValueError:
                 names.append(manager)
         await asyncio.gather(*map(self._look_up, names))
         if any(address in self._addresses_by_name.get(name, ()) for name in names):
             return "a manager"
-        if address in map(_parse_address, _list_own_addresses()):
+        if address in map(parse_ip_address, _list_own_addresses()):
             return "an address of this host"
-        if address in map(_parse_address, _list_name_servers()):
+        if address in map(parse_ip_address, _list_name_servers()):
             return "a name server"
         if isinstance(address, IPv6Address) and await asyncio.to_thread(_is_router, address):
             return "a router"
@@ -90,18 +91,9 @@ class AddressGuard:
             records = []
         finally:
             self._looked_up_at[name] = self._clock.monotonic()
-        present = filter(None, (_parse_address(str(record[0])) for _, record in records))
+        present = filter(None, (parse_ip_address(str(record[0])) for _, record in records))
         addresses = dict.fromkeys([*present, *self._addresses_by_name.get(name, ())])
         self._addresses_by_name[name] = list(addresses)[:MAX_ADDRESSES_PER_NAME]
-
-
-def _parse_address(text: str) -> Address | None:
-    """Return an address without its zone, and a mapped one as IPv4. Return None for other texts."""
-    try:
-        address = ip_address(text.partition("%")[0])
-    except ValueError:
-        return None
-    return address.ipv4_mapped or address if isinstance(address, IPv6Address) else address
 
 
 def _list_own_addresses() -> list[str]:

@@ -11,7 +11,7 @@ from joserfc.jwk import KeySet
 from joserfc.jws import JWSRegistry
 
 from garrison.access.oidc import REFUSED_CODE, Claims, OidcSettings
-from garrison.access.token import MAX_CLOCK_DIFFERENCE_S
+from garrison.access.token import MALFORMED_TOKEN_ERRORS, MAX_CLOCK_DIFFERENCE_S
 from garrison.core.errors import Refused
 
 ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512")
@@ -29,8 +29,7 @@ _REASONS_BY_CLAIM = {
     "azp": _OTHER_AUDIENCE,
     "nonce": "the nonce of the ID token is wrong: it belongs to another login",
 }
-_MALFORMED = (JoseError, ValueError, TypeError, LookupError, AttributeError, AssertionError, RecursionError)
-"""The library raises all of these for JSON of an unexpected shape."""
+_MALFORMED = (JoseError, *MALFORMED_TOKEN_ERRORS)
 
 
 def verify_signature(text: str, keys: Any) -> jwt.Token:

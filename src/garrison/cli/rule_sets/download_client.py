@@ -17,7 +17,7 @@ def download_archive(url: str, path: Path) -> None:
     """Save the body of `url` as `path`. Raises `StoreError`. The caller checks the content."""
     try:
         with path.open("wb") as file:
-            asyncio.run(download(url, file, max_bytes=MAX_DOWNLOAD_BYTES, timeout_s=DOWNLOAD_TIMEOUT_S))
+            asyncio.run(download(url, file.write, max_bytes=MAX_DOWNLOAD_BYTES, timeout_s=DOWNLOAD_TIMEOUT_S))
     except StoreError as error:
         advice = "Without internet, use --from FOLDER or --from ARCHIVE."
         raise StoreError(error.path, f"{error.reason}. {advice}") from error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import re
 import ssl
 import time
@@ -11,7 +12,6 @@ from contextlib import contextmanager
 from typing import Any
 
 import httpx2
-import jwt
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -86,9 +86,9 @@ class RemoteTarget(CommandTarget):
             raise Refused("the token has characters that no token has; copy it again")
         self._credentials = {"Authorization": f"Bearer {token}"}
         try:
-            claims = jwt.decode(token, options={"verify_signature": False})
+            claims: Any = parse_json(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
             self._renew_at = float(claims["nbf"] + claims["exp"]) / 2
-        except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
+        except (PeerError, LookupError, TypeError, ValueError, OverflowError):
             self._renew_at = float("inf")  # the node decides whether such a token is valid
 
     def _renew_token(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import sys
 from functools import partial
 from pathlib import Path
@@ -185,14 +186,18 @@ def _build_feed_file(options: argparse.Namespace) -> None:
     if {"redhat", "rocky"} & set(sources) and "almalinux" not in sources:
         _print_to_stderr("Add --source almalinux: without it, many rpms of stock agents cannot be matched.")
     if not options.folder:
-        from garrison.cli.target.http_connect_client import create_http_client
-        from garrison.vulnerabilities.feeds.download_client import download_source
-
-        with create_http_client(follow_redirects=True) as client:
-            for source in sources:
-                _print_to_stderr(f"Downloading {source} into {folder}")
-                download_source(client, source, folder, _print_to_stderr)
+        asyncio.run(_download_sources(sources, folder))
     build_feed(folder, options.out, key, SystemClock().now(), _print_to_stderr, sources, releases)
+
+
+async def _download_sources(sources: list[str], folder: Path) -> None:
+    from garrison.vulnerabilities.feeds.download_client import download_source
+    from garrison.web.download_client import make_client
+
+    async with await make_client() as client:
+        for source in sources:
+            _print_to_stderr(f"Downloading {source} into {folder}")
+            await download_source(client, source, folder, _print_to_stderr)
 
 
 def _import_feed(options: argparse.Namespace) -> None:

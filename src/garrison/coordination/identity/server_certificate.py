@@ -8,7 +8,6 @@ Ed25519 no browser accepts. Source: docs/decisions/002-trust-from-the-cluster-ke
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -26,6 +25,7 @@ from garrison.coordination.identity.certificates import (
     build_key_usage,
     build_x509_name,
 )
+from garrison.core.addresses import parse_ip_address
 
 LIFETIME = timedelta(days=365)
 MARGIN = timedelta(days=180)
@@ -119,10 +119,9 @@ def _name_authority(key: AuthorityKey) -> x509.Name:
 def _build_alternative_names(names: Iterable[str]) -> x509.SubjectAlternativeName:
     alternatives: list[x509.GeneralName] = []
     for name in dict.fromkeys(("localhost", *names)):
-        try:
-            if not (address := ipaddress.ip_address(name.partition("%")[0])).is_unspecified:
-                alternatives.append(x509.IPAddress(address))
-        except ValueError:
-            if _HOST.fullmatch(name):
-                alternatives.append(x509.DNSName(name))
+        address = parse_ip_address(name)
+        if address is None and _HOST.fullmatch(name):
+            alternatives.append(x509.DNSName(name))
+        elif address is not None and not address.is_unspecified:
+            alternatives.append(x509.IPAddress(address))
     return x509.SubjectAlternativeName(alternatives)

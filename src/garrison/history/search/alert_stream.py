@@ -18,7 +18,7 @@ from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.limits.rate import RateLimit
-from garrison.core.tasks import Stop, TaskSet, run_with_restart_on_error, sleep_or_stop
+from garrison.core.tasks import Retry, Stop, TaskSet, run_with_restart_on_error, sleep_or_stop
 from garrison.history.search.live import (
     INTEREST_INTERVAL_S,
     INTEREST_TTL_S,
@@ -267,13 +267,14 @@ class AlertStream:
     async def _follow_subject(
         self, subject: str, stop: Stop, on_message: Callable[[str, bytes], None]
     ) -> None:
-        while not stop.is_set():
-            try:
-                async for source, data in self._link.subscribe(subject, stop):
-                    try:
-                        on_message(source, data)
-                    except PeerError as error:
-                        if self._log_limit.try_acquire(subject, self._clock.monotonic()):
-                            log.warning("A message about alerts was ignored: %s", error.reason)
-            except CoordinationError:
-                await sleep_or_stop(self._clock, 1.0, stop)
+        async def listen() -> None:
+            async for source, data in self._link.subscribe(subject, stop):
+                try:
+                    on_message(source, data)
+                except PeerError as error:
+                    if self._log_limit.try_acquire(subject, self._clock.monotonic()):
+                        log.warning("A message about alerts was ignored: %s", error.reason)
+
+        retry = Retry(self._clock, "Messages about alerts do not arrive", (CoordinationError,), 1.0)
+        while await retry.run(listen, stop):
+            pass

@@ -5,7 +5,6 @@ A typed decoder reads only these facts. An alert with invalid bytes or a member 
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
@@ -15,6 +14,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, Struct, field
 
+from garrison.core.addresses import parse_ip_address
 from garrison.history.search.lines import parse_alert_line
 from garrison.incidents.model import MAX_TECHNIQUES, MAX_TEXT_CHARS, Amount, Host, Level, Moment, Text
 
@@ -215,12 +215,8 @@ def _parse_address(text: str) -> str:
     """Return the usual form of an address that can belong to another host, or ""."""
     if _is_plain_ipv4(text):
         return text
-    try:
-        address = ipaddress.ip_address(text.partition("%")[0])
-    except ValueError:
+    if (address := parse_ip_address(text)) is None:
         return ""
-    if isinstance(address, ipaddress.IPv6Address):
-        address = address.ipv4_mapped or address
     return "" if address.is_loopback or address.is_unspecified or address.is_multicast else str(address)
 
 

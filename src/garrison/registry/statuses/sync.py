@@ -19,6 +19,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.core.log import printable
 from garrison.core.tasks import (
+    Retry,
     Stop,
     TaskSet,
     keep_bucket_watch_running,
@@ -279,12 +280,13 @@ class StatusSync:
         return HeardAgents(node=self._table.node_name, groups=groups)
 
     async def _subscribe_to_keepalive_batches(self, stop: Stop) -> None:
-        while not stop.is_set():
-            try:
-                async for _, data in self._link.subscribe(SEEN_SUBJECT, stop):
-                    self._apply_keepalive_batch(data)
-            except CoordinationError:
-                await sleep_or_stop(self._clock, 1.0, stop)
+        async def listen() -> None:
+            async for _, data in self._link.subscribe(SEEN_SUBJECT, stop):
+                self._apply_keepalive_batch(data)
+
+        retry = Retry(self._clock, "Keepalive times do not arrive", (CoordinationError,), 1.0)
+        while await retry.run(listen, stop):
+            pass
 
     def _apply_keepalive_batch(self, data: bytes) -> None:
         try:

@@ -5,22 +5,25 @@ reads.
 from __future__ import annotations
 
 import csv
+import json
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from datetime import datetime
-from email.utils import formatdate, parsedate_to_datetime
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from xml.etree import ElementTree
 
 import httpx2
 
+from garrison.core.errors import StoreError
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.feeds.sources import CHANGES
+from garrison.web.download_client import download
 
-READ_TIMEOUT_S = 120.0
-"""Time without data after which a download fails."""
+DOWNLOAD_TIMEOUT_S = 86_400.0
+MAX_INDEX_BYTES = 256 << 20
 MAX_DOWNLOAD_BYTES = 4 << 30
 """Maximum size of one downloaded file."""
 MAX_REDHAT_CHANGES = 20_000
@@ -55,19 +58,20 @@ _FILES = {
 }
 
 
-def download_source(client: httpx2.Client, source: str, folder: Path, warn: Callable[[str], None]) -> None:
+async def download_source(
+    client: httpx2.AsyncClient, source: str, folder: Path, warn: Callable[[str], None]
+) -> None:
     """Download the changed files of one advisory source into `folder`.
 
     Raises `FeedError`; no file is left partly written.
     """
     try:
-        for name, url in _iter_source_file_urls(client, source):
-            _download_file_if_modified(client, url, folder / name)
+        async for name, url in _iter_source_file_urls(client, source):
+            await _download_file_if_modified(client, url, folder / name)
         if source == "redhat":
-            _download_redhat(client, folder / source, warn)
+            await _download_redhat(client, folder / source, warn)
     except (
-        httpx2.HTTPError,
-        httpx2.InvalidURL,
+        StoreError,
         ElementTree.ParseError,
         csv.Error,
         *_MALFORMED_INDEX,
@@ -78,33 +82,38 @@ def download_source(client: httpx2.Client, source: str, folder: Path, warn: Call
         ) from error
 
 
-def _iter_source_file_urls(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
-    yield from ((name, url) for name, url in _FILES.items() if name.startswith(source + "/"))
+async def _iter_source_file_urls(client: httpx2.AsyncClient, source: str) -> AsyncIterator[tuple[str, str]]:
+    for name, url in _FILES.items():
+        if name.startswith(source + "/"):
+            yield name, url
     if source == "amazon":
-        yield from _iter_amazon_file_urls(client)
+        async for name, url in _iter_amazon_file_urls(client):
+            yield name, url
     if source == "alpine":
-        listed = re.findall(r"v([0-9]{1,3})\.([0-9]{1,3})/", client.get(_SECDB).raise_for_status().text)
+        listed = re.findall(r"v([0-9]{1,3})\.([0-9]{1,3})/", await _fetch_index(client, _SECDB))
         for major, minor in sorted({(int(major), int(minor)) for major, minor in listed})[-_ALPINE_RELEASES:]:
             for name in (f"v{major}.{minor}/main", f"v{major}.{minor}/community"):
                 yield f"alpine/{name}.json", f"{_SECDB}/{name}.json"
                 yield f"alpine/{name}.tar.gz", f"{_ALPINE}/{name}/x86_64/APKINDEX.tar.gz"
 
 
-def _fetch_index(client: httpx2.Client, url: str) -> httpx2.Response:
-    return client.get(url, follow_redirects=True, timeout=READ_TIMEOUT_S).raise_for_status()
+async def _fetch_index(client: httpx2.AsyncClient, url: str) -> str:
+    body = bytearray()
+    await download(url, body.extend, max_bytes=MAX_INDEX_BYTES, timeout_s=DOWNLOAD_TIMEOUT_S, client=client)
+    return body.decode(errors="replace")
 
 
-def _iter_amazon_file_urls(client: httpx2.Client) -> Iterator[tuple[str, str]]:
+async def _iter_amazon_file_urls(client: httpx2.AsyncClient) -> AsyncIterator[tuple[str, str]]:
     """Yield the `updateinfo.xml` of both releases, and of each topic of the extras of Amazon Linux 2."""
     repositories = {"2023": "al2023/core/mirrors/latest", "2": "2/core/latest"}
-    for topic in _fetch_index(client, f"{_AMAZON}/2/extras-catalog-x86_64.json").json()["topics"]:
+    for topic in json.loads(await _fetch_index(client, f"{_AMAZON}/2/extras-catalog-x86_64.json"))["topics"]:
         if re.fullmatch(r"\w[\w.+-]{0,60}", topic["n"], re.ASCII):
             repositories[f"2-{topic['n']}"] = f"2/extras/{topic['n']}/latest"
     for name, repository in repositories.items():
         mirror = (
-            _fetch_index(client, f"{_AMAZON}/{repository}/x86_64/mirror.list").text.split()[0].rstrip("/")
+            (await _fetch_index(client, f"{_AMAZON}/{repository}/x86_64/mirror.list")).split()[0].rstrip("/")
         )
-        index = ElementTree.fromstring(_fetch_index(client, f"{mirror}/repodata/repomd.xml").content)
+        index = ElementTree.fromstring(await _fetch_index(client, f"{mirror}/repodata/repomd.xml"))
         location = index.find("{*}data[@type='updateinfo']/{*}location")
         if location is not None and (suffix := re.search(r"\.xml(\.\w+)?$", location.attrib["href"])):
             yield f"amazon/{name}{suffix[0]}", f"{mirror}/{location.attrib['href']}"
@@ -112,20 +121,21 @@ def _iter_amazon_file_urls(client: httpx2.Client) -> Iterator[tuple[str, str]]:
             raise ValueError(f"{mirror} has no advisories")
 
 
-def _download_redhat(client: httpx2.Client, folder: Path, warn: Callable[[str], None]) -> None:
+async def _download_redhat(client: httpx2.AsyncClient, folder: Path, warn: Callable[[str], None]) -> None:
     """Download Red Hat's archive of VEX documents, and the changes and deletions since it was packed."""
     latest, archive = (
-        _fetch_index(client, f"{_REDHAT}/archive_latest.txt").text.strip(),
+        (await _fetch_index(client, f"{_REDHAT}/archive_latest.txt")).strip(),
         folder / "vex-feed.tar.zst",
     )
-    _download_file_if_modified(client, f"{_REDHAT}/{latest}", archive)
+    await _download_file_if_modified(client, f"{_REDHAT}/{latest}", archive)
     since = archive.stat().st_mtime - _ARCHIVE_BUILD_S
+    changed, deleted = [
+        await _fetch_index(client, f"{_REDHAT}/{name}.csv") for name in ("changes", "deletions")
+    ]
     changes = sorted(
         (moment, is_deleted, name)
-        for index, is_deleted in (("changes.csv", False), ("deletions.csv", True))
-        for name, time in filter(
-            None, csv.reader(_fetch_index(client, f"{_REDHAT}/{index}").text.splitlines())
-        )
+        for index, is_deleted in ((changed, False), (deleted, True))
+        for name, time in filter(None, csv.reader(index.splitlines()))
         if re.fullmatch(r"[0-9]{4}/cve-[0-9-]{1,20}\.json", name)
         and (moment := datetime.fromisoformat(time).timestamp()) >= since
     )
@@ -142,23 +152,24 @@ def _download_redhat(client: httpx2.Client, folder: Path, warn: Callable[[str], 
         if is_deleted:
             (folder / CHANGES / file_name).write_bytes(b"")
         else:
-            _download_file_if_modified(client, f"{_REDHAT}/{name}", folder / CHANGES / file_name)
+            await _download_file_if_modified(client, f"{_REDHAT}/{name}", folder / CHANGES / file_name)
 
 
-def _download_file_if_modified(client: httpx2.Client, url: str, path: Path) -> None:
-    headers = {"If-Modified-Since": formatdate(path.stat().st_mtime, usegmt=True)} if path.exists() else {}
-    with client.stream(
-        "GET", url, headers=headers, follow_redirects=True, timeout=READ_TIMEOUT_S
-    ) as response:
-        if response.status_code == 304:
-            return
-        response.raise_for_status()
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with (unfinished := path.with_name("unfinished")).open("wb") as file:
-            for chunk in response.iter_bytes():
-                if file.tell() + file.write(chunk) > MAX_DOWNLOAD_BYTES:
-                    raise FeedError(f"{url} has more than {MAX_DOWNLOAD_BYTES >> 30} GiB")
-        with suppress(ValueError):  # without the header, the time of the download is the date of the source
-            changed = parsedate_to_datetime(response.headers.get("last-modified", "")).timestamp()
-            os.utime(unfinished, (changed, changed))
-        unfinished.replace(path)
+async def _download_file_if_modified(client: httpx2.AsyncClient, url: str, path: Path) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with (unfinished := path.with_name("unfinished")).open("wb") as file:
+        headers = await download(
+            url,
+            file.write,
+            max_bytes=MAX_DOWNLOAD_BYTES,
+            timeout_s=DOWNLOAD_TIMEOUT_S,
+            client=client,
+            modified_since=path.stat().st_mtime if path.exists() else None,
+        )
+    if headers is None:
+        unfinished.unlink()
+        return
+    with suppress(ValueError):  # without the header, the time of the download is the date of the source
+        changed = parsedate_to_datetime(headers.get("last-modified", "")).timestamp()
+        os.utime(unfinished, (changed, changed))
+    unfinished.replace(path)
