@@ -218,7 +218,7 @@ HELP = {
     "users": "list the users, or reset a password or a second factor",
     "import-home": "import agents, groups and rules of an existing manager",
     "migrate": "check what the move from a stock manager would change",
-    "backup": "save agents, groups and shared files in one file",
+    "backup": "save the state of the cluster in one file",
     "restore": "restore a backup into a cluster",
     "diagnose": "write configuration, logs and figures into one archive, without secrets",
     "context": "name the nodes that commands talk to, and choose the current one",

@@ -46,6 +46,8 @@ class CommandDependencies:
     agents: ConnectedAgents | None
     reload: Callable[[], Awaitable[ReloadOutcome]]
     status: Callable[[], OwnStatus]
+    requires_token: Callable[[], bool] = lambda: False
+    """Returns True if a configuration that was loaded after the start demands enrollment tokens."""
     order_own_host: Callable[[bytes], bool] = lambda message: False
     """Passes a control message to the scan modules of this node's host."""
 

@@ -105,6 +105,8 @@ class Home:
     """Agent registrations from another manager that this node will import."""
     restored_users = _HomePath("queue/restored-users.json")
     """API users from a backup that this node will import."""
+    restored_state = _HomePath("queue/restored-state.json")
+    """The entries of a backup that this node will write to the cluster engine."""
     restored_incidents = _HomePath("queue/restored-incidents")
     """Incidents from a backup that this node will import as master."""
     offered_incidents = _HomePath("queue/offered-incidents")

@@ -129,6 +129,8 @@ class EnrollmentDependencies:
     """Returns True while the node cannot reach the cluster's agent registry."""
     takes_agents: Callable[[], bool] = lambda: True
     """Returns True while the node's port for agent connections is open."""
+    requires_token: Callable[[], bool] = lambda: False
+    """Returns True if a configuration that was loaded after the start demands tokens."""
     record_refusal: Callable[[str, Outcome, str], None] = lambda source, outcome, reason: None
     """Makes an audit event of a refused credential."""
 
@@ -466,7 +468,7 @@ class EnrollmentServer:
 
         Raises `EnrollRefusal` if the source sent too many wrong passwords, or if only tokens are accepted.
         """
-        if self._config.require_token:
+        if self._config.require_token or self._deps.requires_token():
             self._log_refusal(source, TOKEN_REQUIRED)
             raise EnrollRefusal(TOKEN_REQUIRED)
         if self._password is None:

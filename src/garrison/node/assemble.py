@@ -118,7 +118,9 @@ class Node:
             [build_audit_log_entry, upgrade_rpc.build_audit_log_entry, incident_rpc.build_audit_log_entry],
         )
         self.upgrades: UpgradeService = UpgradeService(deps, clock)
-        self.backup: BackupCommands = BackupCommands(deps, clock, may_add_agents=not data.is_restricted)
+        self.backup: BackupCommands = BackupCommands(
+            deps, pushed, clock, self.upgrades.read_again, may_add_agents=not data.is_restricted
+        )
         self.recovery: RecoveryCommands = RecoveryCommands(
             deps,
             pushed,
@@ -151,6 +153,7 @@ class Node:
             home=context.home,
             config=context.config,
             host_name=context.host_name,
+            requires_token=lambda: context.requires_token,
             link=data.link,
             dispatcher=data.dispatcher,
             lease=data.lease,

@@ -82,6 +82,7 @@ class ConfigReload:
         if errors := find_new_tolerated_errors(loaded.warnings, self._loaded.warnings):
             raise ConfigError(errors)
         self._loaded = loaded
+        self._context.requires_token = loaded.config.auth.require_token
         changed = self._list_sections_changed_since_start(loaded.config)
         reloaded = self._apply_active_responses(loaded.config)
         own_text = await asyncio.to_thread(self._read_own_text)

@@ -280,6 +280,7 @@ class EventPath:
             proxies=remote.proxy_trusted if remote is not None and remote.proxy_protocol else (),
             may_make_password=lambda: data.lease.is_held() and data.shared.settled.is_set(),
             is_cut_off=data.is_cut_off_from_cluster,
+            requires_token=lambda: context.requires_token,
             takes_agents=lambda: self.agents is not None and self.agents.listening.is_set(),
             record_refusal=lambda source, outcome, reason: self.audit.record(
                 "enrollment", user="", address=source, outcome=outcome, reason=reason

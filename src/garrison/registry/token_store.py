@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import NamedTuple
 from weakref import WeakValueDictionary
 
@@ -109,9 +109,25 @@ class TokenStore:
 
     async def list_tokens(self) -> list[EnrollmentToken]:
         """Return all tokens, oldest first."""
+        return [stored.token for stored in await self.export_tokens()]
+
+    async def export_tokens(self) -> list[StoredToken]:
+        """Return all tokens with the hashes of their secrets, oldest first."""
         bucket = await self._get_bucket()
         ids, _ = await _read_index(bucket)
-        return [checked.token for checked in await _read_tokens(bucket, ids)]
+        return [checked.stored for checked in await _read_tokens(bucket, ids)]
+
+    async def import_tokens(self, tokens: Sequence[StoredToken]) -> None:
+        """Add the tokens of a backup whose ids are free. Raises `Refused` if there would be too many."""
+        bucket = await self._get_bucket()
+        ids, revision = await _read_index(bucket)
+        new = {stored.token.id: stored for stored in tokens if stored.token.id not in ids}
+        if len(ids) + len(new) > MAX_TOKENS:
+            raise Refused(f"the cluster would have more than {MAX_TOKENS} enrollment tokens", TOO_MANY_TOKENS)
+        writes = [
+            BucketWrite(key=token_key(key), value=encode(stored), revision=0) for key, stored in new.items()
+        ]
+        await bucket.write([*writes, _build_index_write([*ids, *new], revision)])
 
     async def revoke(self, token_id: int) -> None:
         """Delete a token, even while agents use it. Raises `Refused` if it does not exist."""

@@ -84,9 +84,10 @@ class UpgradeService:
         """The last call to each node that has transfers."""
         self._progress: dict[int, TransferProgress] = {}
         self._failure_count = 0
-        deps.lease.add_holder_listener(self._begin_term)
+        deps.lease.add_holder_listener(lambda holder: self.read_again())
 
-    def _begin_term(self, holder: str | None) -> None:
+    def read_again(self) -> None:
+        """Read the tasks from the engine before their next use, because another master or a restore has written."""
         self._is_new_term = True
         self._wakeup.set()
 

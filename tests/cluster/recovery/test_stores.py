@@ -28,6 +28,7 @@ def opened_buckets() -> set[str]:
     names = set()
     for text in TEXTS:
         names |= set(re.findall(r'link\.(?:open_bucket|open_file_store)\(\s*"(\w+)"', text))
+        names |= set(re.findall(r'^RESTORES = DataStore\([^)]*?buckets=\("(\w+)"', text, re.MULTILINE))
         names |= set(re.findall(r'^\w*BUCKET(?:, \w+)* = "(\w+)"', text, re.MULTILINE))
     return names
 
@@ -35,6 +36,16 @@ def opened_buckets() -> set[str]:
 def test_store_registry_lists_exactly_the_nats_buckets_opened_in_the_source_code() -> None:
     listed = [bucket for store in STORES for bucket in store.buckets]
     assert sorted(listed) == sorted(opened_buckets()), ADD_IT
+
+
+def test_store_registry_lists_exactly_the_logs_of_the_engine_in_the_source_code() -> None:
+    opened = [name for text in TEXTS for name in re.findall(r'EngineLog\(\s*[\w.]+,\s*"?(\w+)', text)]
+    assert sorted(opened) == sorted(log for store in STORES for log in store.logs), ADD_IT
+
+
+def test_each_replicated_store_is_in_the_backup_or_says_why_not() -> None:
+    replicated = [store for store in STORES if store.buckets or store.logs]
+    assert [store.name for store in replicated if store.is_saved == bool(store.unsaved_because)] == []
 
 
 def test_every_data_path_used_in_the_source_code_is_listed_in_the_store_registry() -> None:

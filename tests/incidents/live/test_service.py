@@ -12,9 +12,10 @@ import pytest
 
 from garrison.coordination.identity.history_info import CopyInfo, HistoryInfo, make_history_key
 from garrison.core.errors import CoordinationError, Refused
+from garrison.core.rpc import encode
 from garrison.history.copies.copy_store import CopyStore
 from garrison.incidents.live import signal_server, store
-from garrison.incidents.live.rpc import ExportIncidents, ImportIncidents
+from garrison.incidents.live.rpc import ExportIncidents, ImportIncidents, SavedIncidents
 from tests.incidents.lab import START
 from tests.incidents.live.lab import TODAY, Lab, append_alerts, make_alert, restrict_to
 from tests.support.played import played
@@ -213,11 +214,12 @@ async def test_a_backup_replaces_incidents_without_work_and_later_alerts_follow(
     await lab.change(1, note="saved")
     export = await lab.ask(ExportIncidents())
     lab = Lab(tmp_path)
+    await lab.clock.advance(5)
     await lab.group(make_alert(1, 1))
-    for is_expected in (True, False):
-        (tmp_path / "m1" / "offered").write_bytes(export.snapshot)
+    for expected in ((1, False), (0, True)):
+        (tmp_path / "m1" / "offered").write_bytes(encode(SavedIncidents(export.snapshot)))
         outcome = await lab.dispatchers["m1"].execute_command(ImportIncidents(is_tried=False))
-        assert (outcome.count, outcome.is_restored) == (1, is_expected)
+        assert (outcome.count, outcome.is_merged) == expected
         await lab.group()
         assert await lab.counts() == {1: 2}
     assert [note.text for note in (await lab.show(1)).notes] == ["saved"]
@@ -227,13 +229,34 @@ async def test_a_backup_replaces_incidents_without_work_and_later_alerts_follow(
 
 
 @played
+async def test_a_backup_adds_its_work_once_beside_new_work_and_leaves_out_other_agents(
+    tmp_path: Path,
+) -> None:
+    lab = Lab(tmp_path / "old")
+    await lab.group(make_alert(1, 1), make_alert(2, 2))
+    for number in await lab.counts():
+        await lab.change(number, note=f"saved {(await lab.show(number)).incident.hosts[0].agent_id}")
+    offer = encode(SavedIncidents((await lab.ask(ExportIncidents())).snapshot, foreign_ids=["002"]))
+    lab = Lab(tmp_path / "new")
+    await lab.clock.advance(5)
+    await lab.group(make_alert(3, 3))
+    await lab.change(1, note="new")
+    for count in (1, 0):
+        (lab.folder / "m1" / "offered").write_bytes(offer)
+        outcome = await lab.dispatchers["m1"].execute_command(ImportIncidents(is_tried=False))
+        assert (outcome.count, outcome.is_merged, outcome.foreign_count) == (count, True, 1)
+    notes = {number: [note.text for note in (await lab.show(number)).notes] for number in await lab.counts()}
+    assert notes == {1: ["new"], 2: ["saved 001"]}
+
+
+@played
 async def test_a_backup_that_waits_on_disk_is_restored_at_the_first_start(tmp_path: Path) -> None:
     lab = Lab(tmp_path / "old")
     await lab.group(make_alert(1, 1))
     export = await lab.ask(ExportIncidents())
     lab = Lab(tmp_path / "new")
     append_alerts(lab.folder / "m1")
-    (lab.folder / "m1" / "restored").write_bytes(export.snapshot)
+    (lab.folder / "m1" / "restored").write_bytes(encode(SavedIncidents(export.snapshot)))
     await lab.group()
     assert await lab.counts() == {1: 1}
     assert not (lab.folder / "m1" / "restored").exists()

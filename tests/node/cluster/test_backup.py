@@ -21,7 +21,6 @@ from garrison.enrollment.password_store import generate_password
 from garrison.hosts.tables import PACKAGES
 from garrison.registry.model import Agent
 from tests.hosts.lab import HostLab
-from tests.local.cloud.lab import Provider
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.stock_agent import StockAgent
 
@@ -49,10 +48,6 @@ def test_a_cluster_is_restored_from_its_backup(tmp_path: Path) -> None:
         nodes.wait(
             lambda: nodes.ask("m1", "terms"), what="the first term, written a moment after the election"
         )
-        with (nodes["m1"].home / "etc/ossec.conf").open("a") as config:
-            config.write(
-                f"<ossec_config>{Provider('http://127.0.0.1:1').build_section('github')}</ossec_config>"
-            )
         done = nodes.garrison("m1", "backup", str(file))
         assert done.returncode == 0 and "2 agents" in done.stdout, done.stderr
         assert file.stat().st_mode & 0o777 == 0o600
@@ -69,7 +64,6 @@ def test_a_cluster_is_restored_from_its_backup(tmp_path: Path) -> None:
         assert done.returncode == 0 and "2 agents imported" in done.stdout, done.stdout + done.stderr
         nodes.wait(lambda: agents(nodes) == {"001": ["default", "g1"], "002": ["default"]}, what="its agents")
         assert "all.tar.gz.hosts are restored" in done.stdout
-        assert "no positions of cloud collectors" in done.stdout
         assert (nodes["m1"].home / "etc/authd.pass").read_text() == "former\n"
         assert (nodes["m1"].home / "etc/rules/own.xml").read_bytes() == RULES
         nodes.wait(lambda: nodes.ask("m1", "status")["rules"] > 300, what="the rules are in use")
@@ -86,7 +80,15 @@ def test_a_cluster_is_restored_from_its_backup(tmp_path: Path) -> None:
         nodes.change("m1", "add_group", {"group": "g2"})
         nodes.change("m1", "assign_group", {"id": "001", "group": "g2"})
         tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
+        assert tried.returncode == 0 and "not imported" not in tried.stderr, "a later change is no fault"
+        tried = nodes.garrison("m1", "restore", str(file), "--dry-run", "--revive")
         assert tried.returncode == 1 and "agent 001 has other groups here" in tried.stderr
+        (nodes["m1"].home / "etc/rules/own.xml").unlink()
+        again = nodes.garrison("m1", "restore", str(file))
+        assert "1 files were removed since the backup" in again.stdout and "etc/rules/own.xml" in again.stdout
+        assert not (nodes["m1"].home / "etc/rules/own.xml").exists()
+        assert nodes.garrison("m1", "restore", str(file), "--only", "files", "--revive").returncode == 0
+        assert (nodes["m1"].home / "etc/rules/own.xml").read_bytes() == RULES
 
         async def hello() -> bytes:
             agent = Agent(id="001", name="web", ip="any", key=key)

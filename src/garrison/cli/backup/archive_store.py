@@ -7,8 +7,11 @@
     users.json              users with the hashes of their passwords, roles, policies and rules of the API
     etc/shared/..., etc/rules/..., etc/decoders/..., etc/lists/..., etc/authd.pass
     node/ossec.conf, node/local_internal_options.conf, node/api.yaml   of the node that wrote the backup; never restored
-    node/pushed.conf        the configuration that was pushed to all nodes
+    node/pushed.conf        the configuration that was pushed to all nodes, for reading
+    state.json              pushed configuration, enrollment tokens, cloud positions, upgrade tasks, list of histories
+    origin.json             the id and revision of each table from which the backup was made
     incidents.zst           incidents with their work, and the baseline of the grouping; absent without incidents
+    missing.json            the parts that a partial backup lacks, with the reasons
     history.json            pushed versions, changes and masters; never restored
 
 The reader trusts nothing. It accepts only regular files with known names, limited in number and size, and checks every
@@ -27,10 +30,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TypeVar
 
 from garrison.core import version
-from garrison.core.errors import StoreError
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.rpc import decode
 from garrison.filesync.manifest import MAX_FILE_BYTES, shared_file_kind
+
+T = TypeVar("T")
 
 MANIFEST_NAME = "garrison-backup.json"
 FORMAT = 1
@@ -43,7 +50,7 @@ MAX_ARCHIVE_BYTES = 512 << 20
 
 KEYS, GROUPS, HISTORY, USERS = "etc/client.keys", "groups.json", "history.json", "users.json"
 INCIDENTS = "incidents.zst"
-MEMBERSHIPS = "memberships.json"
+MEMBERSHIPS, STATE, ORIGIN, MISSING = "memberships.json", "state.json", "origin.json", "missing.json"
 NODE_CONFIG, PUSHED = "node/ossec.conf", "node/pushed.conf"
 NOT_RESTORED = (NODE_CONFIG, "node/local_internal_options.conf", "node/api.yaml", PUSHED)
 
@@ -56,6 +63,13 @@ class Archive:
     node: str
     made_at: str
     parts: Mapping[str, bytes]
+
+    def decode_part(self, name: str, kind: type[T]) -> T:
+        """Return a part that is a JSON object; an absent one is empty. Raises `StoreError`."""
+        try:
+            return decode(self.parts.get(name, b"{}"), kind)
+        except PeerError as error:
+            raise StoreError(name, error.reason) from error
 
 
 def write_archive(path: Path, cluster: str, node: str, files: Mapping[str, bytes]) -> None:
@@ -146,7 +160,7 @@ def _read_tar_members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
 
 def _get_archive_member_size_limit(name: str) -> int | None:
     """Return the size limit of a file in a backup archive, or None if no backup contains a file of that name."""
-    if name in (KEYS, GROUPS, MEMBERSHIPS, HISTORY, USERS, INCIDENTS, MANIFEST_NAME):
+    if name in (KEYS, GROUPS, MEMBERSHIPS, STATE, ORIGIN, MISSING, HISTORY, USERS, INCIDENTS, MANIFEST_NAME):
         return MAX_KEYS_BYTES
     return MAX_FILE_BYTES if name in NOT_RESTORED or shared_file_kind(name) is not None else None
 

@@ -1,15 +1,20 @@
-"""`garrison restore FILE`: adds the agents, shared files, API users and host states of a backup to this cluster.
+"""`garrison restore FILE`: adds the parts of a backup to this cluster, and revives nothing that was removed since.
 
-`cluster.recovery.stores` lists the data stores.
+Each step runs twice: as a dry run, whose result the operator sees first, and then for real. `cluster.recovery.stores`
+lists the parts, and `comparison` tells whether an item was removed or has never been here.
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from garrison.cli.backup.archive_store import (
     GROUPS,
@@ -17,21 +22,26 @@ from garrison.cli.backup.archive_store import (
     INCIDENTS,
     KEYS,
     MEMBERSHIPS,
+    MISSING,
     NODE_CONFIG,
     NOT_RESTORED,
     PUSHED,
+    STATE,
     USERS,
     Archive,
     read_archive,
 )
+from garrison.cli.backup.comparison import Comparison, compare, read_own_tables
 from garrison.cli.backup.hosts_store import restore_host_states
 from garrison.cli.backup.take_over import (
     TakeoverReport,
+    create_group_folders,
     import_agents,
-    import_shared_files,
     is_node_running,
     require_master_node,
+    write_missing_shared_files,
 )
+from garrison.cli.terminal.confirmation import add_yes_option, require_operator_confirmation
 from garrison.cluster.control.client import (
     NotRunning,
     add_home_option,
@@ -39,20 +49,40 @@ from garrison.cluster.control.client import (
     find_home_directory,
 )
 from garrison.cluster.recovery import stores
-from garrison.cluster.rpc.recovery import ImportUsers
+from garrison.cluster.rpc.configuration import PushConfig
+from garrison.cluster.rpc.recovery import (
+    EngineState,
+    ExportRegistry,
+    ExportState,
+    ImportState,
+    ImportUsers,
+    RegistryExport,
+)
+from garrison.cluster.settings.versions import ConfigVersion, have_same_config_content
 from garrison.config.home import Home
 from garrison.config.parse import parse_manager_config
-from garrison.core.errors import ConfigError, Refused, StoreError
+from garrison.core.errors import ConfigError, PeerError, Refused, StoreError
 from garrison.core.files import write_atomic
-from garrison.filesync.manifest import shared_file_kind
+from garrison.core.log import join_first, printable
+from garrison.core.rpc import decode, encode
+from garrison.filesync.group_store import AR_CONF
+from garrison.filesync.manifest import FEED, is_feed_part, shared_file_kind
+from garrison.history.copies.manifest import ManifestEntry
 from garrison.hosts.schema import store_path
-from garrison.incidents.live.rpc import ImportIncidents
+from garrison.incidents.live.rpc import ImportIncidents, SavedIncidents
 from garrison.registry.takeover_store import (
     Takeover,
     decode_groups_by_agent_id,
     decode_saved_memberships,
     key_file_to_text,
 )
+from garrison.upgrades.plan import end_task
+from garrison.upgrades.rpc import Task
+from garrison.upgrades.store import LAST_ID_KEY
+
+PARTS = [store.part for store in stores.STORES if store.is_saved]
+MAX_NAMED = 20
+"""Agents, files or tokens that one line of the report names. It counts the others."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -62,71 +92,217 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--dry-run", action="store_true", help="check the file and show what would be restored"
     )
     parser.add_argument(
+        "--only",
+        type=_parse_parts,
+        default=PARTS,
+        metavar="PART,...",
+        help=f"restore only these of: {', '.join(PARTS)}",
+    )
+    parser.add_argument(
+        "--revive",
+        action="store_true",
+        help="also add the files, purged agents and enrollment tokens that were removed since",
+    )
+    parser.add_argument(
         "--replace-users",
         action="store_true",
         help="replace the users and roles that this cluster has by those of FILE",
     )
+    add_yes_option(parser)
     add_home_option(parser)
 
 
+def _parse_parts(text: str) -> list[str]:
+    if unknown := [part for part in text.split(",") if part not in PARTS]:
+        raise argparse.ArgumentTypeError(f"'{unknown[0]}' is none of {', '.join(PARTS)}")
+    return text.split(",")
+
+
 def run(options: argparse.Namespace) -> int:
-    """Restore a backup file. Return exit status 0 if everything was restored, otherwise 1. The restore is idempotent."""
+    """Restore a backup file. Return exit status 1 if a wanted item could not be added, otherwise 0."""
     try:
-        archive = read_archive(Path(options.file))
-        groups = decode_groups_by_agent_id(archive.parts.get(GROUPS, b"{}"), GROUPS)
-        memberships = decode_saved_memberships(archive.parts.get(MEMBERSHIPS, b""), MEMBERSHIPS)
-        takeover = Takeover(
-            keys=key_file_to_text(archive.parts.get(KEYS, b"")), groups=groups, memberships=memberships
-        )
-        root = find_home_directory(options.home)
+        archive, root = read_archive(Path(options.file)), find_home_directory(options.home)
         require_master_node(root)
-        restore = _Restore(root, options, archive, takeover, had_hosts=store_path(root).exists())
-        for store in stores.STORES:
-            if store.is_saved:
-                RESTORERS[store](restore)
-    except (StoreError, NotRunning, Refused) as error:
+        registry, present, is_running = RegistryExport("", "", "", {}), EngineState(), is_node_running(root)
+        if is_running:
+            registry = call_control_socket(root, ExportRegistry(), timeout_s=120.0)
+            present = call_control_socket(root, ExportState(), timeout_s=120.0)
+        comparison = compare(
+            archive, registry, read_own_tables(root, registry.node) if is_running else {}, present
+        )
+        saved = archive.decode_part(STATE, EngineState)
+        start = partial(
+            _Restore,
+            root,
+            options,
+            archive,
+            saved,
+            present,
+            comparison,
+            is_running,
+            store_path(root).exists(),
+        )
+        print(f"Backup of cluster '{archive.cluster}', made {archive.made_at} on {archive.node}")
+        plan = start(is_dry_run=True).run()
+        if options.dry_run:
+            return print_import_report(plan, is_dry_run=True)
+        print_import_report(plan, is_dry_run=True)
+        sys.stdout.flush()
+        require_operator_confirmation(options, "Restore this?")
+        report = start(is_dry_run=False).run()
+    except (StoreError, PeerError, NotRunning, Refused) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
-    _report_missing_collector_positions(restore)
-    print(f"Backup of cluster '{archive.cluster}', made {archive.made_at} on {archive.node}")
-    return print_import_report(restore.report, is_dry_run=options.dry_run)
+    print("\nDone:")
+    report.notes = [line for line in report.notes if line not in plan.notes]
+    status, report.left = int(bool(report.left)), [line for line in report.left if line not in plan.left]
+    print_import_report(report, is_dry_run=False)
+    return status
 
 
 @dataclass(slots=True)
 class _Restore:
-    """The state of one `garrison restore` run.
+    """One pass over the chosen parts. `saved` is the backup's state, `present` the cluster's, and `added` the result.
 
-    `had_hosts` is True if the node had a host state database before the restore. It is checked first, because restored
-    agents may connect and create one immediately.
+    `had_hosts` is read first, because restored agents may connect and create a database of host states at once.
     """
 
     root: Path
     options: argparse.Namespace
     archive: Archive
-    takeover: Takeover
+    saved: EngineState
+    present: EngineState
+    comparison: Comparison
+    is_running: bool
     had_hosts: bool
+    is_dry_run: bool
     report: TakeoverReport = field(default_factory=TakeoverReport)
+    added: EngineState = field(default_factory=EngineState)
+
+    def run(self) -> TakeoverReport:
+        comparison, missing = self.comparison, self.archive.decode_part(MISSING, dict[str, str])
+        mark, marks = dict(comparison.mark), stores.RESTORES.buckets[0]
+        if (
+            self.is_running
+        ):  # else the first agent of an interrupted restore would prove that the others were removed
+            self._write(EngineState(entries={marks: {comparison.mark_key: encode(mark)}}))
+        for store in stores.STORES:
+            if store.part in self.options.only:
+                left_count = len(self.report.left)
+                if store.part in missing:
+                    self.report.left.append(
+                        f"{store.name}: the backup is partial ({printable(missing[store.part])})"
+                    )
+                if store.part not in missing or store is stores.FILES:
+                    RESTORERS[store](self)
+                if len(self.report.left) == left_count:
+                    mark[store.part] = max(comparison.made_at, mark.get(store.part, ""))
+        self.add_entries(stores.RESTORES, {comparison.mark_key: encode(mark)})
+        self._write(self.added)
+        return self.report
+
+    def _write(self, state: EngineState) -> None:
+        if not self.is_dry_run:
+            write_atomic(path := Home(self.root).restored_state, encode(state), 0o600)
+            if self.is_running:
+                try:
+                    call_control_socket(self.root, ImportState(), timeout_s=300.0)
+                finally:
+                    path.unlink(missing_ok=True)
+
+    def add_entries(self, store: stores.DataStore, entries: Mapping[str, bytes]) -> None:
+        self.added = replace(self.added, entries={**self.added.entries, store.buckets[0]: entries})
+
+    def keeps(self, store: stores.DataStore) -> bool:
+        """Return True if the cluster has had this part, so that all differences are later changes."""
+        return self.comparison.has_had(store) and not self.options.revive
+
+    def list_foreign_ids(self) -> list[str]:
+        return self.comparison.list_foreign_ids(are_agents_restored=stores.AGENTS.part in self.options.only)
+
+    def note_added(self, what: str, names: Sequence[str] = ()) -> None:
+        verb = "would be" if self.is_dry_run else "are"
+        self.report.notes.append(f"{what} {verb} restored" + (f": {_join_names(names)}" if names else ""))
+
+    def note_removed(self, what: str, names: Sequence[str]) -> None:
+        if names:
+            self.report.notes.append(
+                f"{len(names)} {what} since the backup, and stay so without --revive: {_join_names(names)}"
+            )
 
 
-def _restore_shared_files(restore: _Restore) -> None:
-    files = {path: data for path, data in restore.archive.parts.items() if shared_file_kind(path) is not None}
-    import_shared_files(
-        restore.root, restore.takeover, files, restore.report, is_dry_run=restore.options.dry_run
+def _join_names(names: Sequence[str]) -> str:
+    return printable(join_first(names, MAX_NAMED), None)
+
+
+def _read_takeover(restore: _Restore) -> Takeover:
+    parts = restore.archive.parts
+    return Takeover(
+        keys=key_file_to_text(parts.get(KEYS, b"")),
+        groups=decode_groups_by_agent_id(parts.get(GROUPS, b"{}"), GROUPS),
+        memberships=decode_saved_memberships(parts.get(MEMBERSHIPS, b""), MEMBERSHIPS),
     )
 
 
+def _restore_shared_files(restore: _Restore) -> None:
+    files = {
+        path: data
+        for path, data in sorted(restore.archive.parts.items())
+        if shared_file_kind(path) is not None
+    }
+    root, has_feed = restore.root, (restore.root / FEED).exists()
+    compared = [
+        path for path in files if path != AR_CONF and not (has_feed and (path == FEED or is_feed_part(path)))
+    ]
+    absent = [path for path in compared if not (root / path).exists()]
+    if restore.keeps(stores.FILES):
+        restore.note_removed("files were removed", absent)
+        if changed := [
+            path for path in compared if (root / path).is_file() and (root / path).read_bytes() != files[path]
+        ]:
+            restore.report.notes.append(
+                f"{len(changed)} files were changed since the backup, and stay: {_join_names(changed)}"
+            )
+        return
+    write_missing_shared_files(root, files, restore.report, is_dry_run=restore.is_dry_run)
+    if absent:
+        restore.note_added(f"{len(absent)} files", absent)
+
+
 def _restore_agents(restore: _Restore) -> None:
-    import_agents(restore.root, restore.takeover, restore.report, is_dry_run=restore.options.dry_run)
+    takeover, saved, present = _read_takeover(restore), restore.comparison.saved, restore.comparison.present
+    live = [entry for entry in saved.values() if not entry.name.startswith("!")]
+    absent = [f"{entry.id} {entry.name}" for entry in live if entry.id not in present]
+    if restore.keeps(stores.AGENTS):
+        gone = [
+            f"{entry.id} {entry.name}" for entry in live if entry.id in present and present[entry.id] != entry
+        ]
+        restore.report.present = len(live) - len(absent) - len(gone)
+        restore.note_removed("agents were purged", absent)
+        if gone:
+            restore.report.notes.append(
+                f"{len(gone)} agents were removed or replaced since the backup, and stay so: {_join_names(gone)}"
+            )
+        return
+    if not restore.is_dry_run:
+        create_group_folders(restore.root, takeover)
+    import_agents(restore.root, takeover, restore.report, is_dry_run=restore.is_dry_run)
+    if absent and restore.is_dry_run:
+        restore.report.notes.append(
+            f"This cluster lacks {len(absent)} agents of the backup: {_join_names(absent)}"
+        )
 
 
 def _restore_users(restore: _Restore) -> None:
-    home, report, is_dry_run = Home(restore.root), restore.report, restore.options.dry_run
+    home, report, is_dry_run = Home(restore.root), restore.report, restore.is_dry_run
     verb = "would be" if is_dry_run else "are"
     if USERS not in restore.archive.parts:
         report.notes.append("The backup has no users and roles: it is from a cluster without the API")
     elif not home.api_yaml.is_file():
         report.left.append("users and roles: this node has no API")
-    elif not is_node_running(restore.root):
+    elif restore.comparison.has_had(stores.USERS) and not restore.options.replace_users:
+        report.notes.append("Users, roles and named tokens stay as they are, unless you give --replace-users")
+    elif not restore.is_running:
         if not is_dry_run:
             write_atomic(home.restored_users, restore.archive.parts[USERS], 0o600)
         report.notes.append(
@@ -144,6 +320,10 @@ def _restore_users(restore: _Restore) -> None:
             counts = f"{imported.users} users and {imported.roles} roles"
             report.notes.append(f"{counts} {verb} restored, with the passwords of the backup")
         report.notes += [f"The user '{name}' was changed here and stays as it is" for name in imported.kept]
+        if imported.users and restore.options.replace_users:
+            report.notes.append(
+                "Users and named tokens that were removed since the backup are valid again then"
+            )
         if imported.differences:
             report.left.append(
                 f"users and roles: this cluster has its own, which differ in {', '.join(imported.differences)}; "
@@ -156,49 +336,154 @@ def _restore_host_states(restore: _Restore) -> None:
     reason = ""
     if restore.had_hosts:
         reason = "this cluster has host states of its own"
-    elif report.agent_faults:
-        reason = "the agents of this cluster differ from those of the backup"
-    if line := restore_host_states(restore.root, path, reason, is_dry_run=restore.options.dry_run):
+    elif foreign_ids := restore.list_foreign_ids():
+        reason = f"the ids {_join_names(foreign_ids)} do not name the same agents here"
+    if line := restore_host_states(restore.root, path, reason, is_dry_run=restore.is_dry_run):
         report.notes.append(line)
 
 
 def _restore_incidents(restore: _Restore) -> None:
-    path, report, is_dry_run = Home(restore.root).offered_incidents, restore.report, restore.options.dry_run
-    verb, snapshot = "would be" if is_dry_run else "are", restore.archive.parts.get(INCIDENTS)
+    home, report, snapshot = Home(restore.root), restore.report, restore.archive.parts.get(INCIDENTS)
     if snapshot is None:
         return
-    if report.agent_faults:
-        report.left.append("incidents: the agents of this cluster differ from those of the backup")
-    elif not is_node_running(restore.root):
-        if not is_dry_run:
-            write_atomic(Home(restore.root).restored_incidents, snapshot, 0o600)
-        report.notes.append(f"Incidents {verb} restored at the first start")
+    offer = encode(SavedIncidents(snapshot, restore.list_foreign_ids(), restore.options.revive))
+    if not restore.is_running:
+        if not restore.is_dry_run:
+            write_atomic(home.restored_incidents, offer, 0o600)
+        restore.note_added("At the first start, the incidents")
+        return
+    write_atomic(home.offered_incidents, offer, 0o600)
+    try:
+        imported = call_control_socket(
+            restore.root, ImportIncidents(is_tried=restore.is_dry_run), timeout_s=300.0
+        )
+    except Refused as error:
+        report.left.append(f"incidents: {error}")
+        return
+    finally:
+        home.offered_incidents.unlink(missing_ok=True)
+    if imported.is_merged and imported.count:
+        restore.note_added(
+            f"Beside this cluster's own and perhaps with new ids, {imported.count} incidents with work"
+        )
+    elif imported.is_merged:
+        report.notes.append("The incidents stay as they are, because this cluster has the work of the backup")
     else:
-        write_atomic(path, snapshot, 0o600)
+        restore.note_added(f"{imported.count} incidents")
+    if imported.foreign_count:
+        report.left.append(
+            f"{imported.foreign_count} incidents: their agents' ids do not name the same agents here"
+        )
+
+
+def _restore_pushed_config(restore: _Restore) -> None:
+    saved, present, report = restore.saved.pushed, restore.present.pushed, restore.report
+    if STATE not in restore.archive.parts and PUSHED in restore.archive.parts:  # of 0.4.0; remove in 0.6.0
+        saved = ConfigVersion(
+            number=1, text=restore.archive.parts[PUSHED].decode(errors="replace"), who="", at=time.time()
+        )
+    if (
+        saved is None
+        or not (saved.text.strip() or saved.nodes)
+        or (present and have_same_config_content(saved, present))
+    ):
+        return
+    if present is not None:
+        by_hand = f"to replace it: tar xf {restore.options.file} {PUSHED}, then garrison cluster config push {PUSHED}"
+        (report.notes if restore.comparison.has_had(stores.PUSHED) else report.left).append(
+            f"the pushed configuration of this cluster differs, and stays; {by_hand}"
+        )
+        return
+    if restore.is_running and saved.text.strip():
         try:
-            imported = call_control_socket(
-                restore.root, ImportIncidents(is_tried=is_dry_run), timeout_s=300.0
-            )
-            report.notes.append(
-                f"{imported.count} incidents {verb} restored, with their notes"
-                if imported.is_restored
-                else "The incidents stay as they are, because analysts have worked on those of this cluster"
+            outcome = call_control_socket(
+                restore.root, PushConfig(text=saved.text, dry_run=True), timeout_s=120.0
             )
         except Refused as error:
-            report.left.append(f"incidents: {error}")
-        finally:
-            path.unlink(missing_ok=True)
+            report.left.append(f"the pushed configuration, with its settings of <auth>: {error}")
+            return
+        report.notes += [
+            f"Restart {node} afterwards, for <{'>, <'.join(names)}>"
+            for node, names in outcome.needs_restart.items()
+        ]
+    restore.added = replace(restore.added, pushed=saved)
+    restore.note_added("The sections of the pushed configuration")
 
 
-def _report_skipped_pushed_config(restore: _Restore) -> None:
-    """Add a message to the restore report that explains how to restore the backup's cluster-wide configuration by hand.
+def _restore_enrollment_tokens(restore: _Restore) -> None:
+    known = {stored.token.id for stored in restore.present.tokens}
+    tokens = [
+        stored
+        for stored in restore.saved.tokens
+        if not (stored.token.id in known or stored.token.is_used_up or stored.token.is_expired(time.time()))
+    ]
+    names = [f"{stored.token.id} {stored.token.name}".strip() for stored in tokens]
+    if restore.keeps(stores.ENROLLMENT_TOKENS):
+        restore.note_removed("enrollment tokens were revoked or lost", names)
+    elif tokens:
+        restore.added = replace(restore.added, tokens=tokens)
+        restore.note_added(
+            f"With the uses that the backup has counted, {len(tokens)} enrollment tokens", names
+        )
 
-    That configuration is not restored automatically, because it may contain addresses and secrets of the former hosts.
-    """
-    if PUSHED in restore.archive.parts:
+
+def _restore_collector_positions(restore: _Restore) -> None:
+    """A position that a new cluster has made itself begins after the lost period, so that of the backup replaces it."""
+    if STATE not in restore.archive.parts:
+        _report_missing_collector_positions(restore)
+    elif (
+        positions := restore.saved.entries.get(stores.COLLECTORS.buckets[0])
+    ) and not restore.comparison.has_had(stores.COLLECTORS):
+        restore.add_entries(stores.COLLECTORS, positions)
+        restore.note_added(f"{len(positions)} positions of cloud collectors")
         restore.report.notes.append(
-            f"The backup also contains the pushed configuration: tar xf {restore.options.file} {PUSHED}, then "
-            f"garrison cluster config push {PUSHED}"
+            "Cloud logs since the backup are collected again, so some events come twice"
+        )
+
+
+def _restore_upgrade_tasks(restore: _Restore) -> None:
+    """An open task ends, because it may have been done or cancelled since the backup."""
+    bucket, foreign_ids = stores.UPGRADES.buckets[0], set(restore.list_foreign_ids())
+    entries = restore.saved.entries.get(bucket, {})
+    tasks = {key: decode(value, Task) for key, value in entries.items() if key.startswith("task/")}
+    tasks = {key: task for key, task in tasks.items() if task.agent not in foreign_ids}
+    if not tasks or restore.comparison.has_had(stores.UPGRADES):
+        return
+    if LAST_ID_KEY in restore.present.entries.get(bucket, {}):
+        restore.report.notes.append(
+            "The upgrade tasks stay as they are, because this cluster has used their ids"
+        )
+        return
+    reason = "It was open in the backup from which the cluster was restored"
+    ended = {
+        key: encode(end_task(task, "Cancelled", reason) if task.is_open else task)
+        for key, task in tasks.items()
+    }
+    restore.add_entries(
+        stores.UPGRADES, ended | {LAST_ID_KEY: encode(max(task.id for task in tasks.values()))}
+    )
+    restore.note_added(f"{len(tasks)} upgrade tasks, the open ones as cancelled,")
+
+
+def _restore_histories(restore: _Restore) -> None:
+    """With this list, searches name the periods whose alerts were on the former disks."""
+    bucket, archive = stores.HISTORIES.buckets[0], restore.archive
+    entries = restore.saved.entries.get(bucket, {})
+    if STATE not in archive.parts and not restore.comparison.has_had(
+        stores.AGENTS
+    ):  # of 0.4.0; remove in 0.6.0
+        key = f"backup-{restore.comparison.mark_key}"
+        entries = {
+            key: encode(ManifestEntry(key=key, node=archive.node or "?", alerts_since=0, events_since=0))
+        }
+    entries = {
+        key: value for key, value in entries.items() if key not in restore.present.entries.get(bucket, {})
+    }
+    if entries and not restore.comparison.has_had(stores.HISTORIES):
+        restore.add_entries(stores.HISTORIES, entries)
+        nodes = sorted({decode(value, ManifestEntry).node for value in entries.values()})
+        restore.note_added(
+            "So that searches name the alerts that are lost, the periods of former histories", nodes
         )
 
 
@@ -213,7 +498,7 @@ def _report_skipped_journal(restore: _Restore) -> None:
 
 
 def _report_missing_collector_positions(restore: _Restore) -> None:
-    """Add a note for a backup of a node that collected cloud logs, because a new cluster skips or repeats some."""
+    """Add a note for a backup of 0.4.0 whose node collected cloud logs. Remove in 0.6.0."""
     try:
         config = parse_manager_config(restore.archive.parts[NODE_CONFIG].decode(errors="replace")).config
     except (KeyError, ConfigError):
@@ -229,7 +514,11 @@ RESTORERS: dict[stores.DataStore, Callable[[_Restore], None]] = {
     stores.FILES: _restore_shared_files,
     stores.AGENTS: _restore_agents,
     stores.USERS: _restore_users,
-    stores.PUSHED: _report_skipped_pushed_config,
+    stores.PUSHED: _restore_pushed_config,
+    stores.ENROLLMENT_TOKENS: _restore_enrollment_tokens,
+    stores.COLLECTORS: _restore_collector_positions,
+    stores.UPGRADES: _restore_upgrade_tasks,
+    stores.HISTORIES: _restore_histories,
     stores.HOSTS: _restore_host_states,
     stores.INCIDENTS: _restore_incidents,
     stores.SETTINGS: _report_skipped_node_config_files,

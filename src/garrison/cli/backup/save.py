@@ -1,7 +1,6 @@
-"""`garrison backup FILE`: saves the cluster's agents, shared files, API users and settings in FILE, and the host states
-in FILE.hosts.
+"""`garrison backup FILE`: saves the cluster's replicated state in FILE, and the host states in FILE.hosts.
 
-`cluster.recovery.stores` lists the data stores.
+`cluster.recovery.stores` lists the data stores. A backup that lacks one goes to FILE.partial, so FILE is always whole.
 """
 
 from __future__ import annotations
@@ -11,8 +10,11 @@ import json
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
+
+from msgspec.structs import replace
 
 from garrison.cli.backup.archive_store import (
     GROUPS,
@@ -20,10 +22,14 @@ from garrison.cli.backup.archive_store import (
     INCIDENTS,
     KEYS,
     MEMBERSHIPS,
+    MISSING,
+    ORIGIN,
     PUSHED,
+    STATE,
     USERS,
     write_archive,
 )
+from garrison.cli.backup.comparison import read_own_tables
 from garrison.cli.backup.hosts_store import save_host_states
 from garrison.cluster.control.client import (
     NotRunning,
@@ -34,7 +40,13 @@ from garrison.cluster.control.client import (
 from garrison.cluster.recovery import stores
 from garrison.cluster.rpc.configuration import ListConfigVersions
 from garrison.cluster.rpc.failover import ListTerms
-from garrison.cluster.rpc.recovery import ExportRegistry, ExportUsers, RegistryExport
+from garrison.cluster.rpc.recovery import (
+    EngineState,
+    ExportRegistry,
+    ExportState,
+    ExportUsers,
+    RegistryExport,
+)
 from garrison.cluster.rpc.status import ListChanges
 from garrison.config.home import Home
 from garrison.core.errors import Refused, StoreError
@@ -62,39 +74,74 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Write a backup of the cluster to a file. Return exit status 0 once the complete file is on disk, otherwise 1."""
+    """Write a backup of the cluster. Return exit status 0 once a whole backup is on disk, otherwise 1."""
     path, root = Path(options.file), find_home_directory(options.home)
     if path.exists() and not options.force:
         print(f"ERROR: {path} exists already: give --force to overwrite it", file=sys.stderr)
         return 1
     try:
         registry = call_control_socket(root, ExportRegistry(), timeout_s=120.0)
-        backup = _Backup(Home(root), path, registry)
+        backup = _Backup(Home(root), registry)
+        backup.save("the proof that its data is the newest", _save_origin)
         for store in stores.STORES:
             if store.is_saved:
-                SAVERS[store](backup)
+                backup.save(store.part, SAVERS[store])
+        backup.parts[STATE] = encode(backup.state)
+        if backup.missing:
+            path, backup.parts[MISSING] = Path(f"{path}.partial"), encode(backup.missing)
+        hosts = save_host_states(root, path)
         write_archive(path, registry.cluster, registry.node, backup.parts)
     except (StoreError, Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     print(f"{path}: {', '.join(backup.contents)} of cluster '{registry.cluster}'")
-    if backup.hosts:
-        print(f"{backup.hosts}: the states of all hosts, with their history")
+    if hosts:
+        print(f"{hosts}: the states of all hosts, with their history")
     for store in stores.list_stores_without_backup():
         print(f"Not in the backup: {store.name} ({store.remedy})")
-    return 0
+    for part, reason in backup.missing.items():
+        print(f"WARNING: the backup lacks {part}: {reason}", file=sys.stderr)
+    if backup.missing:
+        print(
+            f"ERROR: the backup is partial, so it is in {path}; {options.file} is not written",
+            file=sys.stderr,
+        )
+    return 1 if backup.missing else 0
 
 
-@dataclass(slots=True)
+@dataclass
 class _Backup:
     """A backup in progress: `parts` holds its files by name, and `contents` describes them for the operator."""
 
     home: Home
-    path: Path
     registry: RegistryExport
     parts: dict[str, bytes] = field(default_factory=dict)
+    state: EngineState = field(default_factory=EngineState)
     contents: list[str] = field(default_factory=list)
-    hosts: Path | None = None
+    missing: dict[str, str] = field(default_factory=dict)
+    """The reason for each part that could not be read."""
+
+    def save(self, part: str, saver: Callable[[_Backup], None]) -> None:
+        try:
+            saver(self)
+        except (Refused, NotRunning) as error:
+            self.missing[part] = str(error)
+
+    @cached_property
+    def _export(self) -> EngineState | Refused:
+        try:
+            return call_control_socket(self.home.root, ExportState(), timeout_s=120.0)
+        except Refused as refusal:
+            return refusal  # kept, so that each further part does not wait for the engine again
+
+    def read_engine_state(self) -> EngineState:
+        if isinstance(self._export, Refused):
+            raise self._export
+        return self._export
+
+
+def _save_origin(backup: _Backup) -> None:
+    backup.parts[ORIGIN] = encode(read_own_tables(backup.home.root, backup.registry.node))
 
 
 def _save_agents(backup: _Backup) -> None:
@@ -109,17 +156,12 @@ def _save_shared_files(backup: _Backup) -> None:
     paths = sorted(disk.scan_files())
     backup.parts |= {path: disk.read(path) for path in paths}
     backup.contents.append(f"{len(paths)} shared files")
-    for path, reason in disk.excluded_files.items():
-        print(f"WARNING: the backup lacks {printable(path)}: {reason}", file=sys.stderr)
+    if reasons := [f"{printable(path)}: {reason}" for path, reason in disk.excluded_files.items()]:
+        raise Refused("; ".join(reasons))
 
 
 def _save_users(backup: _Backup) -> None:
-    try:
-        document = call_control_socket(backup.home.root, ExportUsers()).document
-    except Refused as error:
-        print(f"WARNING: the backup has no users and roles: {error}", file=sys.stderr)
-        return
-    if document:
+    if document := call_control_socket(backup.home.root, ExportUsers()).document:
         backup.parts[USERS] = document.encode()
         backup.contents.append(f"{len(json.loads(document)['users'])} users with their roles")
 
@@ -127,18 +169,20 @@ def _save_users(backup: _Backup) -> None:
 def _save_pushed_config(backup: _Backup) -> None:
     if backup.home.pushed_conf.is_file():
         backup.parts[PUSHED] = backup.home.pushed_conf.read_bytes()
+    backup.state = replace(backup.state, pushed=backup.read_engine_state().pushed)
 
 
-def _save_host_states(backup: _Backup) -> None:
-    backup.hosts = save_host_states(backup.home.root, backup.path)
+def _save_enrollment_tokens(backup: _Backup) -> None:
+    backup.state = replace(backup.state, tokens=backup.read_engine_state().tokens)
+
+
+def _save_entries(bucket: str, backup: _Backup) -> None:
+    entries = {**backup.state.entries, bucket: backup.read_engine_state().entries[bucket]}
+    backup.state = replace(backup.state, entries=entries)
 
 
 def _save_incidents(backup: _Backup) -> None:
-    try:
-        export = call_control_socket(backup.home.root, ExportIncidents(), timeout_s=300.0)
-    except (Refused, NotRunning) as error:
-        print(f"WARNING: the backup has no incidents: {error}", file=sys.stderr)
-        return
+    export = call_control_socket(backup.home.root, ExportIncidents(), timeout_s=300.0)
     backup.parts[INCIDENTS] = export.snapshot  # without incidents it still holds the baseline
     if export.count:
         backup.contents.append(f"{export.count} incidents")
@@ -151,17 +195,9 @@ def _save_node_config_files(backup: _Backup) -> None:
 
 
 def _save_journal(backup: _Backup) -> None:
-    """Add the change journal, the pushed configuration versions and the history of master terms (which node was master
-    when) to the backup.
-
-    If they cannot be fetched, print a warning and continue, so that the agents and shared files are still backed up.
-    """
-    try:
-        history = {name: call_control_socket(backup.home.root, request) for name, request in _HISTORY.items()}
-    except (Refused, NotRunning) as error:
-        print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
-    else:
-        backup.parts[HISTORY] = json.dumps(to_json_values(history), indent=1).encode()
+    """Add the journal of changes, the versions of the pushed configuration, and the terms of the masters."""
+    history = {name: call_control_socket(backup.home.root, request) for name, request in _HISTORY.items()}
+    backup.parts[HISTORY] = json.dumps(to_json_values(history), indent=1).encode()
 
 
 SAVERS: dict[stores.DataStore, Callable[[_Backup], None]] = {
@@ -169,8 +205,12 @@ SAVERS: dict[stores.DataStore, Callable[[_Backup], None]] = {
     stores.FILES: _save_shared_files,
     stores.USERS: _save_users,
     stores.PUSHED: _save_pushed_config,
-    stores.HOSTS: _save_host_states,
+    stores.HOSTS: lambda backup: (
+        None
+    ),  # `run` copies them last, because their file is named after the outcome
     stores.INCIDENTS: _save_incidents,
     stores.SETTINGS: _save_node_config_files,
     stores.JOURNAL: _save_journal,
+    stores.ENROLLMENT_TOKENS: _save_enrollment_tokens,
+    **{store: partial(_save_entries, store.buckets[0]) for store in stores.STORES if store.is_saved_by_key},
 }

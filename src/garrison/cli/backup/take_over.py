@@ -49,8 +49,6 @@ class TakeoverReport:
     files: int = 0
     is_later: bool = False
     left: list[str] = field(default_factory=list)
-    agent_faults: int = 0
-    """The number of agents that could not be imported."""
     notes: list[str] = field(default_factory=list)
     """Informational messages for the operator that are not failures."""
 
@@ -64,7 +62,9 @@ def import_files_and_agents(
     """
     report = TakeoverReport()
     require_master_node(root)
-    import_shared_files(root, takeover, files, report, is_dry_run=is_dry_run)
+    write_missing_shared_files(root, files, report, is_dry_run=is_dry_run)
+    if not is_dry_run:
+        create_group_folders(root, takeover)
     import_agents(root, takeover, report, is_dry_run=is_dry_run)
     return report
 
@@ -78,17 +78,6 @@ def require_master_node(root: Path) -> None:
         role = call_control_socket(root, ShowRole())
         if role.type != "master":
             raise Refused(f"Run this on the master's host: {role.master_address}", 3013)
-
-
-def import_shared_files(
-    root: Path, takeover: Takeover, files: Mapping[str, bytes], report: TakeoverReport, *, is_dry_run: bool
-) -> None:
-    """Write the imported shared files that do not exist yet, and create a folder for each group of the imported
-    agents.
-    """
-    write_missing_shared_files(root, files, report, is_dry_run=is_dry_run)
-    if not is_dry_run:
-        _create_group_folders(root, takeover)
 
 
 def is_node_running(root: Path) -> bool:
@@ -161,7 +150,7 @@ def _collect_group_names(takeover: Takeover) -> set[str]:
     return {group for groups in takeover.groups.values() for group in groups if is_group_name(group)}
 
 
-def _create_group_folders(root: Path, takeover: Takeover) -> None:
+def create_group_folders(root: Path, takeover: Takeover) -> None:
     """Create a folder in `etc/shared` for each group of the imported agents.
 
     The master later adds the default files to empty folders.
@@ -191,7 +180,6 @@ def import_agents(
         plan = plan_import(takeover.keys, {}, time.time(), groups=takeover.groups)
         summary.agents, summary.is_later = len(plan.live_agents), True
         summary.left += _format_client_keys_errors(plan.faults, len(plan.faults))
-        summary.agent_faults = len(plan.faults)
         if not is_dry_run:
             stage_takeover(home, takeover)
         return
@@ -204,7 +192,6 @@ def import_agents(
         delete_staged_takeover(home)
         raise
     summary.agents, summary.present, summary.groups = report.added, report.present, report.regrouped
-    summary.agent_faults = report.fault_count
     summary.left += _format_client_keys_errors(report.faults, report.fault_count)
 
 

@@ -153,7 +153,7 @@ def _import_segments_and_print_counts(
 ) -> int:
     """Import the Parquet segments of one alert file or S3 bucket into the history, and print the record counts.
 
-    Return exit status 0 on success and 1 on an error.
+    Return exit status 0 on success and 1 after an error or a damaged line.
     """
     records = damaged = old = status = 0
     try:
@@ -172,4 +172,4 @@ def _import_segments_and_print_counts(
             f"WARNING: {old:,} records are older than <history><alerts><max_age>: raise it to keep them",
             file=sys.stderr,
         )
-    return status
+    return max(status, bool(damaged))

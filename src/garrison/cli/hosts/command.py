@@ -105,17 +105,15 @@ def _make_search_term_parser(inventory_type: str) -> Callable[[str], tuple[str, 
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run the host search or comparison and print the result. Return 0, even if no host matches."""
+    """Run the host search or comparison. Return 1 if the result is partial, and else 0, even if no host matches."""
     if options.action is None:
-        _search_hosts(options)
-    elif options.sought or options.query or options.rare:
+        return _search_hosts(options)
+    if options.sought or options.query or options.rare:
         raise Refused(f"garrison hosts {options.action} takes no search; choose its rows with --kinds")
-    else:
-        _compare_hosts(options)
-    return 0
+    return _compare_hosts(options)
 
 
-def _search_hosts(options: argparse.Namespace) -> None:
+def _search_hosts(options: argparse.Namespace) -> int:
     kind, text = options.sought or ("os", None)
     query, columns = (
         {"kind": kind, "match": text, "q": options.query, "as_of": options.to},
@@ -129,7 +127,7 @@ def _search_hosts(options: argparse.Namespace) -> None:
         ]
 
     if options.rare:
-        _fetch_and_print_inventory_page(
+        return _fetch_and_print_inventory_page(
             options,
             "/values",
             query,
@@ -137,9 +135,8 @@ def _search_hosts(options: argparse.Namespace) -> None:
             ["name", "hosts", "on"],
             format_value_count_row,
         )
-    else:
-        header = ["agent", "host", *(name.rpartition(".")[2] for name in columns), "since (UTC)"]
-        _fetch_and_print_inventory_page(options, "", query, HostItems[Document], header, format_row)
+    header = ["agent", "host", *(name.rpartition(".")[2] for name in columns), "since (UTC)"]
+    return _fetch_and_print_inventory_page(options, "", query, HostItems[Document], header, format_row)
 
 
 def _format_no_match_message(options: argparse.Namespace) -> str:
@@ -158,7 +155,7 @@ def _format_no_match_message(options: argparse.Namespace) -> str:
     return f"No host matches, but no host's system is known {'for that time' if options.to else 'yet'}."
 
 
-def _compare_hosts(options: argparse.Namespace) -> None:
+def _compare_hosts(options: argparse.Namespace) -> int:
     target = create_target_node_client(options)
     path = f"/{resolve_agent_id(target, options.host)}/{options.action}"
     query = {"from": options.start, "to": options.to, "kinds": options.kinds}
@@ -178,7 +175,7 @@ def _compare_hosts(options: argparse.Namespace) -> None:
             *format_before_and_after_cells(change),
         ][-len(header) :]
 
-    _fetch_and_print_inventory_page(options, path, query, HostItems[ListedChange], header, format_row)
+    return _fetch_and_print_inventory_page(options, path, query, HostItems[ListedChange], header, format_row)
 
 
 def _fetch_and_print_inventory_page(
@@ -188,7 +185,7 @@ def _fetch_and_print_inventory_page(
     page_type: type[HostItems[T]],
     header: Sequence[str],
     format_row: Callable[[T], list[str]],
-) -> None:
+) -> int:
     query = {**query, "limit": options.limit, "wait_for_complete": "true"}
     data = create_target_node_client(options).call_api("GET", f"/x/v1/hosts{path}", query)
     page = validate_response(data, page_type)
@@ -209,3 +206,4 @@ def _fetch_and_print_inventory_page(
             "Older changes are missing: the history is shorter, or an earlier --to shows them.",
             file=sys.stderr,
         )
+    return int(not page.is_complete or any(gap.reason != "no_data" for gap in page.gaps))

@@ -175,7 +175,7 @@ def _list_incidents(options: argparse.Namespace) -> int:
         print_table(header, map(_format_row, page.affected_items))
         print(f"{len(page.affected_items)} of {page.total_affected_items} incidents", file=sys.stderr)
     _warn(page.gaps)
-    return 0
+    return int(bool(page.gaps))
 
 
 def _format_row(item: SummaryItem) -> tuple[object, ...]:
@@ -195,13 +195,14 @@ def _show_incident(options: argparse.Namespace) -> int:
     data = create_target_node_client(options).call_api("GET", f"{ROOT}/{options.id}")
     incident = validate_response(data, DetailItem)
     _warn([*incident.gaps, *["the incident has further hosts, which you may not see"] * incident.is_partial])
+    status = int(bool(incident.gaps))
     if options.json:
         print_json(data)
-        return 0
+        return status
     print(_describe_work(incident))
     if incident.merged_into:
         print(f"It was merged into incident {incident.merged_into}.")
-        return 0
+        return status
     print(f"{printable(incident.title)}\n\nScore {incident.score:g}")
     for reason in incident.reasons:
         print(f"  {reason.points:+6.1f}  {printable(reason.text, None)}")
@@ -222,16 +223,17 @@ def _show_incident(options: argparse.Namespace) -> int:
         text = note.text.replace("\n", "\n  ")
         head = printable(f"{note.at} {note.author or 'the cluster'}, {note.kind}:")
         print(f"\n{head}\n  {text}")
-    return 0
+    return status
 
 
 def _print_report(options: argparse.Namespace) -> int:
     data = create_target_node_client(options).call_api("GET", f"{ROOT}/{options.id}/story")
+    story = validate_response(data, Story)
     if options.json:
         print_json(data)
     else:
-        print(format_report(validate_response(data, Story)), end="")
-    return 0
+        print(format_report(story), end="")
+    return int(bool(story.incident.gaps) or any(gap.reason == "failed" for gap in story.gaps))
 
 
 def _collect_revisions(target: CommandTarget, references: Sequence[tuple[int, int | None]]) -> dict[str, int]:

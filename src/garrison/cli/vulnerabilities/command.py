@@ -162,7 +162,7 @@ def _add_triage_decision_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run a `garrison vulnerabilities` subcommand. Return 0 on success, even if there are findings."""
+    """Run a `garrison vulnerabilities` subcommand. Return 1 if the result is partial, and else 0, also with findings."""
     if options.action == "judge":
         return judge.run(options)
     target = create_target_node_client(options)
@@ -188,15 +188,15 @@ def run(options: argparse.Namespace) -> int:
         if agent and options.action != "hosts"
         else None
     )
+    is_partial = exposure is not None and bool(exposure.not_judged)
     if options.action != "export" or exposure is None:
-        _list_findings(target, query, options)
-        return 0
+        return int(not _list_findings(target, query, options) or is_partial)
     findings = _fetch_all_result_pages(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
     if options.format == "csv" and not options.json:
         sys.stdout.write(exports.to_csv(findings).decode())
     else:
         print_json(exports.to_cyclonedx(findings, options.host, exposure, SystemClock().now()))
-    return 0
+    return int(is_partial)
 
 
 def _print_json_or_lines(options: argparse.Namespace, value: object, *lines: str) -> None:
@@ -242,8 +242,8 @@ def _fetch_all_result_pages(
         )
         items += page.affected_items
         if len(items) >= page.total_affected_items:
-            break
-    return items
+            return items
+    raise Refused(f"the export has more than {MAX_ITEMS} rows")
 
 
 def _print_results_as_table_or_json(
@@ -260,7 +260,8 @@ def _print_results_as_table_or_json(
     print_table([name.replace("agent_name", "host").replace("_", " ") for name in columns], rows)
 
 
-def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.Namespace) -> None:
+def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.Namespace) -> bool:
+    """Print the findings, and return False if the answer lacks some hosts."""
     path = (
         f"/{options.action}"
         if options.action != "list"
@@ -276,6 +277,9 @@ def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.
     _print_results_as_table_or_json(path, page.affected_items, options)
     if page.total_affected_items > len(page.affected_items):
         print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
+    for failure in page.failed_items:
+        print(f"WARNING: {printable(failure.error.message, None)}", file=sys.stderr)
+    return not page.failed_items
 
 
 def _submit_triage_decision(target: CommandTarget, agent_id: str | None, options: argparse.Namespace) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import sys
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -187,7 +188,11 @@ def _build_feed_file(options: argparse.Namespace) -> None:
         _print_to_stderr("Add --source almalinux: without it, many rpms of stock agents cannot be matched.")
     if not options.folder:
         asyncio.run(_download_sources(sources, folder))
-    build_feed(folder, options.out, key, SystemClock().now(), _print_to_stderr, sources, releases)
+    # A folder may have only some sources, but it must have those of the file that it replaces.
+    required = set(sources) if options.source or not options.folder else set()
+    with suppress(FeedError, OSError):
+        required |= {source.name for source in _read_feed_status(options.out).sources}.intersection(sources)
+    build_feed(folder, options.out, key, SystemClock().now(), _print_to_stderr, sources, releases, required)
 
 
 async def _download_sources(sources: list[str], folder: Path) -> None:

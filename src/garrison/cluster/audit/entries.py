@@ -43,6 +43,7 @@ from garrison.cluster.rpc.recovery import (
     ImportAgents,
     ImportedUsers,
     ImportOutcome,
+    ImportState,
     ImportUsers,
     RecoverCluster,
     RecoveryOutcome,
@@ -115,6 +116,8 @@ def _describe_cluster_command(request: object, response: object) -> tuple[Kind, 
             return "identity revoked", _sanitize_text(node)
         case RotateKey(), RotationOutcome(finished=is_finished):
             return "cluster key changed", "finished" if is_finished else "the former key still works"
+        case ImportState(), [_, *_] as names:
+            return "cluster recovered", f"{', '.join(map(str, names))} from a backup"
         case DrainNode(node, force), DrainOutcome(was_drained=False):
             return "node drained", _sanitize_text(node) + (" by force" if force else "")
         case UndrainNode(node), UndrainOutcome(was_drained=True):

@@ -153,7 +153,7 @@ class IdentityCommands:
 
     @handler
     async def _enroll_agent_for_restricted_node(self, request: EnrollForWorker) -> EnrolledRecord:
-        if self._deps.config.auth.require_token:
+        if self._deps.config.auth.require_token or self._deps.requires_token():
             raise Refused(TOKEN_REQUIRED)
         return await self._enroll_agent(request, None)
 

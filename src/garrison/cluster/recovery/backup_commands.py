@@ -1,15 +1,31 @@
-"""Commands that export the registry for a backup, and import agents of another manager."""
+"""Commands that export the replicated state for a backup, and import that of a backup or of another manager."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.rpc.recovery import ExportRegistry, ImportAgents, ImportOutcome, RegistryExport
+from garrison.cluster.recovery import stores
+from garrison.cluster.rpc.recovery import (
+    EngineState,
+    ExportRegistry,
+    ExportState,
+    ImportAgents,
+    ImportOutcome,
+    ImportState,
+    RegistryExport,
+)
+from garrison.cluster.settings.service import PushedConfig
+from garrison.cluster.settings.versions import BUCKET, decode_version, encode_version
 from garrison.coordination.dispatcher import handler
+from garrison.core.batches import batched
 from garrison.core.clock import Clock
-from garrison.core.errors import CoordinationError, Refused, StoreError
+from garrison.core.errors import CoordinationError, KeyTaken, PeerError, Refused, StoreError
+from garrison.core.rpc import decode
 from garrison.core.tasks import Stop, sleep_or_stop
 from garrison.registry.importing import ImportPlan
 from garrison.registry.keys_view import format_client_keys
@@ -22,17 +38,31 @@ MAX_REPORTED_ERRORS = 1000
 """Maximum number of import errors listed in a response or in the log; further errors are only counted."""
 
 RETRY_S = 5.0
+MAX_CONCURRENT_WRITES = 100
+MAX_PUSH_CHECKS, PUSH_CHECK_S = 200, 0.1
+"""A restore waits for so many checks until this node uses the restored configuration. Then the status says why not."""
+
+_RAW_STORES = (*(store for store in stores.STORES if store.is_saved_by_key), stores.RESTORES)
 
 
 class BackupCommands:
     """Handles the requests that export the agent registry for a backup and import agents with their groups."""
 
-    def __init__(self, deps: CommandDependencies, clock: Clock, *, may_add_agents: bool) -> None:
-        """Set up agent export and import.
+    def __init__(
+        self,
+        deps: CommandDependencies,
+        pushed: PushedConfig,
+        clock: Clock,
+        on_import: Callable[[], None],
+        *,
+        may_add_agents: bool,
+    ) -> None:
+        """Set up export and import. `on_import` is called after a restore has written to the buckets.
 
         `may_add_agents` is False on a node with an issued identity, which cannot add agents.
         """
         self._deps = deps
+        self._pushed, self._on_import = pushed, on_import
         self._may_write = may_add_agents
         self._clock = clock
         self._lock = asyncio.Lock()
@@ -58,6 +88,60 @@ class BackupCommands:
         )
 
     @handler
+    async def _export_state(self, request: ExportState) -> EngineState:
+        if not self._may_write:
+            raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
+        versions = await self._read_bucket(BUCKET)
+        return EngineState(
+            pushed=decode_version(*max(versions.items())) if versions else None,
+            tokens=await self._deps.registry.tokens.export_tokens(),
+            entries={store.buckets[0]: await self._read_bucket(store.buckets[0]) for store in _RAW_STORES},
+        )
+
+    async def _read_bucket(self, name: str) -> dict[str, bytes]:
+        link = self._deps.link
+        entries = await (await link.open_bucket(name)).list_entries() if await link.has_bucket(name) else []
+        return {entry.key: entry.value for entry in entries}
+
+    @handler
+    async def _import_state_on_request(self, request: ImportState) -> Sequence[str]:
+        self._deps.dispatcher.require_master()
+        async with self._lock:
+            return await self._import_staged_state()
+
+    async def _import_staged_state(self) -> list[str]:
+        """Write the staged state, which `garrison restore` has chosen. A repetition changes nothing."""
+        path, link = self._deps.home.restored_state, self._deps.link
+        try:
+            state = decode(await asyncio.to_thread(path.read_bytes), EngineState)
+        except FileNotFoundError:
+            return []
+        except (OSError, PeerError) as error:
+            raise StoreError(str(path), str(error)) from error
+        if state.pushed is not None:
+            with suppress(KeyTaken):
+                await (await link.open_bucket(BUCKET)).create(
+                    "000001", encode_version(replace(state.pushed, back_to=None))
+                )
+            for _ in range(MAX_PUSH_CHECKS):
+                if (used := self._pushed.used_version()).number or used.refused:
+                    break
+                await self._clock.sleep(PUSH_CHECK_S)
+        if state.tokens:
+            await self._deps.registry.tokens.import_tokens(state.tokens)
+        written = [store for store in _RAW_STORES if state.entries.get(store.buckets[0])]
+        for store in written:  # the marks come last, so that they never claim too much
+            bucket = await link.open_bucket(store.buckets[0])
+            for batch in batched(list(state.entries[store.buckets[0]].items()), MAX_CONCURRENT_WRITES):
+                await asyncio.gather(*(bucket.put(key, value) for key, value in batch))
+        self._on_import()
+        await asyncio.to_thread(path.unlink, missing_ok=True)
+        written += [stores.PUSHED] * (state.pushed is not None) + [stores.ENROLLMENT_TOKENS] * bool(
+            state.tokens
+        )
+        return [store.name for store in written if store.is_saved]
+
+    @handler
     async def _import_staged_agents_on_request(self, request: ImportAgents) -> ImportOutcome:
         is_dry_run = request.is_tried
         async with self._lock:
@@ -77,7 +161,7 @@ class BackupCommands:
         )
 
     async def import_pending_agents(self, stop: Stop) -> None:
-        """Import the agents that were staged or left in `client.keys` before the node started.
+        """Import the agents that were staged or left in `client.keys` before the node started, and a staged backup.
 
         Retry until they are registered or `stop` is set.
 
@@ -88,9 +172,10 @@ class BackupCommands:
                 async with self._lock:
                     await self._import_staged_agents_at_startup()
                     await self._import_existing_key_file()
+                    await self._import_staged_state()
                 self.import_error = ""
                 return
-            except (CoordinationError, StoreError) as error:
+            except (CoordinationError, StoreError, Refused) as error:
                 self.import_error = f"agents of another key file are not taken over yet: {error}"
                 log.error("%s; the agents' ports stay closed until then", self.import_error)
                 await sleep_or_stop(self._clock, RETRY_S, stop)

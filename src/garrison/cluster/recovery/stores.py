@@ -1,7 +1,7 @@
 """The inventory of all data that a node stores. Backup, restore and recovery work through this list. Pure.
 
-A test fails when the code names a bucket or a path that no store on this list has. Each store is covered by backup and
-recovery, or has advice for the operator in case it is lost.
+A test fails when the code or a real engine has a bucket, file store or log that no store on this list has, and when the
+code names such a path. Each replicated store is in the backup, or says why it is not.
 """
 
 from __future__ import annotations
@@ -11,14 +11,19 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataStore:
-    """One kind of stored data: its `buckets` in the cluster engine, and its `paths` in a node's home folder."""
+    """One kind of stored data: its `buckets` (with file stores) and `logs` in the engine, and its `paths` on a node."""
 
     name: str
     """The name of the data store, shown to operators and used in messages between nodes."""
     buckets: tuple[str, ...] = ()
+    logs: tuple[str, ...] = ()
     paths: tuple[str, ...] = ()
-    is_saved: bool = False
-    """True if `garrison backup` saves this data and `garrison restore` handles it."""
+    part: str = ""
+    """The name for `garrison restore --only`; empty if a backup lacks this data."""
+    is_saved_by_key: bool = False
+    """True if a backup has the entries of the first bucket as they are."""
+    unsaved_because: str = ""
+    """The reason why a backup lacks replicated data."""
     is_recovered: bool = False
     """True if `garrison cluster recover` can restore this data to the cluster engine from a node's local copy."""
     is_of_cluster: bool = False
@@ -29,12 +34,17 @@ class DataStore:
     Empty for data that is rebuilt automatically.
     """
 
+    @property
+    def is_saved(self) -> bool:
+        """True if `garrison backup` saves this data and `garrison restore` handles it."""
+        return bool(self.part)
+
 
 AGENTS = DataStore(
     name="agents",
     buckets=("agents",),
     paths=("etc/client.keys", "queue/registry.json", "queue/memberships.json", "queue/agents-timestamp"),
-    is_saved=True,
+    part="agents",
     is_recovered=True,
     is_of_cluster=True,
 )
@@ -46,7 +56,7 @@ FILES = DataStore(
         "etc/searches",
         "queue/shared-base.json",
     ),
-    is_saved=True,
+    part="files",
     is_recovered=True,
     is_of_cluster=True,
 )
@@ -54,7 +64,7 @@ USERS = DataStore(
     name="users and roles",
     buckets=("security",),
     paths=("api/configuration/security",),
-    is_saved=True,
+    part="users",
     is_recovered=True,
     is_of_cluster=True,
 )
@@ -62,31 +72,60 @@ PUSHED = DataStore(
     name="pushed configuration",
     buckets=("pushed",),
     paths=("etc/pushed", "queue/pushed.json"),
-    is_saved=True,
+    part="pushed-configuration",
     is_recovered=True,
     is_of_cluster=True,
 )
-HOSTS = DataStore(name="host states", paths=("queue/hosts",), is_saved=True, is_of_cluster=True)
+HOSTS = DataStore(
+    name="host states", logs=("hosts",), paths=("queue/hosts",), part="hosts", is_of_cluster=True
+)
 INCIDENTS = DataStore(
     name="incidents",
     buckets=("incidents", "incident_snapshots"),
-    is_saved=True,
+    part="incidents",
     remedy="garrison restore brings back those of a backup",
 )
 SETTINGS = DataStore(
     name="node's settings",
     paths=("etc/ossec.conf", "etc/local_internal_options.conf", "api/configuration/api.yaml"),
-    is_saved=True,
+    part="settings",
 )
 JOURNAL = DataStore(
     name="journal of changes",
     buckets=("journal", "terms"),
-    is_saved=True,
+    part="journal",
     remedy="a backup has it as history.json, for reading",
 )
 ENROLLMENT_TOKENS = DataStore(  # they are in the bucket of the agents, but no node has a copy
     name="enrollment tokens",
-    remedy="create new ones, because an older list would bring back used and revoked tokens",
+    part="enrollment-tokens",
+    remedy="create new ones, or run garrison restore --only enrollment-tokens --revive",
+)
+COLLECTORS = DataStore(
+    name="positions of cloud collectors",
+    buckets=("collectors",),
+    part="cloud-positions",
+    is_saved_by_key=True,
+    remedy="garrison restore brings back those of a backup; else see docs/cloud-logs.md",
+)
+UPGRADES = DataStore(
+    name="upgrade tasks",
+    buckets=("upgrades",),
+    part="upgrades",
+    is_saved_by_key=True,
+    remedy="garrison restore brings back those of a backup; order open upgrades again",
+)
+HISTORIES = DataStore(
+    name="list of histories",
+    buckets=("histories",),
+    part="histories",
+    is_saved_by_key=True,
+    remedy="garrison restore brings back that of a backup; until then, a search may not name an old gap",
+)
+RESTORES = DataStore(
+    name="marks of restored backups",
+    buckets=("restores",),
+    unsaved_because="they describe the cluster into which a backup was restored",
 )
 
 STORES = (
@@ -98,11 +137,17 @@ STORES = (
     INCIDENTS,
     SETTINGS,
     JOURNAL,
+    ENROLLMENT_TOKENS,
+    COLLECTORS,
+    UPGRADES,
+    HISTORIES,
+    RESTORES,
     DataStore(
         name="earlier versions of shared files",
         buckets=("versions",),
         paths=("queue/replaced", "queue/feeds"),
         is_of_cluster=True,
+        unsaved_because="they can take 64 MiB for each file",
         remedy="keep the files under version control",
     ),
     DataStore(
@@ -110,25 +155,22 @@ STORES = (
         buckets=("identities",),
         paths=("queue/engine/issued.json",),
         is_of_cluster=True,
-        remedy="issue new ones, because an older list would bring back revoked identities",
+        unsaved_because="an older list would bring back revoked identities",
+        remedy="issue new ones",
     ),
-    ENROLLMENT_TOKENS,
     DataStore(
         name="marks of drained nodes",
         buckets=("drains",),
         paths=("queue/drained.json",),
         is_of_cluster=True,
+        unsaved_because="an old mark would close a node that is back in service",
         remedy="drain the nodes again",
     ),
     DataStore(
-        name="positions of cloud collectors",
-        buckets=("collectors",),
-        remedy="they begin again as at their first run; see docs/cloud-logs.md",
-    ),
-    DataStore(
-        name="upgrade tasks and packages",
-        buckets=("upgrades", "packages"),
-        remedy="import the packages and order the upgrades again",
+        name="upgrade packages",
+        buckets=("packages",),
+        unsaved_because="they are the vendor's files, and can take 2 GiB",
+        remedy="import them again",
     ),
     DataStore(
         name="alerts and their history",
@@ -146,11 +188,16 @@ STORES = (
     ),
     DataStore(
         name="present state of nodes and agents",
-        buckets=("lease", "nodes", "known_nodes", "histories", "members", "status", "vulnerabilities"),
+        buckets=("lease", "nodes", "known_nodes", "members", "status", "vulnerabilities"),
+        unsaved_because="the running nodes write it again",
         paths=("queue/known_nodes.json",),
         is_of_cluster=True,
     ),
-    DataStore(name="sessions of the console, and last uses of tokens", buckets=("sessions", "token_uses")),
+    DataStore(
+        name="sessions of the console, and last uses of tokens",
+        buckets=("sessions", "token_uses"),
+        unsaved_because="an old list would bring back ended sessions",
+    ),
     DataStore(
         name="working files about one cluster",
         paths=(
@@ -158,6 +205,7 @@ STORES = (
                 "queue/takeover",
                 "queue/correlation",
                 "queue/restored-users.json",
+                "queue/restored-state.json",
                 "queue/restored-incidents",
                 "queue/offered-incidents",
                 "queue/ruleset",

@@ -7,9 +7,11 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct, field
 
 from garrison.cluster.recovery.plan import PushedCopy, Snapshot
+from garrison.cluster.settings.versions import ConfigVersion
 from garrison.core.errors import Diagnostic
 from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc
 from garrison.registry.memberships import SavedMemberships
+from garrison.registry.token import StoredToken
 
 RESTORE_TIMEOUT_S = 300.0
 """Timeout for a node to write its local data back to the cluster engine; 100,000 agents take about a minute."""
@@ -48,6 +50,24 @@ class ImportAgents(Request[ImportOutcome], frozen=True):
     """Import the agents staged in `queue/takeover`, and remove that folder. `is_tried` requests a dry run."""
 
     is_tried: bool = False
+
+
+class EngineState(Struct, frozen=True, kw_only=True):
+    """The replicated state that has no export of its own. `entries` holds values by bucket and key."""
+
+    pushed: ConfigVersion | None = None
+    tokens: Sequence[StoredToken] = ()
+    entries: Mapping[str, Mapping[str, bytes]] = {}
+
+
+@rpc("export_state", Via.SOCKET)
+class ExportState(Request[EngineState], frozen=True):
+    """Read the newest pushed configuration, the enrollment tokens and the buckets that are saved by key."""
+
+
+@rpc("import_state", Via.SOCKET)
+class ImportState(SignedRequest[Sequence[str]], frozen=True):
+    """Write the state in `queue/restored-state.json` to the cluster engine, and return the names of its stores."""
 
 
 class UsersExport(Struct, frozen=True):

@@ -11,7 +11,7 @@ Source: docs/incidents.md.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 
 from msgspec import Struct, field
 
@@ -420,6 +420,18 @@ class Grouper:
         if state.now - state.swept_at >= SWEEP_INTERVAL_S or len(state.groups) >= MAX_GROUPS:
             state.baseline.age(state.now, state.now - state.swept_at)
             state.swept_at = state.now
+            self._sweep()
+
+    def drop_agents(self, agent_ids: Set[str]) -> None:
+        """Forget the open groups in which one of these agents has a part."""
+        groups = [
+            group
+            for group in self.state.groups.values()
+            if any(host.agent_id in agent_ids for host in group.incident.hosts)
+        ]
+        for group in groups:
+            group.touched_at = self.state.now - 2 * QUIET_S
+        if groups:
             self._sweep()
 
     def _sweep(self) -> None:

@@ -7,7 +7,7 @@ later entries. Source: docs/decisions/062-incidents.md.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from itertools import accumulate
 from typing import Literal
 
@@ -138,6 +138,35 @@ class Ledger(Struct):
         earlier = self.losses.get(key)
         count = earlier.count if earlier and at - earlier.at < LOSS_MEMORY_S else 0
         self.losses[key] = replace(loss, count=count + loss.count, at=at)
+
+    # -- backups
+
+    def drop_agents(self, agent_ids: Set[str]) -> int:
+        """Delete the incidents and open groups of these agents, and return the number of incidents."""
+        count = len(self.cases)
+        self.cases = {
+            number: case for number, case in self.cases.items() if agent_ids.isdisjoint(case.agent_ids)
+        }
+        Grouper(self.grouping).drop_agents(agent_ids)
+        return count - len(self.cases)
+
+    def list_missing_work(self, saved: Ledger) -> list[Case]:
+        """Return the incidents of a backup that have work, unless this ledger has one of their notes."""
+        known = {(note.at, note.key) for case in self.cases.values() for note in case.notes if note.author}
+        return [
+            case
+            for case in saved.cases.values()
+            if case.is_touched and known.isdisjoint((note.at, note.key) for note in case.notes)
+        ]
+
+    def add_cases(self, cases: Sequence[Case]) -> None:
+        """Add the incidents of another ledger. One whose id was given here gets a new id."""
+        given_id = self.grouping.last_id
+        self.grouping.last_id = max([given_id, *(case.incident.id for case in cases)])
+        for case in cases:
+            if (number := case.incident.id) <= given_id:
+                number = self.grouping.last_id = self.grouping.last_id + 1
+            self.cases[number] = replace(case, incident=replace(case.incident, id=number), judgments=())
 
     # -- work
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from garrison.core.rpc import Count, Request, Via, rpc
@@ -14,11 +16,22 @@ class IncidentExport(Struct, frozen=True):
     count: Count
 
 
+class SavedIncidents(Struct, frozen=True):
+    """The file in which a backup's snapshot waits. `foreign_ids` do not name the same agents in this cluster."""
+
+    snapshot: bytes
+    foreign_ids: Sequence[str] = ()
+    revives: bool = False
+    """True if incidents with work come back although this cluster has deleted them."""
+
+
 class ImportedIncidents(Struct, frozen=True):
-    """The number of incidents in a backup. `is_restored` is False if analysts have worked in this cluster."""
+    """The number of restored incidents, and of those that were left out for their agents."""
 
     count: Count
-    is_restored: bool
+    is_merged: bool
+    """True if the cluster keeps its own incidents, and adds only those with work."""
+    foreign_count: Count = 0
 
 
 @rpc("export_incidents", Via.SOCKET)
@@ -28,6 +41,6 @@ class ExportIncidents(Request[IncidentExport], frozen=True):
 
 @rpc("import_incidents", Via.SOCKET)
 class ImportIncidents(Request[ImportedIncidents], frozen=True, kw_only=True):
-    """Replace the incidents by the snapshot that waits in the master's home, unless analysts have worked on them."""
+    """Restore the `SavedIncidents` that wait in the master's home. No work of this cluster is lost."""
 
     is_tried: bool

@@ -19,12 +19,19 @@ from garrison.coordination.lease import Lease
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import CoordinationError, Refused
+from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.log import printable
+from garrison.core.rpc import decode
 from garrison.core.tasks import Stop, TaskSet, Wakeup, sleep_or_stop, wait_for_first
 from garrison.incidents.live import answers
 from garrison.incidents.live.ledger import LOSS_MEMORY_S, Changes, Entry, Ledger
-from garrison.incidents.live.rpc import ExportIncidents, ImportedIncidents, ImportIncidents, IncidentExport
+from garrison.incidents.live.rpc import (
+    ExportIncidents,
+    ImportedIncidents,
+    ImportIncidents,
+    IncidentExport,
+    SavedIncidents,
+)
 from garrison.incidents.live.signal_client import PATIENCE_S, Fetched, SignalClient, describe_loss
 from garrison.incidents.live.store import MAX_JOURNAL_FACTOR, IncidentStore, decode_snapshot, encode_snapshot
 from garrison.incidents.rpc import (
@@ -213,20 +220,39 @@ class IncidentService:
             return await self._restore(self._deps.offered, is_tried=request.is_tried)
 
     async def _restore(self, path: Path, *, is_tried: bool) -> ImportedIncidents:
-        """The backup's positions come with it, so the alerts since the backup are grouped again."""
+        """Put the backup's ledger in place of one without work, or else add its incidents with work.
+
+        The backup's positions come with its ledger, so the alerts since the backup are grouped again.
+        """
         try:
-            ledger = await asyncio.to_thread(lambda: decode_snapshot(path.read_bytes()))
-        except (OSError, CoordinationError) as error:
-            raise Refused(f"The incidents of the backup cannot be read: {error}") from error
-        is_free = not any(case.is_touched for case in self._store.ledger.cases.values())
-        if is_free and not is_tried:
-            await self._store.replace_ledger(ledger)
-        return ImportedIncidents(len(ledger.cases), is_free)
+            offer = await asyncio.to_thread(lambda: decode(path.read_bytes(), SavedIncidents))
+            saved = await asyncio.to_thread(decode_snapshot, offer.snapshot)
+        except (OSError, PeerError, CoordinationError) as error:
+            raise Refused(f"The incidents of the backup are damaged or cannot be read: {error}") from error
+        own, foreign_count = self._store.ledger, saved.drop_agents(set(offer.foreign_ids))
+        is_continued = bool(own.began_at) and own.began_at == saved.began_at
+        if not is_continued and not any(case.is_touched for case in own.cases.values()):
+            if not is_tried:
+                await self._store.replace_ledger(saved)
+            return ImportedIncidents(len(saved.cases), False, foreign_count)
+        # A continued ledger lacks the work on an incident that it still has only if it went back in time.
+        cases = [
+            case
+            for case in own.list_missing_work(saved)
+            if not is_continued
+            or offer.revives
+            or own.resolve(case.incident.id)
+            or case.incident.id > own.grouping.last_id
+        ]
+        if cases and not is_tried:
+            merged = await asyncio.to_thread(lambda: decode_snapshot(encode_snapshot(own)))
+            merged.add_cases(cases)
+            await self._store.replace_ledger(merged)
+        return ImportedIncidents(len(cases), True, 0 if is_continued else foreign_count)
 
     async def _restore_at_start(self) -> None:
         try:
-            if not (await self._restore(self._deps.restored, is_tried=False)).is_restored:
-                log.warning("The incidents of the backup are not restored, because this cluster has its own.")
+            await self._restore(self._deps.restored, is_tried=False)
         except Refused as refusal:
             log.error("%s", refusal)
         self._deps.restored.unlink(missing_ok=True)

@@ -75,13 +75,15 @@ def build_feed(
     warn: Callable[[str], None],
     source_names: Sequence[str] = SOURCES,
     releases: Collection[str] = (),
+    required: Collection[str] = (),
 ) -> FeedSummary:
     """Build a signed vulnerability feed file from the advisories in `folder`, and return its summary.
 
     `warn` is called for each skipped file, record or package, and for each kind of unused entry.
     If `releases` are given, the feed holds only the statements that their hosts need.
 
-    Raises FeedError for a damaged file or a folder without records. An existing file at `out` then stays as it is.
+    Raises FeedError for a damaged file, a folder without records, or a `required` source without records. An existing
+    file at `out` then stays as it is.
     """
     with (
         tempfile.TemporaryDirectory(dir=out.parent, prefix=".feed-") as scratch,
@@ -95,6 +97,10 @@ def build_feed(
             )
             if not summary.sources:
                 raise FeedError(f"{folder} has no records. It needs folders named {', '.join(source_names)}.")
+            if empty := sorted(set(required) - {source.name for source in summary.sources}):
+                raise FeedError(
+                    f"{folder} has no records of {', '.join(empty)}, so {out} is not written: see --source"
+                )
             with Path(scratch, "feed").open("wb") as file:
                 writer = FeedWriter(file)
                 writer.finish_and_sign(sorter.write(writer, summary), key)
