@@ -26,4 +26,7 @@ def test_hosts_diff_reports_hosts_with_missing_or_incomplete_inventory_data(
     monkeypatch.setattr(
         command, "create_target_node_client", lambda options: SimpleNamespace(call_api=lambda *_: answer)
     )
-    assert (main(["hosts", "diff", "001"]), capsys.readouterr().err) == (0, printed)
+    assert (main(["hosts", "diff", "001"]), capsys.readouterr().err) == (
+        int("synchronizing" in reasons),
+        printed,
+    )

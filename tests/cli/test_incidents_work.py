@@ -35,7 +35,7 @@ async def test_the_commands_show_change_and_answer_an_incident_of_a_remote_clust
         }
         monkeypatch.setenv("GARRISON_TOKEN", node.token)
         monkeypatch.setenv("GARRISON_CA_FILE", str(tmp_path / "api/configuration/ssl/server.crt"))
-        listed = await run("list")
+        listed = await run("list", 1)
         assert "WARNING: late" in listed and "[2J" in listed and "\x1b" not in listed
         assert "is new at this site" in await run("show 7")
         assert (await run("report 7")).startswith("# Incident 7: `rule 1`")

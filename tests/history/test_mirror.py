@@ -158,6 +158,31 @@ async def test_alerts_that_a_power_failure_cut_off_are_set_aside_and_not_overwri
         write_alerts(pair.own, at)
     assert await pair.catch_up() == [NOON, *later]
     assert [file.read_bytes() for file in pair.copy.store.diverged.iterdir()] == [former]
+    assert (pair.copy.info.lost_since, pair.copy.info.lost_until) == (NOON, NOON + 3)
+    await pair.client.return_lost_alerts()
+    assert sorted(times_of(pair.own)) == sorted(await pair.catch_up()) == [NOON, NOON + 1, NOON + 2, *later]
+    assert not pair.copy.info.lost_until
+
+
+@pytest.mark.parametrize("loss", ["deleted", "shortened", "unsealed"])
+@played
+async def test_a_lost_segment_or_file_of_the_node_comes_back_from_its_copy(tmp_path: Path, loss: str) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1)
+    segments = [] if loss == "unsealed" else seal_all(pair.own)
+    await pair.catch_up()
+    path.unlink()
+    write_alerts(pair.own, NOON + DAY_S)
+    folder = SegmentFolder(pair.own, "alerts")
+    for segment in segments:
+        if loss == "deleted":
+            folder.remove(segment)
+        else:
+            os.truncate(folder.get_segment_path(segment), 10)
+            assert not folder.verify_checksum(segment)
+    await pair.catch_up()
+    await pair.client.return_lost_alerts()
+    assert times_of(pair.own) == await pair.catch_up() == [NOON, NOON + 1, NOON + DAY_S]
 
 
 @played

@@ -11,13 +11,21 @@ import fcntl
 import logging
 import shutil
 from contextlib import suppress
+from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from garrison.alerts.rotation import EVENT_SPOOL
+from garrison.alerts.rotation import EVENT_SPOOL, DayFile, parse_file_name
 from garrison.core.errors import StoreError
 from garrison.core.times import format_iso_time
-from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, file_lock, list_segment_folders
+from garrison.history.folder_store import (
+    EXPORT_PREFIX,
+    FILE_MODE,
+    ROOT,
+    SegmentFolder,
+    file_lock,
+    list_segment_folders,
+)
 from garrison.history.retention import StoredFile, find_expired_files_with_copies
 from garrison.history.segments import (
     DAY_MS,
@@ -232,3 +240,22 @@ def _list_files_under_retention(survey: FolderSurvey) -> list[StoredFile]:
                 StoredFile(file.changed_ms, first_ms, folder.kind, file.size_bytes, 0, file.path)
             )
     return stored_files
+
+
+def close_shortened_files(logs: Path) -> None:
+    """Give each current log file a successor if its segments reach beyond its end. Call this before the first write.
+
+    Else the segments would hide the new records at the same offsets. Raises `OSError` or `StoreError`.
+    """
+    for kind in KINDS:
+        for day_ms, path in list_log_paths(logs, kind)[-1:]:
+            file, name = read_log_file_metadata(path), parse_file_name(STREAMS[kind], path.name)
+            segments = SegmentFolder(logs, kind).list_segments(day_ms - DAY_MS)
+            if (
+                name
+                and not file.is_compressed
+                and any(one.source == file.source and one.end > file.size_bytes for one in segments)
+            ):
+                log.warning("%s has lost its end, so new records go to the next file.", path)
+                day = date.fromtimestamp(day_ms / 1000)
+                (logs / DayFile(stream=STREAMS[kind], day=day, part=name.part + 1).path).touch(FILE_MODE)

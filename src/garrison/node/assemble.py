@@ -9,6 +9,7 @@ callback.
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -43,7 +44,9 @@ from garrison.config.model import ManagerConfig
 from garrison.config.reader import Loaded
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
+from garrison.core.errors import StoreError
 from garrison.core.rpc import Via
+from garrison.history.upkeep_store import close_shortened_files
 from garrison.incidents import rpc as incident_rpc
 from garrison.node.analysis import find_ruleset_errors, read_ruleset
 from garrison.node.certificate_watch import CertificateWatch
@@ -78,6 +81,8 @@ class Node:
     def __init__(self, home: Home, loaded: Loaded[ManagerConfig], clock: Clock, entropy: Entropy) -> None:
         self.context = context = NodeContext(home, loaded, clock, entropy)
         self.supervised = SupervisedParts(clock)
+        with suppress(OSError, StoreError):  # the history names an unreadable file in the status
+            close_shortened_files(home.logs)
         self.data = data = ClusterData(context)
         self.events = events = EventPath(context, data)
         self.features = Features(

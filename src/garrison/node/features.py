@@ -92,6 +92,7 @@ class Features:
             nodes=self._node_names,
             agents=data.registry.agents,
             restricted_agents=self._list_restricted_agents,
+            coverage=self.history_copies.plan_coverage,
         )
         data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
         self.incidents = self._make_incidents()
@@ -146,13 +147,15 @@ class Features:
         )
         return HistoryCopies(context.home.logs, context.config.history, deps)
 
-    async def _probe_node(self, node: NodeInfo) -> bool:
-        """Return True if this node itself answers on its agent port, and not another one at its address."""
+    async def _probe_node(self, node: NodeInfo) -> bool | None:
+        """Return True if this node itself answers on its agent port, False if its host refuses, and else None."""
         try:
             key = self._data.cluster_keys.active_key()
-            return await probe_node_name(node.address, node.agent_port, key) == node.name
-        except (OSError, TimeoutError, PeerError):
+            return await probe_node_name(node.address, node.agent_port, key) == node.name or None
+        except ConnectionRefusedError:
             return False
+        except (OSError, TimeoutError, PeerError):
+            return None
 
     def _list_nodes_to_search(self) -> SearchedNodes:
         live, absent = self._data.presence.list_live_nodes(), self._data.known_nodes.list_absent()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 import socket
 from collections import Counter
 from collections.abc import Iterator
@@ -312,3 +313,39 @@ def test_alerts_are_found_once_after_a_restricted_node_loses_its_disk_and_a_work
         )
         site.wait_for_search("m1", 31)
         assert Counter(site.count_deliveries().values()) == {1: 31}
+
+
+def test_a_worker_from_a_snapshot_gets_its_alerts_back_and_no_search_is_complete_without_them(
+    tmp_path: Path,
+) -> None:
+    with site_of(tmp_path, masters=1, workers=1) as site:
+        nodes, home = site.nodes, site.nodes["w1"].home
+        site.raise_alerts("w1", 3, "old")
+        site.wait_for_copy("w1", "m1", 3)
+        shutil.copytree(home / "logs/alerts", tmp_path / "snapshot")
+        site.raise_alerts("w1", 20)
+        site.wait_for_copy("w1", "m1", 23)
+        nodes["w1"].kill()
+        shutil.rmtree(home / "logs/alerts")
+        shutil.copytree(tmp_path / "snapshot", home / "logs/alerts")
+        nodes.start("w1")
+        site.raise_alerts("w1", 30, "new")
+
+        def is_whole() -> bool:
+            count, is_complete = site.search("m1")
+            old = nodes.try_garrison("m1", "search", "visitor w1-", "--json")
+            assert old.returncode or json.loads(old.stdout)["total_affected_items"] == 20
+            return is_complete and count == 53
+
+        nodes.wait(is_whole, 90, "the union of both copies")
+        nodes.wait(lambda: "has lost alerts" not in site.show_status("m1"), what="no warning")
+        nodes["w1"].stop()
+        site.wait_for_search("m1", 53)
+        nodes.start("w1")
+        site.wait_for_search("w1", 53)
+        nodes["w1"].signal(signal.SIGSTOP)  # as a node that no packet reaches, which may still raise alerts
+        try:
+            nodes.wait(lambda: "w1" not in nodes.ask("m1", "searched_nodes")["live"])
+            assert site.search("m1") == (53, False) and "only cut off" in site.last_answer
+        finally:
+            nodes["w1"].signal(signal.SIGCONT)

@@ -49,6 +49,13 @@ class CopyInfo:
     """True if the history has ended, and all its copied records are in Parquet files."""
     is_absorbed: bool = False
     """True if the records are part of another history now, and of its copy."""
+    may_run: bool = False
+    """True until the node has said that it stops, or its host has refused a connection. It may have newer alerts."""
+    compared_run: Annotated[str, Meta(max_length=256)] = ""
+    """The `instance` of the node whose files were last compared with the copy; empty before the first comparison."""
+    lost_since: UnixTime = 0
+    lost_until: UnixTime = 0
+    """The period of the alerts that the node has lost and has not got back from the holder; 0 without any."""
 
     @property
     def has_newest_alerts(self) -> bool:

@@ -5,7 +5,7 @@ logs/history/copies/KEY/alerts, events     segments
 logs/history/copies/KEY/mirror/alerts/     the open alert files, byte for byte, in the layout of logs/alerts
 logs/history/copies/KEY/mirror/positions   the cursors of the node's outputs
 logs/history/copies/KEY/mirror/outputs/    the cursors with which the holder delivers for the node
-logs/history/copies/KEY/diverged/          mirrored files whose end the node has lost
+logs/history/copies/KEY/diverged/          files and segments with alerts that the node has lost, until it has them back
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ import fcntl
 import logging
 import os
 import shutil
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
 from garrison.alerts.rotation import GZIP_SUFFIX
-from garrison.coordination.identity.history_info import CopyInfo
+from garrison.coordination.identity.history_info import FOREVER, CopyInfo
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import make_folder, sync_folder, write_atomic
 from garrison.core.rpc import decode, encode
@@ -31,7 +32,14 @@ from garrison.history.folder_store import (
     file_lock,
     list_segment_folders,
 )
-from garrison.history.segments import group_by_source_log_file
+from garrison.history.segments import (
+    MAX_MS,
+    Segment,
+    find_replaced_segments,
+    group_by_source_log_file,
+    parse_segment_name,
+    select_active_segments,
+)
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 
 log = logging.getLogger(__name__)
@@ -179,13 +187,76 @@ class CopyStore:
         plain = self.mirror / file.path
         plain.with_suffix(_PARTIAL_SUFFIX).unlink(missing_ok=True)
         for path in filter(Path.exists, (plain, plain.with_name(plain.name + GZIP_SUFFIX))):
-            make_folder(self.diverged, FOLDER_MODE)
-            target = self.diverged / f"{file.day}-{_read_size(path)}-{path.name}"
-            path.replace(target)
-            log.warning(
-                "Another node has lost the end of an alert file. Its former content is in %s.", target
-            )
+            source = read_log_file_metadata(path).source
+            for segment in select_active_segments(self._segments.list_segments()):
+                if segment.source == source:  # else it would hide the new alerts at the same offsets
+                    self._set_segment_aside(segment)
+            self._move_to_diverged(path)
             self.end_takeover()
+
+    def _move_to_diverged(self, path: Path) -> None:
+        make_folder(self.diverged, FOLDER_MODE)
+        name = path.name if path.suffix == ".parquet" else f"{path.stat().st_mtime_ns}-{path.name}"
+        path.replace(self.diverged / name)
+        log.warning(
+            "The history %s has lost alerts. They go back to it from %s.", self.key, self.diverged / name
+        )
+
+    def _set_segment_aside(self, segment: Segment) -> None:
+        if self._segments.verify_checksum(segment):
+            self._move_to_diverged(self._segments.get_segment_path(segment))
+
+    def set_aside_lost_files(
+        self, remote: set[Segment], open_files: Collection[OpenFile], deleted_until_ms: int
+    ) -> None:
+        """Move the segments and mirrored files to `diverged/` that the node has in no form, and has not deleted itself.
+
+        `remote` are the node's segments, listed after it has named `open_files`.
+        """
+        local = set(select_active_segments(self._segments.list_segments()))
+        by_source, open_sources = group_by_source_log_file(remote), {file.source: file for file in open_files}
+        for segment in local - remote - set(find_replaced_segments(local, remote)):
+            is_in_file = (
+                segment.source in open_sources and segment.end <= open_sources[segment.source].size_bytes
+            )
+            if segment.last_ms > deleted_until_ms and not is_in_file:
+                self._set_segment_aside(segment)
+        wanted = {self.mirror / file.path for file in open_files}
+        for _, path in list_log_paths(self.mirror, "alerts"):
+            if path not in wanted:
+                file = read_log_file_metadata(path)
+                if (
+                    file.unsealed_ranges(by_source.get(file.source, []))
+                    and (file.read_line_time_ms(0) or MAX_MS) > deleted_until_ms
+                ):
+                    self._move_to_diverged(file.path)
+
+    def list_diverged_files(self) -> list[Path]:
+        """Return the files that wait for their return to the node."""
+        return sorted(
+            path for path in self.diverged.glob("*") if path.suffix in (".json", GZIP_SUFFIX, ".parquet")
+        )
+
+    def find_lost_period(self) -> tuple[int, int]:
+        """Return the period of the alerts in `diverged/` in seconds since 1970, or two zeros without any."""
+        times_ms: list[int] = []
+        for path in self.list_diverged_files():
+            if segment := parse_segment_name(path.name):
+                times_ms += segment.first_ms, segment.last_ms
+                continue
+            try:
+                file = read_log_file_metadata(path)
+                last_ms = None if file.is_compressed else file.sample_line_times(0, file.size_bytes)[-1][1]
+                times_ms += file.read_line_time_ms(0) or 0, last_ms or file.changed_ms
+            except StoreError:
+                times_ms += 0, MAX_MS
+        return (min(times_ms) // 1000, min(max(times_ms) // 1000 + 1, FOREVER)) if times_ms else (0, 0)
+
+    def has_shrunk(self, files: Collection[OpenFile]) -> bool:
+        """Return True if one of these files, which the mirror had whole, is now shorter or gone."""
+        return any(
+            _read_size(self.mirror / file.path) < file.size_bytes for file in files if not file.packed_bytes
+        )
 
     def cut_partial_lines(self) -> None:
         """Cut an incomplete last line off each mirrored file, so that no output takes it for a damaged alert."""

@@ -70,7 +70,7 @@ class CopyHolder:
         config: HistoryConfig,
         clock: Clock,
         outputs: OutputPort,
-        probe_node: Callable[[NodeInfo], Awaitable[bool]],
+        probe_node: Callable[[NodeInfo], Awaitable[bool | None]],
     ) -> None:
         self._link, self._name = link, link.node_name
         self._logs = logs
@@ -97,10 +97,11 @@ class CopyHolder:
             errors = self._mirrors[key].errors if key in self._mirrors else {}
             if errors and self._is_answering(copy) and not copy.info.is_complete:
                 problems.append(_describe_failure(copy.info.node, next(iter(errors.values()))))
-            if copy.store.diverged.is_dir():
+            if copy.info.lost_until:
+                reason = f" ({errors['segments']})" if "segments" in errors else ""
                 problems.append(
-                    f"{copy.info.node} has lost the end of an alert file, which this node still has: "
-                    f"save the alerts that you need, then delete logs/history/copies/{key}/diverged"
+                    f"{copy.info.node} has lost alerts that this node still has: they go back while it runs; "
+                    f"if it is gone, import and delete logs/history/copies/{key}/diverged{reason}"
                 )
         return problems
 
@@ -121,6 +122,7 @@ class CopyHolder:
                 if info.is_sealed and cluster.choose_holder(holder) == self._name
             }
             for key, copy in self._copies.items():
+                await self._check_files(copy)
                 self._judge_completeness(copy, cluster)
                 work |= {(key, duty): job for duty, job in self._plan_duties(copy, cluster).items()}
                 if key in lone_copies:
@@ -143,13 +145,23 @@ class CopyHolder:
     def _should_follow(self, node: str, cluster: CopyMap) -> bool:
         return node in self._config.copy_from or cluster.should_follow(self._name, node)
 
+    async def _check_files(self, copy: HeldCopy) -> None:
+        """Notice a mirror that was shortened, and lost alerts that an operator has taken care of."""
+        files = copy.whole_files
+        has_shrunk = await asyncio.to_thread(copy.store.has_shrunk, files) if files else False
+        if has_shrunk and files is copy.whole_files:
+            copy.whole_files = ()
+            copy.update(is_complete=False, has_past=False)
+        if copy.info.lost_until and not await asyncio.to_thread(copy.store.list_diverged_files):
+            copy.update(lost_since=0, lost_until=0)
+
     def _judge_completeness(self, copy: HeldCopy, cluster: CopyMap) -> None:
         info, at = copy.info, self._clock.now().timestamp()
         fate = cluster.get_fate(info.key, info.node)
         if fate is Fate.LIVE or (fate is not Fate.DOWN and info.is_complete):
             copy.update(seen_at=0)
         if fate is Fate.LIVE:
-            node = cluster.live[info.node]
+            node = copy.node = cluster.live[info.node]
             events_until = info.events_until % FOREVER if node.history.keeps_events else FOREVER
             copy.update(
                 since=get_history_start(node), events_until=events_until, is_sealed=False, is_absorbed=False
@@ -172,9 +184,12 @@ class CopyHolder:
             self._absent_since.pop(info.key, None)
             self._delivered.discard(info.key)
             is_wanted = fate is Fate.LIVE and (
-                self._should_follow(info.node, cluster) or copy.store.takeover.exists()
+                self._should_follow(info.node, cluster) or copy.store.takeover.exists() or info.lost_until
             )
-            return {"mirror": partial(self._mirror, copy)} if is_wanted else {}
+            work: dict[Duty, Work] = {"mirror": partial(self._mirror, copy)} if is_wanted else {}
+            if is_wanted and not self._is_answering(copy) and cluster.live[info.node].history.holds_copies:
+                work["probe"] = partial(self._probe, copy, cluster.live[info.node])
+            return work
         absent_s = now - self._absent_since.setdefault(info.key, now)
         if fate is Fate.DOWN and self._is_answering(
             copy
@@ -225,7 +240,7 @@ class CopyHolder:
                 is_needless = is_delivered and info.is_absorbed
             else:
                 is_needless = fate is Fate.FORMER and is_delivered and 0 < info.until < expired_at
-            if is_needless and not copy.store.diverged.is_dir():
+            if is_needless and not copy.store.list_diverged_files():
                 await self._stop_duties([name for name in self._running if name[0] == key])
                 if await asyncio.to_thread(copy.store.delete):
                     del self._copies[key]
@@ -236,6 +251,7 @@ class CopyHolder:
                 and info.is_sealed
                 and (copy.store.mirror / "alerts").exists()
             ):
+                copy.whole_files = ()
                 await asyncio.to_thread(copy.store.delete_mirrored_files)
 
     def _has_heir_with_copy(self, info: CopyInfo, cluster: CopyMap) -> bool:
@@ -308,7 +324,10 @@ class CopyHolder:
         """
         silent_at = self._clock.monotonic()
         while not stop.is_set():
-            if await self._probe_node(node):
+            is_running = await self._probe_node(node)
+            if is_running is not None:
+                copy.update(may_run=is_running or self._is_answering(copy))
+            if is_running:
                 copy.update(seen_at=int(self._clock.now().timestamp()))
                 if self._clock.monotonic() - silent_at > MAX_SILENCE_S:
                     copy.update(is_complete=False)

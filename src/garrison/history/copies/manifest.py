@@ -126,4 +126,19 @@ def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool) ->
         elif fate in (Fate.LIVE, Fate.DOWN, Fate.FORMER):
             copy = replace(copy, is_complete=copy.is_complete and not is_cut_off)
             sources.append(CopySource(holder, copy, is_former=fate is Fate.FORMER))
-    return Coverage(tuple(sources), tuple(gaps), tuple(sorted(refilling)))
+    unchecked = {
+        name
+        for name, node in cluster.live.items()
+        if (
+            runs := {copy.compared_run for copy in cluster.copies.get(cluster.keys[name], {}).values()} - {""}
+        )
+        and node.instance not in runs
+        and node.history.wants_copy
+    }
+    losses = [
+        Gap(copy.node, "alerts", copy.lost_since, copy.lost_until, holder)
+        for copies in cluster.copies.values()
+        for holder, copy in copies.items()
+        if copy.lost_until
+    ]
+    return Coverage(tuple(sources), (*gaps, *losses), tuple(sorted(refilling)), tuple(sorted(unchecked)))

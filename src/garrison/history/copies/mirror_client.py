@@ -11,13 +11,14 @@ from typing import Any
 from garrison.config.model import HistoryConfig
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.identity.history_info import FOREVER, CopyInfo
+from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError, PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, run_concurrently, sleep_or_stop
-from garrison.core.zstd import decompress_exactly
+from garrison.core.zstd import compress_quickly, decompress_exactly
 from garrison.history.copies.copy_store import CopyStore, require_free_space
 from garrison.history.copies.ports import OutputPort
 from garrison.history.copies.rpc import (
@@ -28,16 +29,18 @@ from garrison.history.copies.rpc import (
     OutputPosition,
     ReadAlertFile,
     ReadTail,
+    ReturnAlerts,
     ReturnOutputs,
     Tail,
 )
 from garrison.history.copies.segment_client import SegmentClient
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.segments import KINDS, SEALED
+from garrison.history.segments import KINDS, SEALED, Segment
 
 POLL_INTERVAL_S = 1.0
 SEGMENT_INTERVAL_S = 60.0
 SEGMENT_RETRY_S = 5.0
+CHUNK_TIMEOUT_S = 60.0
 MAX_LAG_S = 3.0
 """A copy counts as incomplete when its node still answers this long after the newest state that the copy has."""
 MIN_STEP_BYTES, MAX_STEP_BYTES = 256 << 10, 8 << 20
@@ -58,6 +61,10 @@ class HeldCopy:
         """The state in `copy.json`."""
         self.answered_at = -math.inf
         """The monotonic time of the node's last answer."""
+        self.node: NodeInfo | None = None
+        """The node's last entry in the list of live nodes."""
+        self.whole_files: tuple[OpenFile, ...] = ()
+        """The open files that the mirror had whole at the last round."""
 
     def update(self, **values: Any) -> None:
         """Change members of the state."""
@@ -84,6 +91,10 @@ class MirrorClient:
         self._has_delivered: bool | None = None
         self._unchecked_bytes = ROOM_CHECK_BYTES
         self._has_new_past = Wakeup()
+        self._run = self._files_run = ""
+        """The node's present `instance`, and the last one whose open files were compared."""
+        self._changing = asyncio.Lock()
+        """Held while files are mirrored or set aside."""
         self.errors: dict[str, str] = {}
 
     async def run(self, stop: Stop) -> None:
@@ -107,6 +118,7 @@ class MirrorClient:
         while not stop.is_set():
             try:
                 await self.copy_segments()
+                await self.return_lost_alerts()
             except (GarrisonError, OSError) as error:
                 self.errors["segments"] = printable(str(error), 200)
                 await sleep_or_stop(self._clock, SEGMENT_RETRY_S, stop)
@@ -117,7 +129,16 @@ class MirrorClient:
 
     async def copy_tail(self) -> bool:
         """Fetch the new alerts and cursors, and return True if the next round is due at once."""
+        async with self._changing:
+            return await self._copy_tail()
+
+    async def _copy_tail(self) -> bool:
         copy, asked_at = self._copy, self._clock.now().timestamp()
+        run = copy.node.instance if copy.node is not None else ""
+        if run != self._run or (
+            self._stored_files and not copy.whole_files and self._stored
+        ):  # a node may return from a snapshot between two rounds
+            self._run, self._stored, self._stored_files = run, None, set()
         if self._has_delivered is None:
             self._has_delivered = await asyncio.to_thread(self._store.takeover.exists)
         request, began = self._build_request(self._has_delivered), self._clock.monotonic()
@@ -128,14 +149,24 @@ class MirrorClient:
         if previous is None or previous.past != tail.past:
             self._has_new_past.set()
         self._record_answer()
+        copy.update(may_run=not tail.is_stopping)
         is_new = tail.version != self._stored
         if tail.frame and tail.files and request.newest is not None:
             await self._append_frame(tail, request.newest)
+        had_files = all(file in self._stored_files for file in tail.files)
         has_files = not is_new or await self._copy_files(tail.files)
+        names = {(file.path, file.source) for file in tail.files}
+        if not had_files and await self._announce_loss():
+            self._has_new_past.set()
+        if any((file.path, file.source) not in names for file in (previous.files if previous else ())):
+            self._has_new_past.set()
         if tail.outputs != self._stored_outputs:
             await asyncio.to_thread(self._save_positions, tail.outputs)
         if has_files:
-            self._stored = tail.version
+            self._stored, copy.whole_files = tail.version, tail.files
+            if self._files_run != run:
+                self._files_run = run
+                self._has_new_past.set()
             self._record_progress(tail, asked_at)
         if self._has_delivered:
             positions = await asyncio.to_thread(self._outputs.read_takeover_positions, self._store)
@@ -171,6 +202,28 @@ class MirrorClient:
 
         if await asyncio.to_thread(append):
             self._stored_files.add(file)
+
+    async def _announce_loss(self) -> bool:
+        """Put the period of the files that are set aside into the copy's state, and return True if there are any."""
+        since, until = await asyncio.to_thread(self._store.find_lost_period)
+        self._copy.update(lost_since=since, lost_until=until)
+        return bool(until)
+
+    async def return_lost_alerts(self) -> None:
+        """Send the files that are set aside to the node, and delete each one that it has taken in."""
+        key, holder = self._store.key, self._link.node_name
+        for path in await asyncio.to_thread(self._store.list_diverged_files):
+            suffix: Any = path.suffix
+            with await asyncio.to_thread(path.open, "rb") as file:
+                while True:
+                    offset, data = file.tell(), await asyncio.to_thread(file.read, MAX_FRAME_BYTES)
+                    request = ReturnAlerts(key, holder, suffix, offset, compress_quickly(data), len(data))
+                    await call_node(self._link, self._node, request, CHUNK_TIMEOUT_S if data else None)
+                    if not data:
+                        break
+            async with self._changing:
+                await asyncio.to_thread(path.unlink)
+                await self._announce_loss()
 
     def _save_positions(self, positions: tuple[OutputPosition, ...]) -> None:
         self._store.save_positions(positions)
@@ -239,17 +292,29 @@ class MirrorClient:
             raise StoreError("its open alert files", "they exceed <history><max_disk_percent>")
         self._unchecked_bytes = 0
 
+    async def _set_aside_lost_files(self, tail: Tail, segments: set[Segment]) -> None:
+        async with self._changing:
+            assert self._tail is not None
+            node, files = self._copy.node, (*tail.files, *self._tail.files)
+            if not tail.has_more_files and not self._tail.has_more_files:
+                deleted_until_ms = node.alerts_deleted_until * 1000 if node is not None else 0
+                await asyncio.to_thread(self._store.set_aside_lost_files, segments, files, deleted_until_ms)
+            await self._announce_loss()
+
     async def copy_segments(self) -> None:
         """Fetch the new segments, and delete the mirrored files that they replace. `copy_tail` must have run."""
         tail, copy, logs = self._tail, self._copy, self._store.logs
         assert tail is not None
+        run = self._files_run
         client, pruned_until = SegmentClient(self._link, self._node, self._node, copy.info.key), {}
         for kind in KINDS if self._config.copies_events else KINDS[:1]:
             pruned = await client.update_copy(SegmentFolder(logs, kind, copy.info.key))
             pruned_until[kind] = max((segment.last_ms // 1000 + 1 for segment in pruned), default=0)
             if kind == "alerts":
                 copy.update(alerts_pruned_until=pruned_until[kind])
+                await self._set_aside_lost_files(tail, client.listed)
                 self._stored_past = tail.past
+                copy.update(compared_run=run or copy.info.compared_run)
         if self._config.copies_events and copy.info.events_until != FOREVER:
             events = await asyncio.to_thread(SegmentFolder(logs, "events", copy.info.key).list_segments)
             last_ms = max((segment.last_ms for segment in events if segment.state == SEALED), default=0)

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from datetime import date
-from typing import Annotated
+from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
@@ -27,6 +27,8 @@ OVERLAP_BYTES = 1024
 """Bytes that are fetched again and compared, so that a file that lost its end and grew again is noticed."""
 MAX_FRAME_BYTES, MAX_APPENDED_BYTES = 256 << 10, 4 << 20
 """Maximum size of the new alerts in a `Tail`, compressed and uncompressed. A larger backlog needs `ReadAlertFile`."""
+RETURN_TIMEOUT_S = 900.0
+"""Time in which a node must have added the lost alerts of one file. Else the holder sends it again."""
 
 SegmentName = Annotated[str, max_length_constraint(160)]
 Digest = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
@@ -147,3 +149,16 @@ class ReturnOutputs(Request[Acknowledged], frozen=True):
 
     history: HistoryKey
     outputs: OutputPositions
+
+
+@rpc("return_alerts", Via.CALL, RETURN_TIMEOUT_S)
+class ReturnAlerts(Request[Acknowledged], frozen=True):
+    """Gives a node one chunk of a file whose alerts it may have lost. After the last one, it adds those that it lacks."""
+
+    history: HistoryKey
+    holder: NodeName
+    suffix: Literal[".json", ".gz", ".parquet"]
+    offset: FileOffset
+    frame: Annotated[bytes, Meta(max_length=2 * MAX_FRAME_BYTES)]
+    length: Annotated[int, Meta(ge=0, le=MAX_FRAME_BYTES)]
+    """The size of the chunk that the Zstandard `frame` holds; 0 ends the file."""

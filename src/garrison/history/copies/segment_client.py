@@ -36,10 +36,12 @@ class SegmentClient:
         self._peer = peer
         self._node = node
         self._history = history
+        self.listed: set[Segment] = set()
+        """The peer's segments at the last `update_copy`."""
 
     async def update_copy(self, folder: SegmentFolder) -> list[Segment]:
         """Give a copy the peer's segments, newest first. Return those that this node's retention has deleted."""
-        remote_segments = await self._list_segments(folder.kind)
+        remote_segments = self.listed = await self._list_segments(folder.kind)
         local_segments = set(await asyncio.to_thread(folder.list_segments))
         pruned = []
         for segment in sorted(remote_segments - local_segments, reverse=True):

@@ -67,8 +67,8 @@ class CopyDependencies:
     knows_nodes: Callable[[], bool]
     """True once the known nodes and the restricted nodes are loaded."""
     is_master: Callable[[], bool]
-    probe_node: Callable[[NodeInfo], Awaitable[bool]]
-    """Returns True if the node answers on its agent port."""
+    probe_node: Callable[[NodeInfo], Awaitable[bool | None]]
+    """Returns True if the node answers on its agent port, False if its host refuses, and None without any answer."""
 
 
 class HistoryCopies:

@@ -15,10 +15,10 @@ from garrison.alerts.rotation import ALERTS_JSON, GZIP_SUFFIX, parse_file_name
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.transfer_window import MAX_CHUNK_BYTES
 from garrison.core.clock import Clock
-from garrison.core.errors import Refused, StoreError
+from garrison.core.errors import PeerError, Refused, StoreError
 from garrison.core.rpc import Acknowledged, encode
 from garrison.core.tasks import Stop, sleep_or_stop, start_task
-from garrison.core.zstd import compress_quickly
+from garrison.core.zstd import compress_quickly, decompress_exactly
 from garrison.history.copies.ports import OutputPort
 from garrison.history.copies.rpc import (
     MAX_APPENDED_BYTES,
@@ -30,12 +30,14 @@ from garrison.history.copies.rpc import (
     ReadAlertFile,
     ReadSegment,
     ReadTail,
+    ReturnAlerts,
     ReturnOutputs,
     SegmentChunk,
     SegmentNames,
     Tail,
 )
-from garrison.history.folder_store import SegmentFolder
+from garrison.history.folder_store import FILE_MODE, SegmentFolder, ensure_history_root
+from garrison.history.keeper import run_history_child_process
 from garrison.history.segments import (
     Kind,
     group_by_source_log_file,
@@ -73,6 +75,7 @@ class HistorySource:
         self._settled_holders: set[str] = set()
         """The holders that have no cursors to return."""
         self._is_stopping = False
+        self._returning = asyncio.Lock()
 
     def forget_open_files(self) -> None:
         """Search the open files again at the next request, because the history has changed."""
@@ -116,6 +119,35 @@ class HistorySource:
     async def _skip_delivered_alerts(self, request: ReturnOutputs) -> Acknowledged:
         self._require_key(request.history)
         self._outputs.skip_delivered(request.outputs)
+        return Acknowledged()
+
+    @handler
+    async def _take_back_alerts(self, request: ReturnAlerts) -> Acknowledged:
+        self._require_key(request.history)
+
+        def append() -> Path:
+            path = (
+                ensure_history_root(self._logs)
+                / f".returned-{_compute_digest(request.holder)}{request.suffix}"
+            )
+            with path.open("ab" if request.offset else "wb") as file:
+                if file.tell() != request.offset:
+                    raise Refused("the chunk does not continue the returned file")
+                path.chmod(FILE_MODE)
+                file.write(decompress_exactly(request.frame, request.length) if request.length else b"")
+            return path
+
+        try:
+            async with self._returning:
+                path = await asyncio.to_thread(append)
+                if not request.length:
+                    errors = await run_history_child_process("copies.union", self._logs, path)
+                    await asyncio.to_thread(path.unlink)
+                    self.forget_open_files()
+                    if errors:
+                        raise Refused(errors[0])
+        except (OSError, PeerError) as error:
+            raise Refused(f"the returned alerts cannot be stored: {error}") from error
         return Acknowledged()
 
     async def _build_tail(self, newest: OpenFile | None = None, max_frame_bytes: int = 0) -> Tail:

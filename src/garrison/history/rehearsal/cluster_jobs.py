@@ -37,7 +37,13 @@ from garrison.history.rehearsal.rpc import (
     split_job_input_into_chunks,
 )
 from garrison.history.rehearsal.spool_store import find_spool_room
-from garrison.history.rehearsal.status import build_final_status, build_running_status, make_failed_progress
+from garrison.history.rehearsal.status import (
+    add_gaps,
+    build_final_status,
+    build_running_status,
+    make_failed_progress,
+)
+from garrison.history.search.coverage import Coverage
 from garrison.registry.model import Agent
 
 log = logging.getLogger(__name__)
@@ -65,7 +71,9 @@ class ClusterJobs:
         nodes: Callable[[], Sequence[str]],
         agents: Callable[[], Iterable[Agent]],
         restricted_agents: Callable[[str], Iterable[Agent] | None],
+        coverage: Callable[[], Coverage] = Coverage,
     ) -> None:
+        self._coverage = coverage
         self._local_jobs = local_jobs
         self._dispatcher = dispatcher
         self._clock = clock
@@ -242,8 +250,23 @@ class ClusterJobs:
             }
         )
         nodes = nodes | {node: make_failed_progress(str(error)) for node, error in failures.items()}
+        if notes := self._list_unread_histories(header):
+            nodes[header.nodes[0]] = add_gaps(nodes[header.nodes[0]], notes)
         names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
         return await asyncio.to_thread(build_final_status, header, nodes, reports, names)
+
+    def _list_unread_histories(self, header: JobHeader) -> list[str]:
+        """Return a note for each history whose events no running node has as its own, because a job reads no copy."""
+        coverage, period = self._coverage(), header.period
+        missing = coverage.list_missing("events", period.since, period.until) + [
+            (
+                source.copy.node,
+                f"its former history is only in a copy at {source.holder}, which garrison search reads",
+            )
+            for source in coverage.sources
+            if source.is_former and source.copy.until >= period.since
+        ]
+        return [f"not read: events of {printable(node)}: {reason}" for node, reason in missing]
 
     async def _fetch_report(self, node: str, job_id: str, progress: JobProgress) -> bytes:
         size = progress.report_bytes

@@ -138,8 +138,7 @@ class ClusterSearch:
         self._target_nodes = [name for name in live if node in ("", name)]
         self._missing = {name: text for name, text in missing.items() if node in ("", name)}
         self._deletions = [deletion for deletion in deletions if node in ("", deletion.node)]
-        self._gaps = [gap for gap in coverage.gaps if node in ("", gap.node)]
-        self._refilling = [name for name in coverage.refilling if node in ("", name)]
+        self._coverage, self._node = coverage, node
         self._sources: dict[str, CopySource] = {}
         """The copies by the name under which their records appear: that of their node, or else their key."""
         for source in coverage.sources:
@@ -206,22 +205,19 @@ class ClusterSearch:
                     )
                 if source is not None and source.covers(period):
                     del errors[node]
-                    self._copy_hints.append(
-                        f"{node}: it does not answer, so its {period.kind} {origin}; "
-                        "if it is only cut off, it has newer ones"
-                    )
+                    self._copy_hints.append(f"{node}: it does not answer, so its {period.kind} {origin}")
                 elif source is not None and not source.copy.has_past:
                     errors[node] += f"; only its newest records {origin}"
                 else:
                     errors[node] += f"; its records {origin}"
+                    if source is not None and source.copy.may_run:
+                        errors[node] += "; if it is only cut off, it has newer ones"
         if failures and not replies:
             raise next(iter(failures.values()))
         faults = {node: [message] for node, message in errors.items()}
-        for node in self._refilling:
-            faults.setdefault(node, []).append("it has not refilled its history yet: try again later")
-        for gap in self._gaps:
-            if gap.affects(period):
-                faults.setdefault(gap.node, []).append(f"no running node has its {gap.describe()}")
+        for node, reason in self._coverage.list_missing(period.kind, period.since, period.until):
+            if self._node in ("", node):
+                faults.setdefault(node, []).append(reason)
         self.outcomes = {node: NodeOutcome(fault="; ".join(texts)) for node, texts in faults.items()}
         for node, reply in replies.items():
             texts = [*faults.get(node, ()), *_list_reply_errors(reply, request.filter)]

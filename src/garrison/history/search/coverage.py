@@ -17,6 +17,8 @@ class Gap(Struct, frozen=True):
     kind: Kind
     since: int
     until: int
+    holder: str = ""
+    """The node that still has these records in a copy, and returns them."""
 
     def affects(self, period: AlertFilter) -> bool:
         """Return True if a search for this kind and period may miss records."""
@@ -45,7 +47,8 @@ class CopySource(Struct, frozen=True):
         if period.kind == "events":
             has_end, pruned_until = period.until < copy.events_until, copy.events_pruned_until
         else:
-            has_end, pruned_until = copy.has_newest_alerts, copy.alerts_pruned_until
+            has_end = period.until < copy.until or (copy.has_newest_alerts and not copy.may_run)
+            pruned_until = copy.alerts_pruned_until
         return copy.has_past and has_end and not 0 < pruned_until >= period.since
 
     def get_end_time(self, kind: Kind) -> int:
@@ -54,11 +57,37 @@ class CopySource(Struct, frozen=True):
 
 
 class Coverage(Struct, frozen=True):
-    """The copies and gaps of a cluster. `refilling` names the nodes that still fetch their former history."""
+    """The copies and gaps of a cluster. `refilling` names the nodes that still fetch their former history.
+
+    `unchecked` names those whose holder has not compared their files since their start.
+    """
 
     sources: tuple[CopySource, ...] = ()
     gaps: tuple[Gap, ...] = ()
     refilling: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+
+    def list_missing(self, kind: Kind, since: float, until: float) -> list[tuple[str, str]]:
+        """Return each node of which no answer has all records of this period, with the reason."""
+        period = AlertFilter(kind=kind, since=since, until=until)
+        return [
+            *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
+            *(
+                (node, "it has just started, and may lack alerts of its copy: try again in some seconds")
+                for node in self.unchecked
+                if kind == "alerts"
+            ),
+            *(
+                (gap.node, f"no running node has its {gap.describe()}")
+                for gap in self.gaps
+                if gap.affects(period) and not gap.holder
+            ),
+            *(
+                (gap.node, f"it has lost {gap.describe()}, and {gap.holder} has not returned them yet")
+                for gap in self.gaps
+                if gap.affects(period) and gap.holder
+            ),
+        ]
 
 
 NO_COPIES = Coverage()
