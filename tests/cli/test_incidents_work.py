@@ -37,8 +37,8 @@ async def test_the_commands_show_change_and_answer_an_incident_of_a_remote_clust
         monkeypatch.setenv("GARRISON_CA_FILE", str(tmp_path / "api/configuration/ssl/server.crt"))
         listed = await run("list", 1)
         assert "WARNING: late" in listed and "[2J" in listed and "\x1b" not in listed
-        assert "is new at this site" in await run("show 7")
-        assert (await run("report 7")).startswith("# Incident 7: `rule 1`")
+        assert "is new at this site" in await run("show 7", 1)
+        assert (await run("report 7", 1)).startswith("# Incident 7: `rule 1`")
         assert json.loads(await run("close 7 8@5 --verdict benign --json"))["total_affected_items"] == 2
         asked = node.cluster.done[-1][1]
         assert (sorted(asked["revisions"].values()), asked["status"]) == ([3, 5], "closed")

@@ -16,6 +16,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from garrison.access.model import decode_security
 from garrison.cli.backup.archive_store import (
     GROUPS,
     HISTORY,
@@ -163,7 +164,7 @@ def _save_shared_files(backup: _Backup) -> None:
 def _save_users(backup: _Backup) -> None:
     if document := call_control_socket(backup.home.root, ExportUsers()).document:
         backup.parts[USERS] = document.encode()
-        backup.contents.append(f"{len(json.loads(document)['users'])} users with their roles")
+        backup.contents.append(f"{len(decode_security(backup.parts[USERS]).users)} users with their roles")
 
 
 def _save_pushed_config(backup: _Backup) -> None:
