@@ -92,6 +92,7 @@ class Home:
     event_journal = _HomePath("queue/event-journal")
     memory_salt = _HomePath("queue/shared-memory-salt")
     output_state = _HomePath("queue/outputs")
+    trusted_time = _HomePath("queue/clock.json")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")
     origin = _HomePath("queue/origin.json")

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from garrison.config.model import HistoryConfig
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.process import ChildProcess, describe_exit_code, spawn
@@ -171,10 +172,12 @@ class HistoryKeeper:
                 self._sealed_s = self._clock.monotonic()
                 if not keeps_sealer:
                     await self._sealer.shut_down()
-            await asyncio.to_thread(delete_obsolete_files, self._logs, self._config, now_ms)
+            await asyncio.to_thread(
+                delete_obsolete_files, self._logs, self._config, now_ms, self._read_age_ms()
+            )
             unreadable, lost_paths = await asyncio.to_thread(self._rescan_history_folders, now_ms)
             errors += unreadable
-            readers = await asyncio.to_thread(self._delete_old_log_files, now_ms)
+            readers = await asyncio.to_thread(self._delete_old_log_files, now_ms, self._read_age_ms())
         except (OSError, StoreError) as error:
             errors.append(str(error))
         problems = [
@@ -196,8 +199,11 @@ class HistoryKeeper:
             log.warning("%s", problem)
         self.problems = problems
 
-    def _delete_old_log_files(self, now_ms: int) -> list[str]:
-        return delete_old_log_files(self._logs, self._config, self._find_undelivered(), now_ms)
+    def _read_age_ms(self) -> int:
+        return int(read_time_for_ages(self._clock) * 1000)
+
+    def _delete_old_log_files(self, now_ms: int, age_ms: int) -> list[str]:
+        return delete_old_log_files(self._logs, self._config, self._find_undelivered(), now_ms, age_ms)
 
     def _verify_next_segment(self, now_ms: int) -> None:
         """Verify the checksum of one Parquet segment.

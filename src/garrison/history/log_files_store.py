@@ -60,14 +60,14 @@ class _DailyFile:
 
 
 def delete_old_log_files(
-    logs: Path, config: HistoryConfig, undelivered: Mapping[Path, str], now_ms: int
+    logs: Path, config: HistoryConfig, undelivered: Mapping[Path, str], now_ms: int, age_ms: int | None = None
 ) -> list[str]:
     """Delete the daily log files that exceed their retention limits.
 
     An expired alert file stays until the history and all outputs have read it. Return the names of the readers that are
     still behind.
 
-    Raises `OSError` or `StoreError`.
+    Ages count against `age_ms`, by default `now_ms`. Raises `OSError` or `StoreError`.
 
     `undelivered` maps the path of an alert file, without `.gz`, to an output that has not delivered all of it.
     """
@@ -80,7 +80,10 @@ def delete_old_log_files(
         ("archive_files", config.archive_files, archives),
     ):
         expired = _find_expired_files(
-            files, limits or RetentionConfig(max_age_s=config.alerts.max_age_s), now_ms
+            files,
+            limits or RetentionConfig(max_age_s=config.alerts.max_age_s),
+            now_ms,
+            now_ms if age_ms is None else age_ms,
         )
         if limits is None:
             expired = [file for file in expired if file.day > retained_until]
@@ -138,14 +141,14 @@ def _iter_daily_log_files_of_stream(logs: Path, stream: OutputStream) -> Iterato
 
 
 def _find_expired_files(
-    files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int
+    files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int, age_ms: int
 ) -> list[_DailyFile]:
     """Return the daily log files that exceed the retention limits.
 
     A day expires if it is older than `max_age_s`, or if it does not fit into `max_bytes` together with the newer days.
     """
     yesterday = datetime.fromtimestamp(now_ms / 1000).date() - timedelta(days=1)
-    horizon = retention_cutoff_ms({file.end_ms for file in files}, now_ms, limits.max_age_s)
+    horizon = retention_cutoff_ms({file.end_ms for file in files}, age_ms, limits.max_age_s)
     size_bytes = 0
     for file in sorted(files, key=lambda file: file.day, reverse=True):
         size_bytes += file.size_bytes

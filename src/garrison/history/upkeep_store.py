@@ -129,10 +129,10 @@ def scan_local_history_folders(logs: Path, now_ms: int) -> list[FolderSurvey]:
     return [FolderSurvey(SegmentFolder(logs, kind), now_ms) for kind in KINDS]
 
 
-def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int) -> None:
+def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int, age_ms: int | None = None) -> None:
     """Delete the history files that newer files have replaced, and the files that exceed the retention limits.
 
-    Deletions due to retention are logged.
+    Deletions due to retention are logged. Ages count against `age_ms`, by default `now_ms`.
 
     Raises `OSError` on failure.
     """
@@ -152,7 +152,9 @@ def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int) -> Non
     files_by_owner: dict[str, list[StoredFile]] = {}
     for folder, folder_files in stored.items():
         files_by_owner.setdefault(folder.owner, []).extend(folder_files)
-    expired = find_expired_files_with_copies(files_by_owner, config, now_ms, shutil.disk_usage(logs).total)
+    expired = find_expired_files_with_copies(
+        files_by_owner, config, now_ms if age_ms is None else age_ms, shutil.disk_usage(logs).total
+    )
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
     copied = {file for owner, files in files_by_owner.items() if owner for file in files}
     for file, option in expired.items():

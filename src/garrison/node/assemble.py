@@ -43,6 +43,7 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import Loaded
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import GuardedClock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import StoreError
 from garrison.core.rpc import Via
@@ -79,11 +80,13 @@ class Node:
     """
 
     def __init__(self, home: Home, loaded: Loaded[ManagerConfig], clock: Clock, entropy: Entropy) -> None:
+        self.clock = clock = GuardedClock(clock, home.trusted_time)
         self.context = context = NodeContext(home, loaded, clock, entropy)
         self.supervised = SupervisedParts(clock)
         with suppress(OSError, StoreError):  # the history names an unreadable file in the status
             close_shortened_files(home.logs)
         self.data = data = ClusterData(context)
+        self.clock.list_offsets = data.list_clock_offsets
         self.events = events = EventPath(context, data)
         self.features = Features(
             context, data, events, lambda request, account: self.audit.run_and_audit(request, account)

@@ -97,6 +97,17 @@ class ClusterData:
         """
         return self.presence.is_cut_off_from_cluster() or self.registry.count_agents_needing_recovery() > 0
 
+    def list_clock_offsets(self) -> list[tuple[float, bool]]:
+        """Return how far the clock of each other trusted node is ahead, and whether that node trusts its clock."""
+        if self.presence.is_cut_off_from_cluster():
+            return []
+        at = self._context.clock.now().timestamp()
+        return [
+            (node.refreshed_at - at, node.trusts_clock)
+            for node in self.presence.list_live_nodes()
+            if node.name != self._context.node_name and not self.restricted_nodes.is_restricted(node.name)
+        ]
+
     def make_link(self) -> EngineLink:
         """Return a new connection to the cluster engine (NATS). The connection is not started yet."""
         context = self._context

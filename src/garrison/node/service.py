@@ -252,6 +252,13 @@ def _start_data_components(node: Node, stage: _StartupStage, clock: Clock) -> li
         tasks.append(stage.start_supervised(node.events.analysis.pool.run, "analyzers"))
     if node.data.gateway is not None:
         tasks.append(stage.start_supervised(node.data.gateway.run, "gateway"))
+    stage.start_supervised(
+        partial(
+            node.clock.run,
+            announce=lambda is_trusted: node.data.presence.update_node_info(trusts_clock=is_trusted),
+        ),
+        "clock",
+    )
     stage.start_supervised(node.duties.own_entry.run, "own entry")
     return tasks
 

@@ -15,6 +15,7 @@ from garrison.cluster.status.history import HistoryReading, MinuteStatistics
 from garrison.cluster.status.losses import RecentLosses
 from garrison.cluster.status.report import NodeReport
 from garrison.core import version
+from garrison.core.clock_guard import GuardedClock
 from garrison.core.garbage import ConnectionSurgeDetector, collect_and_freeze
 from garrison.core.log import count_lost_log_lines
 from garrison.ingest.ports import IntakeReport, merge_intake_reports
@@ -330,6 +331,7 @@ class NodeStatus:
             *(f"{row.name} is being restarted" for row in processes if row.pid is None),
             self._data.presence.refusal,
             *self._backup().list_agent_import_problems(),
+            clock.describe_doubt() if isinstance(clock := self._context.clock, GuardedClock) else "",
             *self._features.history.problems,
             *self._features.history_backup.problems,
             *self._events.hosts.problems(),

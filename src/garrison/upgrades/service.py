@@ -21,6 +21,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.agents import AskOwnAgent, normalize_agent_id
 from garrison.coordination.dispatcher import NO_MASTER, NOT_THE_MASTER, handler
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.errors import ClusterUnavailable, CoordinationError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import Acknowledged
@@ -333,9 +334,8 @@ class UpgradeService:
             self._failure_count = count_recent_failures(tasks, at)
             finished = list_tasks_of_ended_orders(tasks)
             has_open_orders = len(finished) < len(tasks)
-            await store.delete_tasks(
-                [one.id for one in finished if one.created_at < at - limits.cleanup_time_s]
-            )
+            expired_at = read_time_for_ages(self._clock) - limits.cleanup_time_s
+            await store.delete_tasks([one.id for one in finished if one.created_at < expired_at])
             self._start_downloads([task for task in tasks if task.step == "download"])
             await self._start_polls([task for task in tasks if task.step == "transfer"])
         return has_open_orders or bool(self._polls)

@@ -25,6 +25,8 @@ LAST_DAY = "24h"
 MAX_LEVEL = 16
 """The highest rule level that Wazuh's rule language allows."""
 
+NO_END = 9_999_999_998.0
+"""The end of a period without `until`. It is not the present, because the clock of another node may be ahead."""
 QUERY = Parameter(name="q", form=formats.QUERY, default="", about="a query: name=lib* AND NOT size>=1000")
 TIMES = (
     Parameter(
@@ -33,7 +35,9 @@ TIMES = (
         default=LAST_DAY,
         about="an ISO time, now, or how long ago: 15m, 24h, 7d",
     ),
-    Parameter(name="until", form=formats.TIME, default="", about="the same; the default is now"),
+    Parameter(
+        name="until", form=formats.TIME, default="", about="the same; by default the period has no end"
+    ),
 )
 FILTERS = (
     Parameter(name="level", default=0, maximum=MAX_LEVEL, about="the lowest level"),
@@ -59,12 +63,13 @@ def build_filter(
     Raises an API error (HTTP 400) for invalid times, or 1407 for an invalid query.
     """
     since = parse_time_value(query_parameters.get("since", ""), "since", request_time)
-    until = parse_time_value(query_parameters.get("until", ""), "until", request_time)
+    end = query_parameters.get("until", "")
+    until = parse_time_value(end, "until", request_time)
     if until < since:
         raise build_api_error(1307, f"since: it is later than 'until'; its default is {LAST_DAY} before now")
     return AlertFilter(
         since=since,
-        until=until,
+        until=until if end else NO_END,
         kind=record_type,
         address=parse_address(query_parameters["address"]),
         user=query_parameters["user"],

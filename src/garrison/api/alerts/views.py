@@ -168,6 +168,8 @@ async def get_histogram(record_type: Kind, call: Call, api: Api) -> dict[str, An
         build_cluster_alert_search(call, api),
         await _build_filter_for_readable_agents(record_type, call, api),
     )
+    if not call["until"]:  # bars need an end; the answer is partial if the clock of a node is beyond it
+        alert_filter = structs.replace(alert_filter, until=call.at.timestamp())
     buckets, span_s = call["buckets"], alert_filter.until - alert_filter.since
     step_s = max(1.0, span_s / buckets)
     request = CountAlerts(filter=alert_filter, step_s=step_s, buckets=buckets)

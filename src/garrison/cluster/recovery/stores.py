@@ -225,6 +225,7 @@ STORES = (
                 "queue/engine",
                 "queue/cluster",
                 "queue/formats.json",
+                "queue/clock.json",
                 "queue/rids",
             ),
             *("queue/alerts-unwritten", "queue/recent-event-ids", "queue/event-journal", "queue/outputs"),

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import is_in_doubt
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, run_periodically
 from garrison.registry.model import Agent
@@ -90,7 +91,7 @@ class OldAgentRemover:
         at once.
         """
         self.removal_problem = ""
-        if not self._is_master():
+        if not self._is_master() or is_in_doubt(self._clock):
             return
         now = self._clock.now().timestamp()
         due = [

@@ -41,6 +41,8 @@ class NodeInfo:
     version: _Text = ""
     joined_at: _Time = 0.0
     refreshed_at: _Time = 0.0
+    trusts_clock: bool = False
+    """True if the node has no doubt about its wall clock, so that it can confirm the time of others."""
     agents: Count = 0
     agent_port: _Port = 1514
     enroll_port: _Port = 1515

@@ -23,6 +23,7 @@ from garrison.coordination.identity.history_info import FOREVER, MAX_COPIES, Cop
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.errors import GarrisonError, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, run_with_restart_on_error, sleep_or_stop, start_task
@@ -228,7 +229,7 @@ class CopyHolder:
                 log.info("This node holds a copy of the history of %s from now on.", info.node)
 
     async def _delete_needless_copies(self, cluster: CopyMap) -> None:
-        expired_at = self._clock.now().timestamp() - max(
+        expired_at = read_time_for_ages(self._clock) - max(
             self._config.alerts.max_age_s, self._config.events.max_age_s
         )
         for key, copy in list(self._copies.items()):

@@ -15,7 +15,7 @@ from garrison.config.model import HistoryConfig
 from garrison.coordination.identity.copy_map import CopyMap, Fate
 from garrison.coordination.identity.history_info import FOREVER, CopyInfo, HistoryKey, NodeName, UnixTime
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.history.search.coverage import CopySource, Coverage, Gap
+from garrison.history.search.coverage import MAX_CLOCK_OFFSET_S, CopySource, Coverage, Gap
 
 MAX_ENTRIES = 4_000
 """Maximum number of histories in the manifest. The loss of a further one is noticed only if it has a copy, and
@@ -52,13 +52,21 @@ def _subtract_copies(entry: ManifestEntry, copies: Iterable[CopyInfo]) -> Manife
 
 
 def plan_manifest(
-    stored: Mapping[str, ManifestEntry], cluster: CopyMap, config: HistoryConfig, at: int
+    stored: Mapping[str, ManifestEntry],
+    cluster: CopyMap,
+    config: HistoryConfig,
+    at: int,
+    age_at: int | None = None,
 ) -> dict[str, ManifestEntry]:
     """Return the entries that the manifest should have now.
 
-    A copy without an entry gets one, so the manifest is rebuilt after the engine lost its data.
+    A copy without an entry gets one, so the manifest is rebuilt after the engine lost its data. Ages count against
+    `age_at`, by default `at`.
     """
-    entries, expired_at = dict(stored), at - max(config.alerts.max_age_s, config.events.max_age_s)
+    entries, expired_at = (
+        dict(stored),
+        (at if age_at is None else age_at) - max(config.alerts.max_age_s, config.events.max_age_s),
+    )
     for name, node in cluster.live.items():
         key, since = cluster.keys[name], get_history_start(node)
         if key and (key in entries or len(entries) < MAX_ENTRIES):
@@ -110,10 +118,10 @@ def find_gaps(
     return gaps
 
 
-def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool) -> Coverage:
+def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool, at: float = 0.0) -> Coverage:
     """Return the copies that a search may read, and the records that it cannot find.
 
-    A node that is cut off trusts no copy to be complete, because it cannot know which nodes still run.
+    A node that is cut off trusts no copy to be complete, because it cannot know which nodes still run. `at` is its own time.
     """
     sources, refilling = [], set()
     for key in sorted(cluster.copies):
@@ -135,10 +143,17 @@ def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool) ->
         and node.instance not in runs
         and node.history.wants_copy
     }
+    offsets = {
+        name: node.refreshed_at - at
+        for name, node in cluster.live.items()
+        if at and not is_cut_off and node.refreshed_at and abs(node.refreshed_at - at) > MAX_CLOCK_OFFSET_S
+    }
     losses = [
         Gap(copy.node, "alerts", copy.lost_since, copy.lost_until, holder)
         for copies in cluster.copies.values()
         for holder, copy in copies.items()
         if copy.lost_until
     ]
-    return Coverage(tuple(sources), (*gaps, *losses), tuple(sorted(refilling)), tuple(sorted(unchecked)))
+    return Coverage(
+        tuple(sources), (*gaps, *losses), tuple(sorted(refilling)), tuple(sorted(unchecked)), offsets, at
+    )

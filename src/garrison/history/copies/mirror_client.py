@@ -15,6 +15,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import Chunk, Transfer
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.errors import GarrisonError, PeerError, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, run_concurrently, sleep_or_stop
@@ -319,6 +320,6 @@ class MirrorClient:
             events = await asyncio.to_thread(SegmentFolder(logs, "events", copy.info.key).list_segments)
             last_ms = max((segment.last_ms for segment in events if segment.state == SEALED), default=0)
             copy.update(events_until=last_ms // 1000, events_pruned_until=pruned_until["events"])
-        expired_ms = int(self._clock.now().timestamp() - self._config.alerts.max_age_s) * 1000
+        expired_ms = int(read_time_for_ages(self._clock) - self._config.alerts.max_age_s) * 1000
         assert self._tail is not None
         await asyncio.to_thread(self._store.delete_closed_files, self._tail.files, expired_ms)

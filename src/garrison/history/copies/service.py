@@ -16,6 +16,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.presence import ENTRY_TTL_S, Presence
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import read_time_for_ages
 from garrison.core.entropy import Entropy
 from garrison.core.errors import GarrisonError, StoreError
 from garrison.core.log import printable
@@ -229,7 +230,13 @@ class HistoryCopies:
     async def _save_manifest(self) -> None:
         if self._deps.is_master() and self._sees_cluster():
             entries = self._manifest.entries
-            planned = plan_manifest(entries, self._map_cluster(), self._config, self._get_time())
+            planned = plan_manifest(
+                entries,
+                self._map_cluster(),
+                self._config,
+                self._get_time(),
+                int(read_time_for_ages(self._clock)),
+            )
             if not await self._manifest.save(planned):
                 self._planned_at = -math.inf
 
@@ -265,15 +272,16 @@ class HistoryCopies:
     # -- searches and status
 
     def _find_gaps(self, cluster: CopyMap) -> list[Gap]:
-        at = self._get_time()
-        return find_gaps(
-            plan_manifest(self._manifest.entries, cluster, self._config, at), cluster, self._config, at
-        )
+        age_at = int(read_time_for_ages(self._clock))
+        entries = plan_manifest(self._manifest.entries, cluster, self._config, self._get_time(), age_at)
+        return find_gaps(entries, cluster, self._config, age_at)
 
     def plan_coverage(self) -> Coverage:
         """Return the copies that a search may read, and the records that it cannot find."""
         cluster = self._map_cluster()
-        return plan_coverage(cluster, self._find_gaps(cluster), is_cut_off=not self._sees_cluster())
+        return plan_coverage(
+            cluster, self._find_gaps(cluster), is_cut_off=not self._sees_cluster(), at=self._get_time()
+        )
 
     def describe_state(self) -> tuple[list[str], list[str]]:
         """Return the problems and the notices for this node's status, each in the form "problem: remedy"."""

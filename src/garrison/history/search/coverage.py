@@ -9,6 +9,9 @@ from garrison.core.times import format_iso_time
 from garrison.history.search.messages import AlertFilter
 from garrison.history.segments import Kind
 
+MAX_CLOCK_OFFSET_S = 30.0
+"""A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
+
 
 class Gap(Struct, frozen=True):
     """A period for which the alerts or events of `node` are lost, in seconds since 1970."""
@@ -66,11 +69,23 @@ class Coverage(Struct, frozen=True):
     gaps: tuple[Gap, ...] = ()
     refilling: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
+    offsets_s: dict[str, float] = {}
+    """How far the clock of each node with another time is ahead of `at`, the time of the asked node."""
+    at: float = 0.0
 
     def list_missing(self, kind: Kind, since: float, until: float) -> list[tuple[str, str]]:
         """Return each node of which no answer has all records of this period, with the reason."""
         period = AlertFilter(kind=kind, since=since, until=until)
+        reaches_present = until >= self.at - 2 * MAX_CLOCK_OFFSET_S
         return [
+            *(
+                (
+                    node,
+                    f"its clock is {abs(offset_s):.0f} s {'ahead' if offset_s > 0 else 'behind'}, so this period misses some of its records",
+                )
+                for node, offset_s in self.offsets_s.items()
+                if reaches_present and (self.at + offset_s > until or (offset_s < 0 < since))
+            ),
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
             *(
                 (node, "it has just started, and may lack alerts of its copy: try again in some seconds")

@@ -23,6 +23,7 @@ from garrison.coordination.gateway.message import PassHostStates
 from garrison.coordination.nats.log_store import EngineLog
 from garrison.core.batches import batched
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import is_in_doubt
 from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, PeerError, Refused, StoreError
 from garrison.core.tasks import Stop, Wakeup, sleep_or_stop, wait_for_first
@@ -333,6 +334,8 @@ class HostStates:
             else:
                 retired[agent] = changed
         await self._clear_rows_of_removed_agents()
+        if is_in_doubt(deps.clock):
+            return
         kept_since = min(self.moment, to_timestamp_us(deps.clock.now())) - self._max_age_s * SECOND
         expired = [agent for agent, changed in retired.items() if changed <= kept_since]
         for some in batched(expired, MAX_AGENTS_PER_BATCH):

@@ -65,6 +65,8 @@ class Entry(Struct, frozen=True, kw_only=True, omit_defaults=True):
     at: float
     last_id: int = 0
     """The newest incident before this step. Another value at a replay shows that the grouping has changed."""
+    is_time_doubted: bool = False
+    """True if the master's clock was in doubt, so that nothing is deleted by its age."""
     signals: Sequence[Signal] = ()
     cursors: dict[str, OutputCursor] = {}
     losses: Sequence[Loss] = ()
@@ -111,7 +113,7 @@ class Ledger(Struct):
         for loss in entry.losses:
             self._count_loss(loss, entry.at)
         if len(self.cases) > MAX_INCIDENTS or abs(entry.at - self.pruned_at) >= PRUNE_INTERVAL_S:
-            self._prune(entry.at)
+            self._prune(entry.at, 0.0 if entry.is_time_doubted else entry.at)
 
     def _skip_pause(self, at: float) -> None:
         """Keep the age of incidents and positions when the clock jumps, in either direction."""
@@ -248,16 +250,16 @@ class Ledger(Struct):
 
     # -- limits
 
-    def _prune(self, at: float) -> None:
+    def _prune(self, at: float, age_at: float) -> None:
         self.cases = {
             number: case
             for number, case in self.cases.items()
-            if at - case.updated_at < RETENTION_S or _is_in_work(case)
+            if age_at - case.updated_at < RETENTION_S or _is_in_work(case)
         }
         self.pruned_at = at
-        self.losses = {key: loss for key, loss in self.losses.items() if at - loss.at < LOSS_MEMORY_S}
+        self.losses = {key: loss for key, loss in self.losses.items() if age_at - loss.at < LOSS_MEMORY_S}
         self.positions = {
-            key: place for key, place in self.positions.items() if at - place.at < 4 * RETENTION_S
+            key: place for key, place in self.positions.items() if age_at - place.at < 4 * RETENTION_S
         }
         if len(self.redirects) > MAX_REDIRECTS:
             self.redirects = dict(list(self.redirects.items())[-MAX_REDIRECTS:])

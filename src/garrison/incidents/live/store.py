@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from garrison.alerts.attack import load_attack_table
 from garrison.coordination.link import MAX_BATCH_KEYS, BucketWrite, ClusterLink
 from garrison.core.clock import Clock
+from garrison.core.clock_guard import is_in_doubt
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.zstd import compress_quickly, zstd
@@ -190,7 +191,7 @@ class IncidentStore:
     async def append(self, entry: Entry) -> None:
         """Store an entry, and apply it."""
         assert self._head is not None
-        entry = replace(entry, last_id=self.ledger.grouping.last_id)
+        entry = replace(entry, last_id=self.ledger.grouping.last_id, is_time_doubted=is_in_doubt(self._clock))
         head = replace(self._head, nonce=self._entropy.bytes(8), sequence=self._head.sequence + 1)
         value = compress_quickly(msgspec.msgpack.encode(entry))
         self._unconfirmed = head, entry

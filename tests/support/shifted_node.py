@@ -1,0 +1,40 @@
+"""`garrison` with a wall clock that is shifted by the seconds in the file `clock-shift` of its home folder.
+
+    shift_clock(nodes["w1"], 25 * 86_400)     # before the start; a running shifted node follows within a second
+
+Only the main process is shifted, and the times of files stay true.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from datetime import UTC, datetime
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+PROGRAM = (sys.executable, str(Path(__file__).resolve()))
+_read_time = time.time
+
+
+def shift_clock(node: Any, seconds: float) -> None:
+    """Set the clock of a `NodeProcess` so far ahead of the true time."""
+    (node.home / "clock-shift.new").write_text(str(seconds))
+    (node.home / "clock-shift.new").replace(node.home / "clock-shift")
+    node.program = PROGRAM
+
+
+@lru_cache(maxsize=1)
+def _read_shift(second: int) -> float:
+    return float((Path(sys.argv[sys.argv.index("--home") + 1]) / "clock-shift").read_text())
+
+
+if __name__ == "__main__":
+    del sys.path[0]  # its modules would hide those of the standard library
+    time.time = lambda: _read_time() + _read_shift(int(_read_time()))
+    from garrison.cli.main import main
+    from garrison.core.clock import SystemClock
+
+    SystemClock.now = lambda self: datetime.fromtimestamp(time.time(), UTC)  # type: ignore[method-assign]
+    sys.exit(main())
