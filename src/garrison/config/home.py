@@ -88,6 +88,8 @@ class Home:
     """Alerts and archive records that could not be written before the node ended."""
     recent_event_ids = _HomePath("queue/recent-event-ids")
     checkpoints = _HomePath("queue/correlation/checkpoints.db")
+    unreported_facts = _HomePath("queue/correlation/unreported")
+    stop_losses = _HomePath("queue/lost-at-stop")
     job_spools = _HomePath("queue/jobs")
     event_journal = _HomePath("queue/event-journal")
     memory_salt = _HomePath("queue/shared-memory-salt")

@@ -250,7 +250,19 @@ class IsHolding(Command[bool], frozen=True):
     agents: list[str]
 
 
-AnyCommand = RewriteAll | IsHolding | Poll | Confirm | Receive | Load | Save
+class TakeUnreported(Command[list[bytes]], frozen=True):
+    """Removes some facts that the master may lack, because the node ends. An empty result means that none is left."""
+
+    result_type: ClassVar[Any] = list[bytes]
+
+
+class AddUnreported(Command[None], frozen=True):
+    """Queues the facts that the node's last run could not report."""
+
+    items: list[bytes]
+
+
+AnyCommand = TakeUnreported | AddUnreported | RewriteAll | IsHolding | Poll | Confirm | Receive | Load | Save
 
 encode = msgspec.msgpack.Encoder().encode
 

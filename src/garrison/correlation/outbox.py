@@ -109,6 +109,16 @@ class Outbox:
         """Remove and return all items, because this node counts them itself now."""
         return [self._pop() for _ in range(len(self._items))]
 
+    def take_encoded(self, *, with_received: bool) -> list[bytes]:
+        """Remove the oldest items, and return up to about MAX_REPORT_BYTES of them. The master drops a repeated one."""
+        encoded, size = list[bytes](), 0
+        while self._items and size < MAX_REPORT_BYTES:
+            is_wanted, item = with_received or self._first >= self._received, self._pop()
+            if is_wanted:
+                encoded.append(_encode_item(item))
+                size += len(encoded[-1])
+        return encoded
+
     def take_uncounted(self) -> list[Item]:
         """Return the kept items that this node has not counted alone yet, oldest first."""
         end = self._first + len(self._items)

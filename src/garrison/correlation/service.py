@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager, suppress
 from itertools import islice
+from pathlib import Path
 from typing import Annotated, Any
 
 from msgspec import Meta
@@ -18,7 +19,8 @@ from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import GarrisonError, Refused
+from garrison.core.errors import GarrisonError, PeerError, Refused
+from garrison.core.files import make_folder, write_atomic
 from garrison.core.log import printable
 from garrison.core.rpc import Count, Via, rpc
 from garrison.core.tasks import (
@@ -35,12 +37,16 @@ from garrison.correlation.messages import (
     MAIN,
     MAX_REPORT_ITEMS,
     SHARED,
+    AddUnreported,
     Confirm,
     Poll,
     Polled,
     Receipt,
     Receive,
+    TakeUnreported,
     Word,
+    decode,
+    encode,
 )
 from garrison.correlation.ports import ClusterView, SessionPort, ask_analyzers
 from garrison.correlation.session import IDLE_POLL_S, NOT_COUNTING
@@ -117,7 +123,10 @@ class CorrelationService:
         store: CheckpointStore,
         clock: Clock,
         entropy: Entropy,
+        unreported: Path | None = None,
     ) -> None:
+        """`unreported` is the file in which facts for the master wait between two runs."""
+        self._unreported, self._lost_files = unreported, 0
         self._link = link
         self._view = view
         self._session = session
@@ -179,6 +188,7 @@ class CorrelationService:
         self._tasks.start(saving, name="checkpoints")
         self._tasks.start(self.memory.run_copies(stop), name="copies")
         try:
+            await self._load_unreported_facts()
             while not stop.is_set():
                 self._wakeup.clear()
                 polled_at = self._clock.monotonic()
@@ -210,12 +220,45 @@ class CorrelationService:
         ):
             await self._clock.sleep(MIN_POLL_S)
             await self._poll()
+        is_stored = await self._store_unreported_facts()
         await self.memory.save([SHARED])
         await self.memory.save()
         await self.memory.copy()
         if self._clock.monotonic() - self._reported_at < LAST_RECEIPTS_S:
             await self._clock.sleep(LAST_RECEIPTS_S)
-        return not self.memory.store_error
+        return is_stored and not self.memory.store_error
+
+    async def _store_unreported_facts(self) -> bool:
+        """Write the facts that the master may lack to the disk, and return False if that fails."""
+        if self._unreported is None:
+            return True
+        batches: list[list[bytes]] = []
+        try:
+            for analyzer in [
+                analyzer for analyzer, polled in self._polled.items() if polled.is_waiting or polled.is_alone
+            ]:
+                while batch := await self._session.execute(TakeUnreported(), analyzer):
+                    batches.append(batch)
+            if batches:
+                await asyncio.to_thread(make_folder, self._unreported.parent)
+                await asyncio.to_thread(write_atomic, self._unreported, encode(batches))
+        except GarrisonError as error:
+            log.error("The counts that wait for the master are lost: %s", error)
+            return False
+        return True
+
+    async def _load_unreported_facts(self) -> None:
+        if self._unreported is None:
+            return
+        try:
+            for batch in decode(await asyncio.to_thread(self._unreported.read_bytes), list[list[bytes]]):
+                await self._session.execute(AddUnreported(batch))
+        except FileNotFoundError:
+            return
+        except (OSError, PeerError):
+            self._lost_files += 1
+        with suppress(OSError):  # the master drops a repeated fact
+            await asyncio.to_thread(self._unreported.unlink)
 
     # -- agents that change their analyzer
 
@@ -408,7 +451,10 @@ class CorrelationService:
     # -- status
 
     def _list_own_losses(self) -> dict[str, int]:
-        return {"incomplete_claims": self.memory.incomplete_claims, "replaced_stores": self._store.replaced}
+        return {
+            "incomplete_claims": self.memory.incomplete_claims,
+            "replaced_stores": self._store.replaced + self._lost_files,
+        }
 
     def _record_losses(self, totals: dict[int, dict[str, int]]) -> None:
         now = self._clock.monotonic()

@@ -27,12 +27,12 @@ from garrison.analysis.run import DecodedEvent
 from garrison.analysis.sharing import Fact, Progress, SharingAnalyzer, Suspended
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import Refused
+from garrison.core.errors import PeerError, Refused
 from garrison.correlation import messages
 from garrison.correlation.checkpoint import ROW_BYTES, ScopeLog
 from garrison.correlation.inbox import NEW_TERM_S, REORDER_S, Inbox, find_clock_offset
 from garrison.correlation.messages import SHARED, Checkpoint, Command, Decision, Question, Receipt
-from garrison.correlation.outbox import MAX_WAITING_QUESTIONS, Item, Outbox
+from garrison.correlation.outbox import MAX_WAITING_QUESTIONS, Item, Outbox, to_item
 
 MEMORY_WAIT_S, MASTER_WAIT_S = 3.0, 1.8
 
@@ -493,9 +493,24 @@ class DetectionSession:
                     scope_log.request_rewrite()
             case messages.IsHolding(agents=agents):
                 result = any(agent.encode() in self._held for agent in agents)
+            case messages.TakeUnreported():
+                self.finish()
+                result = self._outbox.take_encoded(with_received=self._is_alone)
+            case messages.AddUnreported(items=items):
+                self._add_unreported(items)
             case messages.Save():
                 result = self._save(command.release)
         return cast(R, result)
+
+    def _add_unreported(self, items: list[bytes]) -> None:
+        for data in items:
+            try:
+                reported = messages.decode(data, cast(Any, messages.ReportedFact | messages.ReportedEvent))
+            except PeerError:
+                self._figures["dropped_facts"] += 1
+            else:
+                self._report(to_item(reported, min(reported.at, self._table.now), self._now))
+        self._wake()
 
     def _poll(self, poll: messages.Poll) -> messages.Polled:
         self._has_peers, self._is_restricted = poll.has_peers, poll.is_restricted

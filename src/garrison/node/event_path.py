@@ -35,6 +35,7 @@ from garrison.node.analysis import Analysis
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_view import DetectionClusterView
 from garrison.node.context import NodeContext
+from garrison.node.stop_losses import StopLosses
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, CrashLossReport, EventCounts
 from garrison.pipeline.listeners import AnalysisListeners
@@ -85,6 +86,7 @@ class EventPath:
             self.analysis.skip_fatal_event,
             clock,
         )
+        self.stop_losses = StopLosses(context.home.stop_losses, clock.monotonic())
         self.kill_loss = CrashLossReport(0, clock.monotonic())
         """Report of how many events were lost when the node's previous process was killed. It follows the replay."""
         self.wals.schedule_replay().add_done_callback(
@@ -178,7 +180,13 @@ class EventPath:
             return None
         view, store = DetectionClusterView(context, data), CheckpointStore(context.home.checkpoints)
         service = CorrelationService(
-            data.link, view, self.analysis.group, store, context.clock, context.entropy
+            data.link,
+            view,
+            self.analysis.group,
+            store,
+            context.clock,
+            context.entropy,
+            context.home.unreported_facts,
         )
         data.dispatcher.add(service, service.memory)
         view.notify_of_changes(service)

@@ -25,6 +25,7 @@ from garrison.core.tasks import Stop, TaskSet, run_periodically, sleep_or_stop, 
 from garrison.node.assemble import Node
 from garrison.node.formats_store import validate_and_record_data_formats
 from garrison.node.group_faults import GROUP_CHECK_INTERVAL_S
+from garrison.node.stop_losses import HOST_STATES, RESPONSES
 
 log = logging.getLogger(__name__)
 
@@ -98,6 +99,9 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     except GarrisonError as error:
         return _report_fatal_error(error)
     node.events.analysis.save_recent_event_ids()
+    node.events.stop_losses.save(
+        {RESPONSES: node.events.responding.unsent, HOST_STATES: node.events.hosts.count_unsent()}
+    )
     node.events.counts.delete()
     node.events.wals.close(are_acceptors_drained=node.events.are_acceptors_drained())
     log.info("Ended.")

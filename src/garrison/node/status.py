@@ -316,6 +316,7 @@ class NodeStatus:
             self._duties.membership.describe_member_list_problem(),
             self._config_reload.describe_unknown_active_responses(),
             self._events.kill_loss.problem(self._context.clock.monotonic()),
+            *self._events.stop_losses.list_problems(self._context.clock.monotonic()),
             self._events.wals.problem(),
             *self._api_problems(),
             *self._certificate_problems(),

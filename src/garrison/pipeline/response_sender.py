@@ -81,6 +81,9 @@ class ResponseSender:
         self._sending = asyncio.Semaphore(MAX_CONCURRENT_SENDS)
         self._of_target: Counter[str] = Counter()
         self._log_limit = RateLimit(burst=1, per_s=1 / 60)
+        self.unsent = 0
+        """Number of active responses that the node's stop has ended or refused."""
+        self._is_stopped = False
         self.sent = 0
         """Number of active responses that were delivered, counted once for each agent or host."""
         self.missed = 0
@@ -94,6 +97,9 @@ class ResponseSender:
 
     def submit_response(self, order: ResponseOrder) -> None:
         """Execute an active response in the background. It is dropped and counted if too many are in progress."""
+        if self._is_stopped:
+            self.unsent += 1
+            return
         if (
             len(self._task_set) >= MAX_PENDING_RESPONSES
             or self._of_target[order.target] >= MAX_PENDING_PER_TARGET
@@ -127,6 +133,7 @@ class ResponseSender:
         """Runs until `stop`, then reverts the responses that are active on this host."""
         self._local_responder.start()
         await stop.wait()
+        self._is_stopped, self.unsent = True, self._of_target.total()
         await self._task_set.cancel_all()
         await self._local_responder.shutdown()
 

@@ -144,3 +144,34 @@ def test_three_candidates_and_a_restricted_node_detect_like_one_while_the_master
         nodes.start("w1")
         asyncio.run(play(enroll(nodes, 3)))
         assert len(read_alerts(nodes, TAMPERED)) == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("analyzers", [0, 1])
+def test_counts_that_wait_for_the_master_outlive_a_restart_of_the_worker(
+    tmp_path: Path, analyzers: int
+) -> None:
+    async def knock(agent: Agent, name: str, count: int) -> None:
+        connection, before = await connect(nodes, agent, name), len(read_alerts(nodes, 100200))
+        send(connection, "knocked", count)
+        await wait_for_alerts(nodes, 100200, before + count)
+        connection.close()
+
+    rules = """<group name="knocks,"><rule id="100200" level="3"><decoded_as>badge</decoded_as><match>knocked</match>
+    <description>A knock</description></rule><rule id="100201" level="10" frequency="6" timeframe="900">
+    <if_matched_sid>100200</if_matched_sid><global_frequency/><description>Knocks</description></rule></group>"""
+    with cluster(tmp_path, workers=1, start=False, options={"garrison.analyzers": analyzers}) as nodes:
+        for node in nodes.nodes.values():
+            (node.home / "etc/decoders/badge.xml").write_bytes(DECODERS)
+            (node.home / "etc/rules/knocks.xml").write_text(rules)
+        nodes.start()
+        first, second = enroll(nodes, 2)
+        nodes.wait(lambda: len(nodes.ask("w1", "agents")) == 3)
+        nodes["m1"].stop()
+        asyncio.run(knock(first, "w1", 3))
+        nodes["w1"].stop()
+        nodes["w1"].start()
+        nodes.start("m1")
+        nodes.wait(lambda: nodes.master() and nodes.is_ready("w1"))
+        asyncio.run(knock(second, "m1", 3))
+        assert len(nodes.wait(lambda: read_alerts(nodes, 100201), what="the alert of six knocks")) == 1

@@ -225,6 +225,7 @@ STORES = (
                 "queue/engine",
                 "queue/cluster",
                 "queue/formats.json",
+                "queue/lost-at-stop",
                 "queue/clock.json",
                 "queue/rids",
             ),

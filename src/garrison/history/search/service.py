@@ -94,6 +94,8 @@ class SearchService:
         self._exports: dict[str, tuple[_SearchChild, asyncio.TimerHandle]] = {}
         self._exporting = 0
         self._starting = asyncio.Lock()
+        self._has_forked = asyncio.Event()
+        """Set once the fork server has imported its modules."""
         self._fork_server: _ForkServer | None = None
 
     async def run(self, stop: Stop) -> None:
@@ -191,6 +193,9 @@ class SearchService:
             raise Refused("too many searches wait on this node: try again in a few seconds", BUSY_ERROR_CODE)
         self._waiting += 1
         try:
+            if self._slots.locked():  # a slow start of the fork server is no sign of a busy node
+                async with asyncio.timeout(START_TIMEOUT_S):
+                    await self._has_forked.wait()
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
                 await self._slots.acquire()
         except TimeoutError as error:
@@ -212,6 +217,7 @@ class SearchService:
                 channel.send(encoded_request)
                 with suppress(EOFError):
                     pid = await channel.receive()
+                    self._has_forked.set()
                     return _SearchChild(int(pid), channel)
             finally:
                 if not pid:
@@ -225,6 +231,7 @@ class SearchService:
         async with self._starting:
             if self._fork_server is None or self._fork_server.process.has_exited:
                 await self.shut_down()
+                self._has_forked.clear()
                 self._fork_server = await self._start_fork_server()
             parent_end, child_end = socket.socketpair()
             with child_end:

@@ -146,6 +146,10 @@ class BatchSender:
                     self.problem = f"host states wait in this node's memory: {printable(str(error), 200)}"
                     log.warning("%s", self.problem)
 
+    def count_unsent(self) -> int:
+        """Return the number of waiting messages. A batch without a confirmation counts as one."""
+        return len(self.intake) + bool(self._unconfirmed)
+
     async def flush_on_shutdown(self, timeout_s: float) -> None:
         """Try to send the remaining messages when the node stops.
 

@@ -317,6 +317,10 @@ class HostStates:
             )
             del self._removed[: len(agents)]
 
+    def count_unsent(self) -> int:
+        """Return the number of the agents' messages that have not reached the cluster's log."""
+        return self._sender.count_unsent()
+
     async def purge_removed_agents_and_old_history(self) -> None:
         """Clear the rows of agents that are no longer registered, and delete host history that is older than the
         retention period.

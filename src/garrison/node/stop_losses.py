@@ -1,0 +1,43 @@
+"""`queue/lost-at-stop`: one status message for each kind of data that an orderly stop could not pass to another node."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
+
+log = logging.getLogger(__name__)
+
+SHOWN_FOR_S = 3600.0
+RESPONSES = (
+    "active responses were not sent before its last stop: see the alerts of that time, and respond by hand"
+)
+HOST_STATES = (
+    "messages about host states were lost at its last stop: the agents' next checks restore the rows"
+)
+
+
+class StopLosses:
+    """The losses of the last stop. `now` is monotonic."""
+
+    def __init__(self, path: Path, now: float) -> None:
+        self._path, self._shown_until, self._texts = path, now + SHOWN_FOR_S, list[str]()
+        with suppress(OSError):
+            self._texts = path.read_text(errors="replace").splitlines()[:10]
+            path.unlink()
+
+    def list_problems(self, now: float) -> list[str]:
+        """Return the losses for the status, for an hour after the start."""
+        return self._texts if now < self._shown_until else []
+
+    def save(self, counts: Mapping[str, int]) -> None:
+        """Log the losses of this stop by their message, and keep them for the next run."""
+        if texts := [f"{count} {text}" for text, count in counts.items() if count]:
+            for text in texts:
+                log.warning("%s", text)
+            with suppress(StoreError):  # the log has them
+                write_atomic(self._path, "\n".join(texts).encode())
