@@ -76,7 +76,8 @@ class GuardedClock:
         if has_jumped and state.doubted_s < MAX_DOUBT_S:
             self._state = _Stored(trusted_at, state.doubted_s + passed_s, was_behind)
             return (
-                "its clock has jumped, so it deletes nothing by age: set the clock, or delete queue/clock.json if it is right; "
+                "its clock has jumped, so it deletes nothing by age: set the clock, "
+                "or delete queue/clock.json if it is right; "
                 f"else the doubt ends in {(MAX_DOUBT_S - state.doubted_s) / 3600:.0f} hours"
             )
         self._state = _Stored(at)

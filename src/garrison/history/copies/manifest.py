@@ -121,7 +121,8 @@ def find_gaps(
 def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool, at: float = 0.0) -> Coverage:
     """Return the copies that a search may read, and the records that it cannot find.
 
-    A node that is cut off trusts no copy to be complete, because it cannot know which nodes still run. `at` is its own time.
+    A node that is cut off trusts no copy to be complete, because it cannot know which nodes still run.
+    `at` is its own time.
     """
     sources, refilling = [], set()
     for key in sorted(cluster.copies):

@@ -81,7 +81,8 @@ class Coverage(Struct, frozen=True):
             *(
                 (
                     node,
-                    f"its clock is {abs(offset_s):.0f} s {'ahead' if offset_s > 0 else 'behind'}, so this period misses some of its records",
+                    f"its clock is {abs(offset_s):.0f} s {'ahead' if offset_s > 0 else 'behind'}, "
+                    "so this period misses some of its records",
                 )
                 for node, offset_s in self.offsets_s.items()
                 if reaches_present and (self.at + offset_s > until or (offset_s < 0 < since))
