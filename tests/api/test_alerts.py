@@ -11,6 +11,7 @@ from typing import Any
 
 from msgspec import structs
 
+from garrison.api.alerts.filter import NO_END
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import NodeUnavailable, Refused
 from garrison.history.search.live import AlertBatch
@@ -149,7 +150,7 @@ def test_query_parameters_are_converted_to_the_alert_search_filter(tmp_path: Pat
             query = {"since": "15m", "level": 7, "rule": "5710", "rule_group": "sshd", "agent": "web-1"}
             await node.call("GET", ALERTS, {**query, "text": "a'b", "q": "data.srcip=1;rule.level>6"})
             asked = node.alerts.asked[0][1].filter
-            assert (asked.since, asked.until, asked.min_level) == (now - 900, now, 7)
+            assert (asked.since, asked.until, asked.min_level) == (now - 900, NO_END, 7)
             assert (asked.rule, asked.rule_group, asked.agent, asked.text) == ("5710", "sshd", "web-1", "a'b")
             assert asked.readable is None
             assert asked.where == AndCondition(
