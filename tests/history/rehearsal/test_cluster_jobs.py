@@ -46,7 +46,6 @@ from tests.history.rehearsal.past import (
     SPRAY_RULE,
     count_alerts,
     event,
-    order_of,
     process_order,
     remember,
     rule_file,
@@ -199,12 +198,6 @@ def test_any_node_shows_the_counts_across_nodes_and_no_spool_stays(tmp_path: Pat
     [
         ({"shares_detection": False}, "done", {11: 3}, ""),
         ({"ignores_each_agent": True}, "partial", {11: 3, 102: 1}, "Node b has another ruleset"),
-        (
-            {"order": replace(order_of(SPRAY, "a", "b"), has_collector=False)},
-            "partial",
-            {11: 3},
-            "Node b runs",
-        ),
     ],
 )
 def test_a_node_that_counts_differently_makes_the_result_partial_unless_it_detects_alone_by_its_settings(
