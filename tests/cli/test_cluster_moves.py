@@ -16,7 +16,7 @@ from garrison.core.errors import Refused
 
 EMPTY = {
     "node": "w1", "state": "drained", "agents": 0, "moved": 7, "under_way": 1, "strayed": ["004"], "strayed_count": 2,
-    "is_master": True,
+    "stranded": {"count": 2, "named": ["004"]}, "is_master": True,
 }  # fmt: skip
 BUSY = {**EMPTY, "state": "draining", "agents": 3}
 NODES = [

@@ -59,7 +59,7 @@ def test_a_group_keeps_the_alerts_of_its_members_time_after_a_kill_and_a_restore
     backup, expected = str(tmp_path / "backup.tar.gz"), ["u001x1", "u002x4", "u003x5"]
     with cluster(tmp_path / "old", has_api=True) as nodes:
         password = first_password(nodes["m1"].home)
-        create_user_of_blue(nodes.wait(lambda: client(nodes, "wazuh", password)))
+        create_user_of_blue(ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", password))
         for group in ("blue", "red"):
             nodes.change("m1", "add_group", {"group": group})
         purged = add_agent(nodes, "001", "purged", "blue")

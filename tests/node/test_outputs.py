@@ -10,7 +10,6 @@ import httpx2
 import pytest
 
 from garrison.outputs.destinations.http_client import basic_auth_header
-from tests.node.test_secrets import client
 from tests.outputs.peers import MailServer
 from tests.ruleset.logins import bad_login
 from tests.support.api.client import ApiClient, first_password
@@ -115,7 +114,7 @@ def test_each_wazuh_output_type_delivers_alerts_independently_on_a_running_node(
         assert nodes.wait(lambda: read_rows(node.home / "seen"))[0]["data"]["srcuser"] == "first"
 
         password, url = first_password(node.home), f"https://{node.address}:{nodes.console_port}"
-        api = nodes.wait(lambda: client(nodes, "wazuh", password))
+        api = ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", password)
         with httpx2.Client(
             verify=False, base_url=url, headers={"Origin": url}, timeout=90, follow_redirects=True
         ) as browser:

@@ -84,7 +84,7 @@ def test_secrets_appear_in_no_api_response_tool_output_or_log(tmp_path: Path) ->
         (home / "etc/authd.pass").chmod(0o640)
         nodes.start()
         word = first_password(home)
-        api = nodes.wait(lambda: client(nodes, "wazuh", word), what="the API")
+        api = ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", word)
         api.post("/agents/insert", json={"name": "web-1", "ip": "any", "key": AGENT_KEY})
         secrets = {
             "the cluster's key": KEY,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,6 +37,13 @@ def log_in(nodes: Cluster, name: str, password: str, code: str = "") -> httpx2.R
     url = f"https://{nodes[name].address}:{nodes.api_port}{LOG_IN}?raw=true"
     headers = {"X-Second-Factor": code}
     return httpx2.post(url, auth=("wazuh", password), headers=headers, verify=False, timeout=120)
+
+
+def is_verified(url: str, trust: ssl.SSLContext) -> bool:
+    try:
+        return httpx2.get(url, verify=trust, timeout=60).status_code == 401
+    except httpx2.ConnectError:
+        return False
 
 
 @pytest.mark.long
@@ -98,9 +106,13 @@ def test_the_users_have_the_format_that_the_oldest_node_reads(tmp_path: Path) ->
                 nodes.wait(lambda each=each: log_in(nodes, each, password).json()["error"] == 6020)
                 assert get(each, "/agents", token)["data"]["total_affected_items"] == 1
                 session = log_in(nodes, each, password, recovery_codes.pop()).text
-                assert provider["issuer"] in str(get(each, "/x/v1/oidc", session))
+                for other in nodes.nodes:  # each release accepts the tokens that the other one signs
+                    assert provider["issuer"] in str(get(other, "/x/v1/oidc", session))
 
         install("m1", GARRISON, number=1)
+        (nodes["m1"].home / "api/configuration/ssl/server.crt").unlink()  # the step for a self-signed one
+        trust = ssl.create_default_context(cafile=nodes["m1"].home / "etc/certificates/authority.crt")
+        nodes.wait(lambda: is_verified(f"https://{nodes['m1'].address}:{nodes.api_port}", trust))
         install("w1", GARRISON, number=2)
         assert [user["name"] for user in read_users(nodes["w1"])["security"]["users"]] == [
             "wazuh",
