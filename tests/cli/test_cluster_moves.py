@@ -81,7 +81,9 @@ def test_drain_command_reports_that_draining_continues_after_timeout_or_ctrl_c(
     assert drain("w1", "--wait", "0.01") == 1
     assert "still has 3 agents after 0.01 s. The drain goes on" in capsys.readouterr().err
     assert drain("w1", "--wait", "0", "--json") == 0
-    assert json.loads(capsys.readouterr().out) == BUSY | {"stranded": {"node": "", "count": 0, "named": []}}
+    assert json.loads(capsys.readouterr().out) == BUSY | {
+        "stranded": {"node": "", "count": 2, "named": ["004"]}
+    }
     Answers(
         monkeypatch, drain=[{"node": "w1", "was_drained": True}], drain_progress=[BUSY, KeyboardInterrupt()]
     )
