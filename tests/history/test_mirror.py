@@ -25,6 +25,8 @@ from garrison.history.copies.rpc import ReadTail
 from garrison.history.copies.sealer import seal_mirror
 from garrison.history.copies.source import HistorySource
 from garrison.history.folder_store import SegmentFolder
+from garrison.history.source_logs import list_log_paths
+from garrison.history.upkeep_store import close_shortened_files
 from garrison.outputs.cursor import FileMark, OutputCursor
 from tests.history.search.written import NOON
 from tests.history.test_copies import DirectLink
@@ -183,6 +185,21 @@ async def test_a_lost_segment_or_file_of_the_node_comes_back_from_its_copy(tmp_p
     await pair.catch_up()
     await pair.client.return_lost_alerts()
     assert times_of(pair.own) == await pair.catch_up() == [NOON, NOON + 1, NOON + DAY_S]
+
+
+@played
+async def test_a_file_that_is_shorter_than_its_segment_hides_no_new_alert(tmp_path: Path) -> None:
+    pair = Pair(tmp_path)
+    path = write_alerts(pair.own, NOON, NOON + 1, NOON + 2)
+    seal_all(pair.own)
+    await pair.catch_up()
+    path.write_bytes(path.read_bytes().splitlines(keepends=True)[0])
+    close_shortened_files(pair.own)
+    _, successor = list_log_paths(pair.own, "alerts")[-1]
+    successor.write_bytes(write_alerts(tmp_path / "new", NOON + 9).read_bytes())
+    await pair.catch_up()
+    await pair.client.return_lost_alerts()
+    assert times_of(pair.own) == await pair.catch_up() == [NOON, NOON + 1, NOON + 2, NOON + 9]
 
 
 @played

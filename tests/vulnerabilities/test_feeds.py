@@ -6,6 +6,7 @@ import asyncio
 import io
 import json
 import lzma
+import shutil
 import tarfile
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
@@ -471,3 +472,15 @@ def test_an_idle_upload_expires_and_its_next_chunk_is_refused(tmp_path: Path) ->
     with pytest.raises(FeedError, match="paused for too long"):
         folder.append_to_upload(name, b"e", 4)
     assert not folder.upload_path(name).exists()
+
+
+def test_a_build_that_lacks_a_source_of_the_former_file_fails_and_leaves_it(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = make_feed(tmp_path)
+    whole = path.read_bytes()
+    shutil.rmtree(tmp_path / "debian")
+    status = main(
+        ["feeds", "build", "--from", str(tmp_path), "--out", str(path), "--key", str(tmp_path / "key")]
+    )
+    assert status == 1 and "no records of debian" in capsys.readouterr().err and path.read_bytes() == whole

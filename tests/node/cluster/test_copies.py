@@ -339,6 +339,9 @@ def test_a_worker_from_a_snapshot_gets_its_alerts_back_and_no_search_is_complete
 
         nodes.wait(is_whole, 90, "the union of both copies")
         nodes.wait(lambda: "has lost alerts" not in site.show_status("m1"), what="no warning")
+        [mirror] = nodes["m1"].home.glob("logs/history/copies/w1-*/mirror/alerts/*/*/*.json")
+        mirror.write_bytes(mirror.read_bytes()[:1000])
+        site.wait_for_copy("w1", "m1", 33)
         nodes["w1"].stop()
         site.wait_for_search("m1", 53)
         nodes.start("w1")

@@ -27,6 +27,8 @@ def test_a_search_finds_the_alerts_of_a_clock_ahead_and_names_a_clock_behind(tmp
         assert done.returncode == 0 and "5 of 5 alerts" in done.stderr, done.stderr
         assert "w1: its clock is 3" in nodes.try_garrison("m1", "search", "--until", "now").stderr
         assert any("deletes nothing by age" in text for text in nodes.ask("m1", "status")["problems"])
+        job = nodes.try_garrison("m1", "quiet")
+        assert job.returncode and "not read: events of w1: its clock" in job.stdout + job.stderr
         shift_clock(nodes["w1"], -2 * DAY_S)
         nodes.wait(lambda: " s behind" in nodes.try_garrison("m1", "search").stderr, what="a partial search")
 

@@ -224,7 +224,10 @@ class CopyStore:
         wanted = {self.mirror / file.path for file in open_files}
         for _, path in list_log_paths(self.mirror, "alerts"):
             if path not in wanted:
-                file = read_log_file_metadata(path)
+                try:
+                    file = read_log_file_metadata(path)
+                except StoreError:
+                    continue  # it has nothing to return, and must not stop the comparison of the others
                 if (
                     file.unsealed_ranges(by_source.get(file.source, []))
                     and (file.read_line_time_ms(0) or MAX_MS) > deleted_until_ms
