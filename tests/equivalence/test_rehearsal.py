@@ -63,9 +63,7 @@ def compare_rehearsal(
         replace(order, header=header, has_collector=has_collector),
         ruleset=apply_ruleset_file_changes(ruleset, {SCENARIO_RULES: None}) if is_added else ruleset,
     )
-    assert status.state == ("done" if has_collector else "partial") and isinstance(
-        status.result, RehearsalResult
-    )
+    assert status.state == "done" and isinstance(status.result, RehearsalResult)
     if has_collector:
         assert len(alerts) == (status.result.alerts_after if is_added else status.result.alerts_before)
     return live, Counter(count_alerts(status, "after" if is_added else "before"))

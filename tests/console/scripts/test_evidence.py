@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -53,13 +52,7 @@ def test_each_opened_alert_fits_in_about_500_pixels_and_its_address_leads_to_all
     expect(page.locator("#as-user")).to_be_visible()
 
 
-def test_a_saved_search_keeps_its_columns_and_the_views_of_the_browser_are_taken_over(page: Page) -> None:
-    page.evaluate(
-        "text => localStorage.setItem('views:/alerts', text)", json.dumps([{"name": "old", "filter": ""}])
-    )
-    page.reload()
-    expect(page.locator(".message.good")).to_contain_text("are now saved searches")
-    assert page.evaluate("localStorage.getItem('views:/alerts')") is None
+def test_a_saved_search_keeps_its_columns(page: Page) -> None:
     page.locator(".columns summary").click()
     page.locator(".columns").get_by_label("Source address").check()
     page.locator(".columns").get_by_role("button").click()
@@ -72,7 +65,7 @@ def test_a_saved_search_keeps_its_columns_and_the_views_of_the_browser_are_taken
     expect(page.locator(".message.good")).to_contain_text("was saved")
     page.goto(page.url.partition("?")[0])
     menu.locator("summary").click()
-    expect(menu.locator("li a")).to_have_text(["by <b>source</b>", "old"])
+    expect(menu.locator("li a")).to_have_text(["by <b>source</b>"])
     assert not barriers(page)
     menu.locator("li a").first.click()
     expect(page.locator("[data-column='source.ip']")).to_have_attribute("aria-sort", "ascending")
