@@ -58,7 +58,7 @@ def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 @played
 async def test_a_bucket_write_during_a_leader_election_succeeds_once_a_new_leader_is_elected() -> None:
     link: Any = Link(deaf=2)
-    assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
+    assert await EngineBucket(link, "items", None, 3).put("a", b"1") == 7
     assert link.taken == [True]
 
 
@@ -66,17 +66,17 @@ async def test_a_bucket_write_during_a_leader_election_succeeds_once_a_new_leade
 async def test_write_raises_cluster_unavailable_if_no_new_leader_is_elected_in_time() -> None:
     link: Any = Link(deaf=3)
     with pytest.raises(ClusterUnavailable):
-        await EngineBucket(link, "agents", None, 3).put("a", b"1")
+        await EngineBucket(link, "items", None, 3).put("a", b"1")
     assert link.taken == [False]
 
 
 @played
 async def test_a_write_lost_by_the_former_leader_is_resent_with_the_same_id() -> None:
     link: Any = Link(deaf=1, lost=2)
-    assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
+    assert await EngineBucket(link, "items", None, 3).put("a", b"1") == 7
     assert len(link.ids) == 4 and len(set(link.ids)) == 1, "the engine can know it again"
     with pytest.raises(ClusterUnavailable):
-        await EngineBucket(Link(lost=3), "agents", None, 3).put("a", b"1")  # type: ignore[arg-type]
+        await EngineBucket(Link(lost=3), "items", None, 3).put("a", b"1")  # type: ignore[arg-type]
 
 
 def entry(key: str, revision: int) -> BucketEntry:

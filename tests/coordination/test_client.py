@@ -90,7 +90,7 @@ def test_watch_reports_an_expired_key_even_while_other_keys_are_constantly_updat
 def test_the_client_reconnects_after_nats_closes_with_an_error(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.open_bucket("agents")
+            bucket = await link.open_bucket("items")
             watching = Watching(bucket)
             await until(lambda: CaughtUp() in watching.seen)
             former = link.require_session()
@@ -195,7 +195,7 @@ def test_an_rpc_to_a_failing_or_overloaded_handler_returns_an_error_instead_of_t
 def test_nats_stores_a_1_mib_value_and_a_24_mib_file_but_rejects_a_larger_value(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.open_bucket("agents")
+            bucket = await link.open_bucket("items")
             longest = os.urandom(1 << 20)
             await bucket.put("long", longest)
             entry = await bucket.get("long")
@@ -235,7 +235,7 @@ def test_large_file_upload_moves_the_stream_leader_to_the_uploading_node(tmp_pat
 def test_large_bucket_is_read_completely_and_in_order_despite_concurrent_writes(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.open_bucket("agents")
+            bucket = await link.open_bucket("items")
             keys = [f"agent{number}" for number in range(2 * MAX_UNPACED_ENTRIES)]
             for first in range(0, len(keys), 50):
                 await bucket.write(
@@ -263,7 +263,7 @@ def test_watch_rereads_the_bucket_if_it_receives_fewer_entries_than_expected(
 ) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
-            bucket = await link.open_bucket("agents")
+            bucket = await link.open_bucket("items")
             await bucket.put("agent", b"key")
             streams, announced = link.require_session().streams, []
             add_consumer = streams.add_consumer
@@ -271,7 +271,7 @@ def test_watch_rereads_the_bucket_if_it_receives_fewer_entries_than_expected(
             async def add_consumer_and_purge(*arguments: Any) -> Any:
                 consumer = await add_consumer(*arguments)
                 announced.append(consumer.num_pending)
-                await streams.purge_stream("KV_agents")
+                await streams.purge_stream("KV_items")
                 return consumer
 
             monkeypatch.setattr(streams, "add_consumer", add_consumer_and_purge)

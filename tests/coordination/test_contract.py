@@ -44,7 +44,7 @@ async def on_an_engine(folder: Path) -> AsyncIterator[Pair]:
 
 async def table(links: Pair) -> None:
     one, two = links
-    bucket, other = await one.open_bucket("agents"), await two.open_bucket("agents")
+    bucket, other = await one.open_bucket("items"), await two.open_bucket("items")
     assert await bucket.get("agent.001") is None
     revision = await bucket.create("agent.001", b"first")
     with pytest.raises(KeyTaken):
@@ -72,7 +72,7 @@ async def table(links: Pair) -> None:
 
 async def writing_together(links: Pair) -> None:
     one, two = links
-    bucket, other = await one.open_bucket("agents"), await two.open_bucket("agents")
+    bucket, other = await one.open_bucket("items"), await two.open_bucket("items")
     first = await bucket.write(
         [BucketWrite(key="a", value=b"1", revision=0), BucketWrite(key="~name", value=b"a", revision=0)]
     )
@@ -108,7 +108,7 @@ async def writing_together(links: Pair) -> None:
 
 async def watching(links: Pair) -> None:
     one, two = links
-    bucket = await one.open_bucket("agents")
+    bucket = await one.open_bucket("items")
     await bucket.put("a", b"1")
     await bucket.put("b", b"2")
     await bucket.put("~not watched", b"2")
@@ -116,7 +116,7 @@ async def watching(links: Pair) -> None:
     stop = Stop()
 
     async def follow() -> None:
-        async for change in (await two.open_bucket("agents")).watch(stop):
+        async for change in (await two.open_bucket("items")).watch(stop):
             seen.append(change)
 
     task = start_task(follow(), name="follow")
@@ -135,14 +135,14 @@ async def watching(links: Pair) -> None:
 async def watching_on(links: Pair) -> None:
     """A reader that names a revision gets the changes since then, including deleted keys."""
     one, two = links
-    bucket = await one.open_bucket("agents")
+    bucket = await one.open_bucket("items")
     revisions = [await bucket.put(key, key.encode()) for key in ("same", "changed", "gone")]
     changed = await bucket.put("changed", b"new")
     await bucket.delete("gone")
     new = await bucket.put("new", b"new")
     seen: list[Any] = []
     async with aclosing(
-        (await two.open_bucket("agents")).watch(
+        (await two.open_bucket("items")).watch(
             Stop(), revisions[-1], ["same", "changed", "gone", "long gone"]
         )
     ) as changes:

@@ -161,7 +161,10 @@ async def test_a_restricted_worker_can_read_and_watch_a_nats_bucket_through_the_
         )
         await agents.delete("agent.001")
         await until(lambda: any(isinstance(each, Removed) for each in seen))
-        assert {each.key for each in seen if isinstance(each, BucketEntry | Removed)} == {"agent.001"}
+        assert {each.key for each in seen if isinstance(each, BucketEntry | Removed)} == {
+            "agent.001",
+            "timeline",
+        }
         stop.set()
         await asyncio.wait_for(task, ENDS_WITHIN_S)
 

@@ -8,7 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from garrison.coordination.table_id import TableCopy, encode_table_id, get_or_create_table_id, renew_table_id
+from garrison.coordination.table_id import (
+    TableCopy,
+    encode_table_id,
+    get_or_create_table_id,
+    renew_table_id,
+    supersede_table_copies,
+)
+from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ClusterUnavailable
 from garrison.registry.keys_view import RegistryView, decode_local_copy, encode_local_copy
 from garrison.registry.model import agent_key
@@ -141,7 +148,7 @@ def test_restoring_older_nats_data_removes_no_agent_and_reuses_no_agent_id(tmp_p
             await until(worker.registry.data_loss_alarm)
         again = Node(hub, tmp_path, "worker")
         async with running(again):
-            assert "lacks 1 of the 21 agents" in again.registry.data_loss_alarm()
+            assert "older agents" in again.registry.data_loss_alarm()
             assert again.registry.count_agents_needing_recovery() == 21
             with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
                 await again.registry.enroll(order("new"))
@@ -150,6 +157,8 @@ def test_restoring_older_nats_data_removes_no_agent_and_reuses_no_agent_id(tmp_p
                 again.registry.list_including_removed(),
                 again.registry.sync.get_table_origin(),
             )
+            bucket, origin = await again.registry.sync.get_bucket(), again.registry.sync.get_table_origin()
+            await supersede_table_copies(bucket, "table", [origin], SystemEntropy())
             await until(lambda: not again.registry.data_loss_alarm())
             await again.registry.enroll(order("new"))
             assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]

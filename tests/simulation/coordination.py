@@ -27,6 +27,7 @@ from garrison.coordination.link import (
     Answer,
     Begins,
     Bucket,
+    BucketEnd,
     BucketEntry,
     BucketWrite,
     CaughtUp,
@@ -47,7 +48,15 @@ from garrison.core.errors import (
 )
 from garrison.core.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
-from tests.support.memory_coordination import _check_size, _matches, _remove, _Table, _watched, check_together
+from tests.support.memory_coordination import (
+    _check_size,
+    _listed,
+    _matches,
+    _remove,
+    _Table,
+    _watched,
+    check_together,
+)
 
 T = TypeVar("T")
 STALE_READS_FOR_S = 8.0
@@ -428,7 +437,10 @@ class SimBucket:
         return await self._link.submit(work)
 
     async def list_entries(self) -> list[BucketEntry]:
-        return await self._link.submit(lambda: _watched(self._table))
+        return await self._link.submit(lambda: _listed(self._table))
+
+    async def read_end(self) -> BucketEnd:
+        return await self._link.submit(lambda: BucketEnd(self._table.revision, self._table.revision))
 
     async def watch(
         self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None

@@ -25,10 +25,12 @@ from garrison.coordination.link import (
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
     MAX_VALUE_BYTES,
+    TIMELINE_KEY,
     UNWATCHED_PREFIX,
     Answer,
     Begins,
     Bucket,
+    BucketEnd,
     BucketEntry,
     BucketWrite,
     CaughtUp,
@@ -197,6 +199,10 @@ def _remove(table: _Table, key: str) -> None:
 def _watched(table: _Table) -> list[BucketEntry]:
     present = (entry for entry in table.entries.values() if not entry.key.startswith(UNWATCHED_PREFIX))
     return sorted(present, key=lambda entry: entry.key)
+
+
+def _listed(table: _Table) -> list[BucketEntry]:
+    return [entry for entry in _watched(table) if entry.key != TIMELINE_KEY]
 
 
 def check_together(writes: Sequence[BucketWrite], entries: Mapping[str, BucketEntry]) -> None:
@@ -398,7 +404,11 @@ class MemoryBucket:
 
     async def list_entries(self) -> list[BucketEntry]:
         await self._link.reach()
-        return _watched(self._table)
+        return _listed(self._table)
+
+    async def read_end(self) -> BucketEnd:
+        await self._link.reach()
+        return BucketEnd(self._table.revision, self._table.revision)
 
     async def watch(
         self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None

@@ -17,8 +17,10 @@ from typing import Any
 from garrison.access.model import Security, decode_security, encode_security
 from garrison.access.token import KeyPair
 from garrison.coordination.table_id import TableCopy, decode_table_id, encode_table_id
+from garrison.coordination.timeline import Mark
 from garrison.core.errors import PeerError
 from garrison.core.files import make_folder, write_atomic
+from garrison.core.rpc import decode, encode
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +45,7 @@ class LocalSecurityFiles:
                 values = {
                     "revision": origin.position,
                     "table": encode_table_id(origin.table).decode(),
+                    "marks": encode(origin.marks).decode(),
                     "document": encode_security(security).decode(),
                 }
                 self._write_private_file("security.json", json.dumps(values).encode())
@@ -60,7 +63,8 @@ class LocalSecurityFiles:
             if not document.is_file() or not keys.is_file():
                 return None
             values: Any = json.loads(document.read_bytes())
-            copy = TableCopy(decode_table_id(values["table"].encode()), int(values["revision"]))
+            marks = decode(values.get("marks", "[]").encode(), tuple[Mark, ...])
+            copy = TableCopy(decode_table_id(values["table"].encode()), int(values["revision"]), marks)
             return decode_security(values["document"].encode()), KeyPair(keys.read_bytes()), copy
         except (OSError, ValueError, LookupError, TypeError, AttributeError, PeerError) as error:
             log.warning(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import msgspec
 
@@ -55,6 +55,25 @@ def decode_newer_copy_marker(text: bytes) -> NewerCopy | None:
         return decode(text, NewerCopy)
     except PeerError:
         return None
+
+
+def drop_deleted_accounts(newer: Security, stored: Security) -> Security:
+    """Return `newer` without the users and tokens that were deleted in `stored` after the engine went back in time.
+
+    Ids are never reused, so an id that `stored` has assigned and now lacks was deleted there.
+    """
+
+    def is_kept(account_id: int) -> bool:
+        return (
+            account_id > stored.highest["users"] or account_id in stored.users or account_id in stored.tokens
+        )
+
+    return replace(
+        newer,
+        users={number: user for number, user in newer.users.items() if is_kept(number)},
+        tokens={number: token for number, token in newer.tokens.items() if is_kept(number)},
+        factors={number: factor for number, factor in newer.factors.items() if is_kept(number)},
+    )
 
 
 def _user_digest(security: Security, user: User) -> str:

@@ -48,13 +48,14 @@ from garrison.access.newer_copy import (
     NewerCopy,
     build_newer_copy_marker,
     decode_newer_copy_marker,
+    drop_deleted_accounts,
     encode_newer_copy_marker,
 )
 from garrison.access.token import KeyPair, new_key_pair
 from garrison.cluster.recovery.stores import NEWER_USERS_KEY
 from garrison.cluster.rpc.recovery import ImportedUsers
 from garrison.config.home import Home
-from garrison.coordination.link import Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
+from garrison.coordination.link import TIMELINE_KEY, Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
 from garrison.coordination.table_id import (
     TableCopy,
     TableId,
@@ -410,6 +411,7 @@ class SecurityStore:
                 if change.key in (
                     KEYS,
                     TABLE,
+                    TIMELINE_KEY,
                     NEWER_USERS_KEY,
                 ) and not await self._verify_cached_users_not_lost(await self._open_bucket()):
                     break
@@ -452,7 +454,9 @@ class SecurityStore:
         if (entry := await bucket.get(KEYS)) is None:
             return True
         table = await _read_table_id(bucket, entry)
-        is_newer = False
+        is_newer, before = False, self.copy
+        marks = await before.read_marks(bucket, table)
+        fork = before.compare(table, marks).fork
         if self._keys is None:
             is_ours = True
         elif (local_digest := _token_key_digest(self._keys.private_pem())) != _token_key_digest(entry.value):
@@ -460,7 +464,7 @@ class SecurityStore:
         else:
             is_ours = (
                 self._current is None
-                or table.is_continuation_of(self.copy)
+                or table.is_continuation_of(replace(before, fork=fork))
                 or await self._local_copy_equals_bucket_document(bucket)
             )
             is_newer = not is_ours
@@ -469,6 +473,13 @@ class SecurityStore:
         self._is_lost = not is_ours
         if is_ours:
             self._table = table
+            if fork is not None and self._current is not None:  # the revisions after it are read again
+                self._current, self.copy = (self._current[0], 0), replace(self.copy, position=fork.after)
+            if marks != self.copy.marks:
+                self._copy_is_stale.set()
+            self.copy = replace(self.copy, marks=marks, fork=None)
+        else:
+            self.copy = replace(self.copy, fork=fork)
         await self._sync_newer_copy_marker(bucket, table, is_local_newer=is_newer)
         return is_ours
 
@@ -522,6 +533,8 @@ class SecurityStore:
         bucket, entry = await self._open_bucket(), await (await self._open_bucket()).get(KEYS)
         if self._current is None or self._keys is None:
             raise ClusterUnavailable("this node has no users to restore")
+        if self.copy.fork is not None and (stored := await bucket.get(DOCUMENT)) is not None:
+            self._current = (drop_deleted_accounts(self._current[0], decode_security(stored.value)), 0)
         table = TableId()
         if entry is not None:
             await self._record_replaced_token_key(bucket, _token_key_digest(entry.value))
@@ -573,13 +586,13 @@ class SecurityStore:
             if entry.key == KEYS:
                 former, self._keys = self._keys, KeyPair(entry.value)
                 if former is not None and former.private_pem() != self._keys.private_pem():
-                    self.copy = TableCopy(self._table)  # the document of this key follows
+                    self.copy = TableCopy(self._table, 0, self.copy.marks)  # the document of this key follows
                     self._are_first_passwords_stale = True
             elif entry.key == DOCUMENT:
                 if self._current is not None and self._current[1] >= entry.revision:
                     return
                 self._current = (decode_security(entry.value), entry.revision)
-                self.copy = TableCopy(self._table, entry.revision)
+                self.copy = TableCopy(self._table, entry.revision, self.copy.marks)
         except PeerError as error:
             log.error(
                 "The engine's entry %s of the API's security is invalid and ignored: %s",

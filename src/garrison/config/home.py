@@ -97,6 +97,7 @@ class Home:
     trusted_time = _HomePath("queue/clock.json")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")
+    identities = _HomePath("queue/identities.json")
     origin = _HomePath("queue/origin.json")
     """The file that records which cluster this node's local copies of the cluster state came from."""
     former = _HomePath("queue/former")

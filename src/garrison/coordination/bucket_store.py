@@ -5,6 +5,7 @@
     subject  $KV.<bucket>.unwatched.<token>      a key that begins with UNWATCHED
     header   KV-Operation: DEL                   a deletion by a node; the engine forgets it after a week
     header   Nats-Marker-Reason                  a deletion by the engine, because the entry expired
+    header   Garrison-Timeline                   the marks of `timeline`; they look like a deletion to release 0.4.0
 
 Reads go to the stream's leader, so that a node sees all earlier writes. `watch` reads a replica, which may be behind.
 `list_entries` reads a replica too, and waits until it has everything that the leader had at the beginning.
@@ -31,14 +32,17 @@ from nats.js.api import (
     StreamConfig,
 )
 
+from garrison.coordination import timeline
 from garrison.coordination.connection import EngineConnection
 from garrison.coordination.escape import escape, unescape
 from garrison.coordination.link import (
     MAX_BATCH_KEYS,
     MAX_KEY_BYTES,
     MAX_VALUE_BYTES,
+    TIMELINE_KEY,
     UNWATCHED_PREFIX,
     Begins,
+    BucketEnd,
     BucketEntry,
     BucketWrite,
     CaughtUp,
@@ -93,6 +97,8 @@ A larger backlog is read in pages, so that it does not delay lease renewals on a
 """
 
 _EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence"
+_TIMELINE_HEADERS = {"Garrison-Timeline": "1", "KV-Operation": "DEL"}
+"""Followers of release 0.4.0 skip a deletion, but fail on some unknown keys. Release 0.6.0 stops writing them."""
 _CONFLICT_PAUSES_S = (0.0, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28)
 """The backoff delays for retrying a batch write that conflicted with another write still in flight.
 
@@ -134,6 +140,7 @@ class EngineBucket:
         self._prefix = f"$KV.{name}."
         self._lock = asyncio.Lock()
         self._ensured_in_session: EngineSession | None = None
+        self._marking_task: asyncio.Task[object] | None = None
         self.invalid_message_count = 0
         """The number of stream messages that were ignored because their subject is not a valid key.
 
@@ -141,14 +148,23 @@ class EngineBucket:
         """
 
     async def ensure_stream(self) -> EngineSession:
-        """Create the bucket's JetStream stream if needed (checked once per session), and return the current session."""
+        """Return the current session. Once in each session, create the stream if needed, and mark its timeline."""
         session = self._connection.require_session()
-        if self._ensured_in_session is not session:
+        if self._ensured_in_session is not session and self._marking_task is not asyncio.current_task():
             async with self._lock:
                 if self._ensured_in_session is not session:
                     await session.ensure_stream(self._config)
+                    await self._mark_timeline(session)
                     self._ensured_in_session = session
         return session
+
+    async def _mark_timeline(self, session: EngineSession) -> None:
+        if self._name in timeline.BUCKETS:
+            self._marking_task = asyncio.current_task()  # its operations pass the lock, and all others wait
+            try:
+                await timeline.mark_start(self, session.client.process_id)
+            finally:
+                self._marking_task = None
 
     def _validate_entry_and_build_subject(self, key: str, value: bytes = b"") -> str:
         if not 0 < len(key.encode("utf-8", "surrogatepass")) <= MAX_KEY_BYTES:
@@ -227,6 +243,8 @@ class EngineBucket:
         headers = {_EXPECTED_SEQUENCE_HEADER: str(write.revision)}
         if write.value is None:
             headers |= self._tombstone_headers()
+        elif write.key == TIMELINE_KEY:
+            headers |= _TIMELINE_HEADERS
         return (
             self._validate_entry_and_build_subject(write.key, write.value or b""),
             write.value or b"",
@@ -242,7 +260,9 @@ class EngineBucket:
         retry can succeed.
         """
         conflicting_keys = set()
-        last_messages = await asyncio.gather(*(self._get_last_message(subject) for subject, _, _ in messages))
+        reads = [self._get_last_message(subject) for subject, _, _ in messages]
+        # A single read stays in this task, which may be the one that marks the timeline.
+        last_messages = [await reads[0]] if len(reads) == 1 else await asyncio.gather(*reads)
         for write, (_, _, headers), last in zip(writes, messages, last_messages, strict=True):
             current_revision = last.seq or 0 if last is not None and not _is_tombstone(last.headers) else 0
             if current_revision != write.revision:
@@ -304,6 +324,13 @@ class EngineBucket:
         minimum = last.seq or 0 if last is not None and self._has_valid_key(last) else 0
         session = await self.ensure_stream()
         return await collect_current_entries(self._stream_changes(session, Stop()), self._name, minimum)
+
+    async def read_end(self) -> BucketEnd:
+        session = await self.ensure_stream()
+        with session.translate_errors(f"reading from {self._name}"):
+            assigned = (await session.streams.stream_info(str(self._config.name))).state.last_seq
+        last = await self._get_last_message(f"{self._prefix}>")
+        return BucketEnd(assigned, last.seq or 0 if last is not None else 0)
 
     def _has_valid_key(self, message: RawStreamMsg) -> bool:
         """Return True if the message's subject decodes to a key.
@@ -459,5 +486,6 @@ def _is_tombstone(headers: dict[str, str] | None) -> bool:
     return (
         bool(headers)
         and headers is not None
+        and "Garrison-Timeline" not in headers
         and (headers.get("KV-Operation") in ("DEL", "PURGE") or "Nats-Marker-Reason" in headers)
     )

@@ -33,6 +33,9 @@ MAX_BATCH_KEYS = 900
 UNWATCHED_PREFIX = "~"
 """The prefix of keys that `watch` and `list_entries` skip; only `get` reads them."""
 
+TIMELINE_KEY = "timeline"
+"""The key of a bucket's marks, see `timeline`. `list_entries` skips it."""
+
 
 def require_within_max_value_size(data: bytes) -> None:
     """Raise `CoordinationError` if `data` is larger than MAX_VALUE_BYTES, the limit for one bucket value or NATS
@@ -74,6 +77,14 @@ class BucketWrite:
 @dataclass(frozen=True, slots=True)
 class CaughtUp:
     """A watch event: all existing entries have been delivered, and live changes follow."""
+
+
+@dataclass(frozen=True, slots=True)
+class BucketEnd:
+    """The last revision that a bucket has `assigned`, and the last one that it has `stored`, if only as a deletion."""
+
+    assigned: int
+    stored: int
 
 
 Change = BucketEntry | Removed | CaughtUp
@@ -123,6 +134,10 @@ class Bucket(Protocol):
 
     async def list_entries(self) -> list[BucketEntry]:
         """Return all current entries sorted by key, except those whose key begins with UNWATCHED_PREFIX."""
+        ...
+
+    async def read_end(self) -> BucketEnd | None:
+        """Return the bucket's last revisions; None on a restricted node, which may not know them."""
         ...
 
     def watch(

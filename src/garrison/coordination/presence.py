@@ -14,7 +14,8 @@ from dataclasses import replace
 from typing import Any
 
 from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
-from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
+from garrison.coordination.link import Bucket, BucketEntry, ClusterLink
+from garrison.coordination.mirror import Mirror
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, KeyTaken, PeerError, Refused, WrongRevision
@@ -22,7 +23,6 @@ from garrison.core.log import printable
 from garrison.core.tasks import (
     Stop,
     TaskSet,
-    keep_bucket_watch_running,
     run_with_restart_on_error,
     sleep_or_stop,
     wait_for_first,
@@ -63,7 +63,8 @@ class Presence:
         """Instance id and revision of the last entry that another process wrote under this node's name."""
         self.entered = asyncio.Event()
         """Set once this node has written its presence entry, which proves that no other live node has its name."""
-        self.settled = asyncio.Event()
+        self._mirror = Mirror(link, clock, "nodes", decode_node_entry, self._adopt_nodes, ttl_s=ENTRY_TTL_S)
+        self.settled = self._mirror.caught_up
         """Set once the entries of all live nodes were read."""
 
     def node_info(self) -> NodeInfo:
@@ -104,7 +105,7 @@ class Presence:
         """
         task_set = TaskSet("presence")
         task_set.start(
-            run_with_restart_on_error(self._clock, self._follow_other_nodes, stop, name="presence"),
+            run_with_restart_on_error(self._clock, self._mirror.run, stop, name="presence"),
             name="follow",
         )
         try:
@@ -132,7 +133,7 @@ class Presence:
     async def _write_own_presence_entry(self) -> bool:
         node_info = replace(self._node_info, refreshed_at=self._clock.now().timestamp())
         try:
-            bucket = await self._link.open_bucket("nodes", ttl_s=ENTRY_TTL_S)
+            bucket = await self._mirror.open_bucket()
             if self._revision:
                 try:
                     self._revision = await bucket.update(
@@ -204,41 +205,33 @@ class Presence:
     async def _delete_own_presence_entry(self) -> None:
         if self._revision:
             try:
-                bucket = await self._link.open_bucket("nodes", ttl_s=ENTRY_TTL_S)
+                bucket = await self._mirror.open_bucket()
                 await bucket.delete(self._node_info.name, self._revision)
             except CoordinationError as error:
                 log.debug("presence not deleted, it expires: %s", error)
 
-    async def _follow_other_nodes(self, stop: Stop) -> None:
-        await keep_bucket_watch_running(self._clock, self._watch_nodes_bucket, stop, name="presence")
-
-    async def _watch_nodes_bucket(self, stop: Stop) -> None:
-        bucket = await self._link.open_bucket("nodes", ttl_s=ENTRY_TTL_S)
-        async for change in bucket.watch(stop):
-            if isinstance(change, CaughtUp):
-                self.settled.set()
-            elif isinstance(change, BucketEntry):
-                self._update_other_node_from_entry(change)
-            elif change.key in self._others:
-                del self._others[change.key]
-                self._notify_listeners()
-
-    def _update_other_node_from_entry(self, entry: BucketEntry) -> None:
-        try:
-            node_info = decode_node_info(entry.value)
-        except PeerError as error:
-            log.warning("Presence of %s ignored: %s", printable(entry.key), error.reason)
-            return
-        if node_info.name != entry.key or node_info.name == self._node_info.name:
-            return
-        previous = self._others.get(node_info.name)
-        self._others[node_info.name] = node_info
-        # The times of the copies advance with each refresh.
-        if previous is None or node_info != replace(
-            previous, refreshed_at=node_info.refreshed_at, history=node_info.history
+    def _adopt_nodes(self) -> None:
+        former = self._others
+        self._others = {
+            name: node for name, node in self._mirror.items.items() if name != self._node_info.name
+        }
+        if former.keys() != self._others.keys() or any(
+            _has_changed(former[name], node) for name, node in self._others.items()
         ):
-            self._notify_listeners()
+            for listener in self._listeners:
+                listener()
 
-    def _notify_listeners(self) -> None:
-        for listener in self._listeners:
-            listener()
+
+def _has_changed(before: NodeInfo, after: NodeInfo) -> bool:
+    """Return True for a change other than the times, which advance with each refresh."""
+    return before is not after and after != replace(
+        before, refreshed_at=after.refreshed_at, history=after.history
+    )
+
+
+def decode_node_entry(entry: BucketEntry) -> NodeInfo:
+    """Return the node of a bucket entry. Raises `PeerError` if it is invalid, or stored under another node's name."""
+    node_info = decode_node_info(entry.value)
+    if node_info.name != entry.key:
+        raise PeerError("a node's data under another name")
+    return node_info

@@ -100,6 +100,11 @@ class EngineClient(Client):
         """The NATS server name of the connected member."""
         return str(self._server_info.get("server_name", ""))
 
+    @property
+    def process_id(self) -> str:
+        """The random id that the connected member chose at its start."""
+        return str(self._server_info["server_id"])
+
     def local_address(self) -> str:
         """Return the local IP address of the connection, or an empty string if it is closed."""
         writer = getattr(self._transport, "_io_writer", None)

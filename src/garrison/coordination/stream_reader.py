@@ -15,7 +15,7 @@ from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 from nats.js.api import AckPolicy, ConsumerConfig, ConsumerInfo, DeliverPolicy
 
-from garrison.coordination.link import BucketEntry, CaughtUp, Change, Removed
+from garrison.coordination.link import TIMELINE_KEY, BucketEntry, CaughtUp, Change, Removed
 from garrison.coordination.session import OPERATION_TIMEOUT_S, EngineSession
 from garrison.coordination.transfer import ENGINE, Transfers
 from garrison.coordination.transfer_window import MAX_TIMEOUT_S
@@ -260,6 +260,7 @@ async def collect_current_entries(
                     revision = change.revision
                     entries_by_key.pop(change.key, None)
                 if is_caught_up and revision >= min_revision:
+                    entries_by_key.pop(TIMELINE_KEY, None)
                     return sorted(entries_by_key.values(), key=lambda entry: entry.key)
     raise ClusterUnavailable(f"reading {bucket_name}: the cluster engine went away")
 
@@ -274,10 +275,10 @@ async def with_missed_removals(
     If the watch resumed from a revision and so does not repeat all entries, pass all current keys as `existing_keys`.
     """
     existing_keys = set() if existing_keys is None else existing_keys
-    is_caught_up = False
     async for change in changes:
         if isinstance(change, BucketEntry):
-            (delivered_keys if is_caught_up else existing_keys).add(change.key)
+            delivered_keys.add(change.key)  # at once, because the read may break off before `CaughtUp`
+            existing_keys.add(change.key)
             yield change
         elif isinstance(change, Removed):
             is_known = change.key in delivered_keys or change.key in existing_keys
@@ -290,7 +291,6 @@ async def with_missed_removals(
                 yield Removed(key=key, revision=0)
             delivered_keys.clear()
             delivered_keys.update(existing_keys)
-            is_caught_up = True
             yield change
 
 

@@ -11,6 +11,9 @@ deleted".
 `replaces` names lost tables whose content was restored into this one (`garrison cluster recover`). `positions` says
 how new the restored copies were. Nodes with such a copy, or an older one, adopt the table's content. A node with a newer
 copy keeps it and raises an alarm, so that the order in which nodes return never decides which data survives.
+
+A table that went back in time keeps its id, and `timeline` finds the fork. After the recovery, `positions` has the
+restored revision under the id of the fork's mark.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from garrison.coordination.link import Bucket, BucketEntry
+from garrison.coordination.timeline import Mark, Marks, find_fork, read_marks
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.core.rpc import Count, Document, decode, validate_and_convert
@@ -60,6 +64,8 @@ class TableId:
 
         That is the case if the copy was made from this table, or from a lost table that this one replaces.
         """
+        if copy.fork is not None:
+            return copy.position <= self.positions.get(copy.fork.id, 0)
         if copy.table.id == self.id:
             return True
         if copy.position and copy.table.id in self.positions:
@@ -72,8 +78,14 @@ class TableId:
         return (
             bool(copy.position)
             and not self.is_continuation_of(copy)
-            and not lineage.isdisjoint(self.positions)
+            and (copy.fork is not None or not lineage.isdisjoint(self.positions))
         )
+
+    def locate_difference(self, copy: TableCopy) -> tuple[int, int]:
+        """Return the last common revision, in the numbers of a `copy` that this table is behind and in its own."""
+        if copy.fork is not None and copy.fork.id not in self.positions:
+            return copy.fork.after, copy.fork.after
+        return self.positions.get(copy.fork.id if copy.fork else copy.table.id, 0), self.restored_at
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +97,19 @@ class TableCopy:
 
     table: TableId = field(default_factory=TableId)
     position: Count = 0
+    marks: Marks = ()
+    """The marks of the table's timeline that the copy has seen."""
+    fork: Mark | None = None
+    """The mark at which the engine's table left the history of this copy, if it did."""
+
+    def compare(self, table: TableId, marks: Marks) -> TableCopy:
+        """Return this copy with the fork of a table that has these marks, or without one."""
+        fork = find_fork(marks, self.marks, self.position, is_same_table=table.id == self.table.id)
+        return replace(self, fork=fork)
+
+    async def read_marks(self, bucket: Bucket, table: TableId) -> Marks:
+        """Return the marks of the table in `bucket`, for `compare`. Raises `CoordinationError`."""
+        return await read_marks(bucket, self.marks, self.position, is_same_table=table.id == self.table.id)
 
     def is_newer_than(self, other: TableCopy) -> bool:
         """Return True if this on-disk copy has changes that `other` lacks.
@@ -110,7 +135,8 @@ def renew_table_id(table: TableId, lost_copies: Iterable[TableCopy], entropy: En
     replaces, positions = list(table.replaces), dict(table.positions)
     for copy in lost_copies:
         replaces += [*copy.table.replaces, copy.table.id]
-        for name, position in (*copy.table.positions.items(), (copy.table.id, copy.position)):
+        branch = copy.fork.id if copy.fork else copy.table.id
+        for name, position in (*copy.table.positions.items(), (branch, copy.position)):
             if position and name != table.id:
                 positions[name] = max(position, positions.get(name, 0))
     former_ids = [name for name in dict.fromkeys([*positions, *replaces, table.id]) if _ID.fullmatch(name)]

@@ -26,7 +26,9 @@ from msgspec import Meta
 
 from garrison.coordination.records import decode_record
 from garrison.coordination.table_id import TableCopy, TableId, decode_table_id, encode_table_id
+from garrison.coordination.timeline import Mark
 from garrison.core.errors import PeerError
+from garrison.core.rpc import decode, encode
 
 FOLDERS = {
     "etc/shared": "groups",
@@ -218,6 +220,9 @@ def decode_manifest_entry(value: bytes) -> SharedItem:
     return decode_record(value, SharedItem)
 
 
+_MARKS = "marks"
+
+
 def encode_last_synced_state(synced_files: Tree, manifest_position: TableCopy) -> bytes:
     """Encode the last synchronized state of the shared files as JSON, for storage on disk.
 
@@ -230,6 +235,7 @@ def encode_last_synced_state(synced_files: Tree, manifest_position: TableCopy) -
         rows |= {
             _TABLE: [manifest_position.table.id, 0],
             _ORIGIN: [encode_table_id(manifest_position.table).decode(), manifest_position.position],
+            _MARKS: [encode(manifest_position.marks).decode(), 0],
         }
     return json.dumps(rows).encode()
 
@@ -250,7 +256,8 @@ def decode_last_synced_state(text: bytes) -> tuple[dict[str, SharedItem], TableC
         }
         if _ORIGIN in fields:
             table, position = fields[_ORIGIN]
-            return tree, TableCopy(decode_table_id(table.encode()), int(position))
+            marks = decode(fields.get(_MARKS, ["[]"])[0].encode(), tuple[Mark, ...])
+            return tree, TableCopy(decode_table_id(table.encode()), int(position), marks)
         return tree, TableCopy(TableId(id=str(fields.get(_TABLE, [""])[0])))
     except (ValueError, TypeError, AttributeError, IndexError, PeerError):
         return {}, TableCopy()

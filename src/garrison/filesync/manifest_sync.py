@@ -10,13 +10,15 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, FileStore
+from garrison.coordination.link import TIMELINE_KEY, Bucket, BucketEntry, CaughtUp, ClusterLink, FileStore
 from garrison.coordination.table_id import (
     TableId,
     decode_table_id,
     encode_table_id,
+    get_stored_table_id,
     new_id_for_table_restored_from_copy,
 )
+from garrison.coordination.timeline import Marks, advance_marks
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
@@ -64,6 +66,10 @@ class ManifestSync:
         """The last known revision of each existing manifest entry."""
         self.position = 0
         """The last revision that this node has read, including deletions."""
+        self.marks: Marks = ()
+        """The marks of the manifest's timeline."""
+        self.removed_at: dict[str, int] = {}
+        """The revision of each deletion that this connection has delivered."""
         self.removed: set[str] = set()
         """Paths that somebody deleted on purpose, here or on the master."""
         self.is_caught_up = False
@@ -97,7 +103,13 @@ class ManifestSync:
             nonlocal fresh, table
             fresh, table, self.is_caught_up = {}, None, False
             self.revisions.clear()
+            self.removed_at.clear()
             self.position = 0
+            try:
+                stored = await get_stored_table_id(bucket, manifest.COMPLETE)
+            except PeerError:  # the watch reports it
+                stored = TableId()
+            self.marks = await self._planner.copy.read_marks(bucket, stored)
             return True
 
         async for change in bucket.watch(stop, 0, list(self._planner.base), reset_state_on_new_connection):
@@ -109,6 +121,11 @@ class ManifestSync:
                 self._wake.set()
                 continue
             self.position = max(self.position, change.revision)
+            if change.key == TIMELINE_KEY:
+                self.marks = (
+                    advance_marks(self.marks, change) if isinstance(change, BucketEntry) else self.marks
+                )
+                continue
             target = self.files if fresh is None else fresh
             if isinstance(change, BucketEntry) and change.key == manifest.COMPLETE:
                 table = self._read_table_id(change)
@@ -125,6 +142,7 @@ class ManifestSync:
                 self.revisions.pop(change.key, None)
                 if change.revision:
                     self.removed.add(change.key)
+                    self.removed_at[change.key] = change.revision
 
     def _read_table_id(self, entry: BucketEntry) -> TableId:
         self.revisions[entry.key] = entry.revision

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from garrison.coordination.table_id import TableCopy, TableId, is_mass_removal
+from garrison.coordination.timeline import Marks
 from garrison.filesync import manifest
 from garrison.filesync.debounce import group_of_path
 from garrison.filesync.group_store import AR_CONF
@@ -55,6 +56,7 @@ class SharedPlanner:
         self.base: dict[str, SharedItem] = {}
         self.copy = TableCopy()
         """The id and revision of the manifest that `base` was synchronized with; empty if unknown."""
+        self._marks: Marks = ()
         self.former: TableCopy | None = None
         """The ID and revision of this node's copy of a lost manifest.
 
@@ -71,6 +73,7 @@ class SharedPlanner:
         intended_deletions: set[str],
         *,
         is_master: bool,
+        marks: Marks = (),
     ) -> list[Step]:
         """Return the sync steps for this round.
 
@@ -78,7 +81,7 @@ class SharedPlanner:
         `alarm` is set.
 
         `manifest_id` is the manifest's id, None before a master has published all its files. `intended_deletions` are the
-        paths that somebody deleted on purpose.
+        paths that somebody deleted on purpose, and `marks` are those of the manifest's timeline.
         """
         self.alarm = ""
         if manifest_id is None:
@@ -87,7 +90,8 @@ class SharedPlanner:
                 self.base, local_files, manifest_files, is_master=is_master, is_complete=False
             )
             return steps if may_act else []
-        if self.copy.table.id in ("", manifest_id.id):
+        self.copy, self._marks = self.copy.compare(manifest_id, marks), marks
+        if self.copy.table.id in ("", manifest_id.id) and self.copy.fork is None:
             steps = manifest.plan_sync_steps(
                 self.base, local_files, manifest_files, is_master=is_master, is_complete=True
             )
@@ -148,12 +152,12 @@ class SharedPlanner:
         before = (self.copy, dict(self.base))
         if self.alarm:
             return False
-        if manifest_id is not None and manifest_id.id != self.copy.table.id:
+        if manifest_id is not None and (manifest_id.id != self.copy.table.id or self.copy.fork):
             self.base = {path: item for path, item in self.base.items() if path in manifest_files}
-            if not manifest_id.is_continuation_of(self.copy):
+            if not (self.copy.fork or manifest_id.is_continuation_of(self.copy)):
                 self.former = self.copy
-            self.copy = TableCopy(manifest_id, manifest_revision)
+            self.copy = TableCopy(manifest_id, manifest_revision, self._marks)
         elif manifest_id is not None:
-            self.copy = TableCopy(manifest_id, max(manifest_revision, self.copy.position))
+            self.copy = TableCopy(manifest_id, max(manifest_revision, self.copy.position), self._marks)
         self.base |= manifest.find_identical_files(local_files, manifest_files)
         return before != (self.copy, self.base)

@@ -309,7 +309,12 @@ class SharedFiles:
         was_alarmed = bool(self.planner.alarm)
         files = self.manifest
         steps = self.planner.plan_steps(
-            local_files, files.files, files.table, files.removed, is_master=self.is_master()
+            local_files,
+            files.files,
+            files.table,
+            files.removed,
+            is_master=self.is_master(),
+            marks=files.marks,
         )
         if self.planner.alarm and not was_alarmed and not self.is_loss_expected():
             self._log.critical("%s", self.planner.alarm)
@@ -414,7 +419,9 @@ class SharedFiles:
                     WithdrawFile(path)
                     for path in sorted(files.keys() - local.keys() - self.planner.base.keys())
                 ]
-                steps = [step for step in steps if revisions.get(step.path, 0) <= table.restored_at]
+                changed_at = self.manifest.removed_at | revisions
+                common_until = table.locate_difference(self.planner.copy)[1]
+                steps = [step for step in steps if changed_at.get(step.path, 0) <= common_until]
             steps = [step for step in steps if step.path != AR_CONF]
             if not dry_run:
                 for step in steps:

@@ -45,7 +45,7 @@ class ClusterData:
         )
         self.link = link = self.make_link()
         admit = self.engine.set_allowed_nodes if self.engine is not None else lambda restricted_nodes: None
-        self.restricted_nodes = RestrictedNodeStore(link, clock, admit)
+        self.restricted_nodes = RestrictedNodeStore(link, clock, admit, home.identities)
         self.presence = self._make_presence()
         self.status_table = AgentStatusTable(
             link, context.node_name, clock, self.restricted_nodes.is_restricted

@@ -308,6 +308,7 @@ class NodeStatus:
             f"{waiting} agents wait for admission (garrison.admission_rate)" if waiting else "",
             self.cluster_rejection_reason() or self._duties.own_entry.placement.membership_problem,
             self._duties.joining.problem,
+            self._data.engine.describe_disk_problem() if self._data.engine is not None else "",
             self._describe_cluster_engine_problem(),
             describe_ipv6_port_problem(self._context.config, self._data.presence.node_info().address),
             self._events.enrollment.describe_why_agents_cannot_enroll()

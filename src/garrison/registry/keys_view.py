@@ -15,6 +15,7 @@ from time import localtime, strftime
 from msgspec import Struct
 
 from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id
+from garrison.coordination.timeline import Marks
 from garrison.core.errors import PeerError
 from garrison.core.rpc import decode, encode
 from garrison.registry.memberships import Past
@@ -60,6 +61,8 @@ class RegistryView:
     agents: Sequence[Agent]
     position: int = 0
     table: TableId = field(default_factory=TableId)
+    marks: Marks = ()
+    revoked_tokens: tuple[int, ...] = ()
     pasts: Mapping[str, Past] = field(default_factory=dict)
     has_all_pasts: bool = True
     """False if `pasts` may lack changes up to `position`."""
@@ -88,6 +91,14 @@ def add_pasts_from_file(local_copy: RegistryView, text: bytes) -> RegistryView:
     return replace(local_copy, pasts=stored.pasts, has_all_pasts=stored.position == local_copy.position)
 
 
+class _TableLine(Struct):
+    """The last line with the table's id. Release 0.4.0 reads only `table`."""
+
+    table: str
+    marks: Marks = ()
+    revoked_tokens: tuple[int, ...] = ()
+
+
 _POSITION, _REVISION, _TABLE = b'{"position":', b'{"revision":', b'{"table":"'
 
 
@@ -102,7 +113,8 @@ def encode_local_copy(local_copy: RegistryView) -> bytes:
         b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:])
         for agent in sort_by_id(local_copy.agents)
     ]
-    table = b'%b%b"}\n' % (_TABLE, local_copy.table.id.encode()) if local_copy.table.id else b""
+    line = _TableLine(local_copy.table.id, local_copy.marks, local_copy.revoked_tokens)
+    table = encode(line) + b"\n" if local_copy.table.id else b""
     if local_copy.table.replaces:
         table = b"%b\n%b" % (encode_table_id(local_copy.table), table)
     return b"%b%b%d}\n%b" % (table, _POSITION, local_copy.position, b"".join(lines))
@@ -114,6 +126,7 @@ def decode_local_copy(text: bytes) -> tuple[RegistryView, int]:
     If any line is damaged, the copy's bucket revision `position` is set to 0 (unknown).
     """
     agents, position, table, damaged = [], 0, TableId(), 0
+    timeline = _TableLine("")
     for line in text.splitlines():
         try:
             if line.startswith(_REVISION):
@@ -124,8 +137,10 @@ def decode_local_copy(text: bytes) -> tuple[RegistryView, int]:
             elif line.startswith(_TABLE):
                 if (named := decode_table_id(line)).id != table.id:
                     table = named
+                timeline = decode(line, _TableLine)
             else:
                 agents.append(decode_agent(line))
         except (PeerError, ValueError):
             damaged += 1
-    return RegistryView(agents=agents, position=0 if damaged else position, table=table), damaged
+    view = RegistryView(agents=agents, position=0 if damaged else position, table=table)
+    return replace(view, marks=timeline.marks, revoked_tokens=timeline.revoked_tokens), damaged

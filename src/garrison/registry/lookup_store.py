@@ -6,6 +6,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from garrison.coordination.link import BucketEntry
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 from garrison.core.limits.rate import RateLimit
@@ -80,8 +81,9 @@ class AgentLookup:
         record = await bucket.get(model.agent_key(model.decode_claim(entry.value).id))
         if record is None:
             return None
-        self._table.apply_bucket_entry(record)
         agent = model.decode_agent(record.value, record.revision)
+        if self._is_news(record, agent.id):
+            self._table.apply_bucket_entry(record)
         return (
             agent
             if claim_key in model.list_name_and_address_claim_keys(agent) and not agent.removed
@@ -109,9 +111,15 @@ class AgentLookup:
 
     async def _read_agent(self, agent_id: str) -> Agent | None:
         entry = await (await self._sync.get_bucket()).get(model.agent_key(agent_id))
-        if entry is not None:
+        if entry is not None and self._is_news(entry, agent_id):
             self._table.apply_bucket_entry(entry)
         return self._table.agent(agent_id)
+
+    def _is_news(self, record: BucketEntry, agent_id: str) -> bool:
+        """Return False for a record that may come from an engine that went back. Only the watch may bring that one."""
+        own = self._table.get_including_removed(agent_id)
+        is_revoked = own is not None and own.removed and own.key.encode() in record.value
+        return record.revision > self._sync.position and not is_revoked
 
     async def _read_agent_by_address(self, ip: str) -> Agent | None:
         claim = await (await self._sync.get_bucket()).get(model.address_claim_key(ip))

@@ -66,7 +66,7 @@ class AgentRecordStore:
         claim_keys = [] if agent.removed else model.list_name_and_address_claim_keys(agent)
         removals: dict[str, BucketWrite] = {}
         for former in replaced:
-            writes = await _build_removal_writes(await self._sync.get_bucket(), former, purge=False)
+            writes = await build_removal_writes(await self._sync.get_bucket(), former, purge=False)
             removals |= {write.key: write for write in writes}
         claims = [
             BucketWrite(
@@ -119,7 +119,7 @@ class AgentRecordStore:
         bucket = await self._sync.get_bucket()
         for _ in range(MAX_CHANGE_TRIES):
             agent = await _require_registered_agent(bucket, agent_id)
-            writes = await _build_removal_writes(bucket, agent, purge=purge)
+            writes = await build_removal_writes(bucket, agent, purge=purge)
             try:
                 if purge:
                     await self._write_with_past(agent_id, *await self._end_membership(bucket, agent), writes)
@@ -215,7 +215,7 @@ def _build_record_write(agent: Agent) -> BucketWrite:
     )
 
 
-async def _build_removal_writes(bucket: Bucket, agent: Agent, *, purge: bool) -> list[BucketWrite]:
+async def build_removal_writes(bucket: Bucket, agent: Agent, *, purge: bool) -> list[BucketWrite]:
     """Return the writes that remove an agent: first its record, then its claims."""
     text = None if purge else model.encode_agent(replace(agent, removed=True))
     writes = [BucketWrite(key=model.agent_key(agent.id), value=text, revision=agent.revision)]

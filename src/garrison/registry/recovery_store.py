@@ -10,7 +10,7 @@ import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from garrison.coordination.link import MAX_BATCH_KEYS, Bucket, BucketWrite
+from garrison.coordination.link import MAX_BATCH_KEYS, Bucket, BucketEntry, BucketWrite
 from garrison.coordination.table_id import TableCopy, get_stored_table_id
 from garrison.core.errors import ClusterUnavailable, Conflict, PeerError
 from garrison.registry import model
@@ -139,20 +139,25 @@ async def plan_recovery_from_bucket(
 
     `snapshot_origin` identifies the table that `snapshot` came from.
     """
-    entries = [entry for entry in await bucket.list_entries() if entry.key.startswith("agent.")]
+    present = decode_agent_entries(await bucket.list_entries())
     table = await get_stored_table_id(bucket, TABLE_KEY)
-    present = []
-    for entry in entries:
-        try:
-            present.append(model.decode_agent(entry.value, entry.revision))
-        except PeerError as error:
-            log.error("A record of the registry is ignored: %s", error.reason)
     if table.is_behind(snapshot_origin):
-        known_until = table.positions.get(snapshot_origin.table.id, 0)
         return await asyncio.to_thread(
-            plan_update_after_restore, snapshot, present, known_until, table.restored_at
+            plan_update_after_restore, snapshot, present, *table.locate_difference(snapshot_origin)
         )
     return await asyncio.to_thread(plan_recovery, snapshot, present)
+
+
+def decode_agent_entries(entries: Iterable[BucketEntry]) -> list[Agent]:
+    """Return the agents among the entries of the bucket. A damaged record is logged and left out."""
+    agents = []
+    for entry in entries:
+        if entry.key.startswith("agent."):
+            try:
+                agents.append(model.decode_agent(entry.value, entry.revision))
+            except PeerError as error:
+                log.error("A record of the registry is ignored: %s", error.reason)
+    return agents
 
 
 async def restore_agents(

@@ -5,6 +5,7 @@ its disk, and serves them while the engine is unavailable.
 
     agent_table       the agents in memory
     sync              follows the engine
+    rollback_store    keeps revocations while the engine is older than the copy
     view_store        the copy on disk
     lookup_store      asks the engine for agents that memory does not know yet
     record_store      writes to the engine
@@ -21,6 +22,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from garrison.config.home import Home
@@ -38,6 +40,7 @@ from garrison.registry.membership_store import restore_pasts
 from garrison.registry.memberships import SavedMemberships
 from garrison.registry.model import Agent
 from garrison.registry.record_store import AgentRecordStore
+from garrison.registry.rollback_store import hold_revocations
 from garrison.registry.sync import RegistrySync
 from garrison.registry.token_store import TokenStore
 from garrison.registry.view_store import LocalCopyStore
@@ -73,10 +76,17 @@ class Registry(AgentTable):
         self._clock = clock
         self.local_copy = LocalCopyStore(home, clock, lambda: self.sync.build_local_copy())
         super().__init__(self.local_copy.is_stale.set)
-        self.sync: RegistrySync = RegistrySync(self, link, clock, entropy, self.local_copy.is_stale.set)
+        self.tokens = TokenStore(lambda: self.sync.get_bucket(), clock, entropy)
+        self.sync: RegistrySync = RegistrySync(
+            self,
+            link,
+            clock,
+            entropy,
+            self.local_copy.is_stale.set,
+            partial(hold_revocations, self, self.tokens),
+        )
         self.lookup = AgentLookup(self, self.sync, clock)
         self.record_store = AgentRecordStore(self, self.sync, clock, gather_s)
-        self.tokens = TokenStore(self.sync.get_bucket, clock, entropy)
         self._enrollments = EnrollmentStore(
             self, self.lookup, self.record_store, self.tokens, clock, entropy, status_of, node_position
         )

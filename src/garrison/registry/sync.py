@@ -1,17 +1,27 @@
 """Keeps a node's table of agents in sync with the cluster engine, and protects it from an engine that lost its data.
 
 The engine's table has an id (see `coordination.table_id`). If the id shows another history, the node keeps its own
-agents and raises an alarm until the cluster is recovered.
+agents and raises an alarm until the cluster is recovered. It does the same if the table went back in time (see
+`coordination.timeline`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from heapq import nlargest
 
-from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Removed
+from garrison.coordination.link import (
+    TIMELINE_KEY,
+    Bucket,
+    BucketEnd,
+    BucketEntry,
+    CaughtUp,
+    ClusterLink,
+    Removed,
+)
 from garrison.coordination.table_id import (
     TableCopy,
     TableId,
@@ -19,13 +29,16 @@ from garrison.coordination.table_id import (
     get_or_create_table_id,
     is_mass_removal,
 )
+from garrison.coordination.timeline import Mark, Marks, advance_marks
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterDataLost, PeerError
+from garrison.core.rpc import decode
 from garrison.core.tasks import Stop, keep_bucket_watch_running, sleep_or_stop
 from garrison.registry import memberships, model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.keys_view import RegistryView
+from garrison.registry.token import REVOKED_KEY
 
 log = logging.getLogger(__name__)
 
@@ -49,8 +62,19 @@ class RegistrySync:
         clock: Clock,
         entropy: Entropy,
         on_edit: Callable[[], None],
+        hold_revocations: Callable[[Bucket, int, Collection[int]], Awaitable[bool]],
     ) -> None:
-        """Create the watcher. `on_edit` is called when the table id changes, so that the copy on disk is rewritten."""
+        """Create the watcher. `on_edit` is called when the table id changes, so that the copy on disk is rewritten.
+
+        `hold_revocations` is that of `rollback_store`.
+        """
+        self._hold_revocations = hold_revocations
+        self._marks: Marks = ()
+        self._fork: Mark | None = None
+        """The mark from which the engine's table lacks changes of this node; None if it has them all."""
+        self._compared_end: BucketEnd | None = None
+        """The end of a table that went back, when it was last compared."""
+        self._revoked_tokens: tuple[int, ...] = ()
         self._agents = table
         self._link = link
         self._clock = clock
@@ -114,6 +138,7 @@ class RegistrySync:
         for agent in local_copy.agents:
             self._agents.put_without_notifying(agent)
         self.position, self._table = local_copy.position, local_copy.table
+        self._marks, self._revoked_tokens = local_copy.marks, local_copy.revoked_tokens
         self._agents.pasts.update(local_copy.pasts)
         self._has_all_pasts = local_copy.has_all_pasts
         if local_copy.agents:
@@ -126,6 +151,8 @@ class RegistrySync:
             agents=self._agents.snapshot(),
             position=origin.position,
             table=origin.table,
+            marks=origin.marks,
+            revoked_tokens=self._revoked_tokens,
             pasts=dict(self._agents.pasts),
             has_all_pasts=self._has_all_pasts,
         )
@@ -135,7 +162,8 @@ class RegistrySync:
 
         The revision is 0 while the node is still reading a table with a different id.
         """
-        return TableCopy(self._table, self.position if self._followed.id in ("", self._table.id) else 0)
+        position = self.position if self._followed.id in ("", self._table.id) else 0
+        return TableCopy(self._table, position, self._marks, self._fork)
 
     def data_loss_alarm(self) -> str:
         """Return a warning if the cluster engine has lost agents that this node still knows, or "" if it has not.
@@ -143,6 +171,11 @@ class RegistrySync:
         The warning names the recovery command.
         """
         count = self._agents.count()
+        if self._fork is not None:
+            return (
+                "the cluster engine has older agents or enrollment tokens than this node, which keeps its own: "
+                "run garrison cluster recover --dry-run, then garrison cluster recover"
+            )
         if self._is_detached:
             return (
                 f"the cluster engine lost the agents, and this node keeps the {count} that it knows: "
@@ -178,17 +211,21 @@ class RegistrySync:
         id.
         """
         table = await self._read_table_id(bucket)
-        if not await self._is_continuation_of_local_table(table, bucket):
+        marks = await self.get_table_origin().read_marks(bucket, table)
+        if not await self._can_follow(table, marks, bucket):
             self._detach_from_engine()
             await sleep_or_stop(self._clock, RECOVERY_CHECK_INTERVAL_S, stop)
             return
         after = await self._attach_to_table(table, bucket)
+        self._set_marks(marks)
         known_keys = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
 
         async def is_same_table() -> bool:
             return (
-                await self._read_table_id(bucket)
-            ).id == self._followed.id and await self._bucket_has_latest_change(bucket)
+                (await self._read_table_id(bucket)).id == self._followed.id
+                and self._continue_with(await self.get_table_origin().read_marks(bucket, self._followed))
+                and await self._bucket_has_latest_change(bucket)
+            )
 
         async for change in bucket.watch(stop, after, known_keys, is_same_table):
             if isinstance(change, CaughtUp):
@@ -197,11 +234,48 @@ class RegistrySync:
             if change.key == TABLE_KEY:
                 if isinstance(change, BucketEntry) and not self._apply_table_id(change):
                     return
+            elif change.key == TIMELINE_KEY and isinstance(change, BucketEntry):
+                if not self._continue_with(advance_marks(self._marks, change)):
+                    return
+            elif change.key == REVOKED_KEY and isinstance(change, BucketEntry):
+                with suppress(PeerError):  # the next revocation reports it
+                    self._revoked_tokens = decode(change.value, tuple[int, ...])
+                    self._on_edit()
             elif change.key.startswith("agent."):
                 self._apply_agent_record_change(change, change.key.removeprefix("agent."))
             elif change.key.startswith(memberships.KEY_PREFIX):
                 self._apply_past_change(change, change.key.removeprefix(memberships.KEY_PREFIX))
             self.position = max(self.position, change.revision)
+
+    async def _can_follow(self, table: TableId, marks: Marks, bucket: Bucket) -> bool:
+        """Return True if the engine's table has all changes of the table in memory, or was recovered since."""
+        origin = self.get_table_origin().compare(table, marks)
+        if origin.fork is None:
+            self._fork = None
+            return await self._is_continuation_of_local_table(table, bucket)
+        if not table.is_continuation_of(origin):
+            end = await bucket.read_end()
+            if origin.fork == self._fork and end == self._compared_end:
+                return False
+            common_until = table.locate_difference(origin)[1]
+            has_differences = await self._hold_revocations(bucket, common_until, self._revoked_tokens)
+            if has_differences or origin.fork == self._fork:  # a repeated removal does not end the alarm
+                self._fork, self._compared_end = origin.fork, end
+                return False
+        self._fork, self.position = None, origin.fork.after
+        return True
+
+    def _continue_with(self, marks: Marks) -> bool:
+        """Adopt the marks and return True, unless they show that the table went back."""
+        if self.get_table_origin().compare(self._followed, marks).fork is not None:
+            return False
+        self._set_marks(marks)
+        return True
+
+    def _set_marks(self, marks: Marks) -> None:
+        if marks != self._marks:
+            self._marks = marks
+            self._on_edit()
 
     def _apply_agent_record_change(self, change: BucketEntry | Removed, agent_id: str) -> None:
         if isinstance(change, Removed) and not change.revision:

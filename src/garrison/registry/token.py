@@ -3,6 +3,7 @@
     garrison_enroll_<id>_<secret>     the text that an agent sends as its password
     ~token.<id>                       the token in the bucket `agents`, with the hash of its secret
     ~tokens                           the ids of all tokens
+    revoked-tokens                    the ids of the last revoked tokens; nodes keep a copy of this entry
 
 The agent reads each refusal in its log. Source: docs/decisions/064-enrollment-tokens-and-memberships.md.
 """
@@ -19,6 +20,7 @@ from garrison.registry.model import Agent
 
 TOKEN_FORMAT = TokenFormat("garrison_enroll_")
 INDEX_KEY = f"{UNWATCHED_PREFIX}tokens"
+REVOKED_KEY = "revoked-tokens"
 
 UNKNOWN_TOKEN, TOO_MANY_TOKENS = 5080, 5081
 

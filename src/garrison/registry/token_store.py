@@ -23,6 +23,7 @@ from garrison.registry.record_store import MAX_CHANGE_TRIES
 from garrison.registry.token import (
     INDEX_KEY,
     INVALID_TOKEN,
+    REVOKED_KEY,
     TOKEN_FORMAT,
     TOO_MANY_TOKENS,
     UNKNOWN_TOKEN,
@@ -138,7 +139,8 @@ class TokenStore:
         await bucket.delete(token_key(token_id))  # without a revision, so that no use can delay it
         for _ in range(MAX_CHANGE_TRIES):
             with contextlib.suppress(Conflict):
-                await bucket.write([_build_index_write([kept for kept in ids if kept != token_id], revision)])
+                index = _build_index_write([kept for kept in ids if kept != token_id], revision)
+                await bucket.write([index, await _build_revocation_write(bucket, token_id)])
                 return
             ids, revision = await _read_index(bucket)
 
@@ -172,6 +174,12 @@ class TokenStore:
 async def _read_index(bucket: Bucket) -> tuple[list[int], int]:
     entry = await bucket.get(INDEX_KEY)
     return ([], 0) if entry is None else (decode(entry.value, list[int]), entry.revision)
+
+
+async def _build_revocation_write(bucket: Bucket, token_id: int) -> BucketWrite:
+    entry = await bucket.get(REVOKED_KEY)
+    ids = [*(decode(entry.value, list[int]) if entry else ()), token_id][-MAX_TOKENS:]
+    return BucketWrite(key=REVOKED_KEY, value=encode(ids), revision=entry.revision if entry else 0)
 
 
 def _build_index_write(ids: list[int], revision: int) -> BucketWrite:

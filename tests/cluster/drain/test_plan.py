@@ -286,7 +286,7 @@ def test_corrupt_drain_marker_in_nats_or_on_disk_is_ignored(
             assert (
                 node.set_draining == []
                 and "cannot be read and is ignored" in caplog.text
-                and "Drain mark of w1" in caplog.text
+                and "The entry w1 of drains" in caplog.text
             )
 
     play(scene())

@@ -9,19 +9,18 @@ Each node keeps a copy of its own mark in a file. A drained node that starts wit
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.mirror import Mirror
 from garrison.coordination.records import decode_record, encode_record
 from garrison.core.clock import Clock
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import write_atomic
-from garrison.core.log import printable
-from garrison.core.tasks import Stop, keep_bucket_watch_running
+from garrison.core.tasks import Stop
 
 log = logging.getLogger(__name__)
 
@@ -55,11 +54,11 @@ class DrainMarks:
     def __init__(self, link: ClusterLink, clock: Clock, local_mark_path: Path) -> None:
         """Start without marks. `local_mark_path` is the file that persists this node's own drain mark."""
         self._link = link
-        self._clock = clock
         self._local_mark_path = local_mark_path
         self._marks: dict[str, DrainMark] = {}
         self._listeners: list[Callable[[], None]] = []
-        self.settled = asyncio.Event()
+        self._mirror = Mirror(link, clock, BUCKET, lambda entry: decode_mark(entry.value), self._adopt_marks)
+        self.settled = self._mirror.caught_up
         """Set once all stored drain marks have been received from the cluster engine."""
 
     def get_marks_by_node(self) -> Mapping[str, DrainMark]:
@@ -76,61 +75,32 @@ class DrainMarks:
 
     async def mark_drained(self, node: str, mark: DrainMark) -> None:
         """Store a node's drain mark in the NATS key-value bucket, so that the whole cluster sees that node as drained."""
-        bucket = await self._link.open_bucket(BUCKET)
-        await bucket.put(node, encode_mark(mark))
-        self._set_drain_mark_and_notify(node, mark)
+        await (await self._mirror.open_bucket()).put(node, encode_mark(mark))
+        self._mirror.items[node] = mark
+        self._adopt_marks()
 
     async def unmark_drained(self, node: str) -> bool:
         """Remove a node's drain mark for the whole cluster; return True if it had one."""
-        bucket = await self._link.open_bucket(BUCKET)
+        bucket = await self._mirror.open_bucket()
         was_marked = await bucket.get(node) is not None
         if was_marked:
             await bucket.delete(node)
-        self._set_drain_mark_and_notify(node, None)
+        self._mirror.items.pop(node, None)
+        self._adopt_marks()
         return was_marked
 
     async def run(self, stop: Stop) -> None:
         """Load this node's drain mark from disk, then watch the bucket of drain marks until `stop` is set."""
         self._load_local_mark()
-        await keep_bucket_watch_running(
-            self._clock, self._mirror_drain_marks_from_bucket, stop, name="drained nodes"
-        )
+        await self._mirror.run(stop)
 
-    async def _mirror_drain_marks_from_bucket(self, stop: Stop) -> None:
-        bucket = await self._link.open_bucket(BUCKET)
-        seen: set[str] = set()
-        async for change in bucket.watch(stop):
-            if isinstance(change, CaughtUp):
-                self._drop_drain_marks_of_unlisted_nodes(seen)
-                self.settled.set()
-            elif isinstance(change, BucketEntry):
-                seen.add(change.key)
-                self._load_mark_from_bucket_entry(change)
-            else:
-                seen.discard(change.key)
-                self._set_drain_mark_and_notify(change.key, None)
-
-    def _drop_drain_marks_of_unlisted_nodes(self, nodes: set[str]) -> None:
-        for node in [node for node in self._marks if node not in nodes]:
-            self._set_drain_mark_and_notify(node, None)
-
-    def _load_mark_from_bucket_entry(self, entry: BucketEntry) -> None:
-        try:
-            self._set_drain_mark_and_notify(entry.key, decode_mark(entry.value))
-        except PeerError as error:
-            log.warning("Drain mark of %s ignored: %s", printable(entry.key), error.reason)
-
-    def _set_drain_mark_and_notify(self, node: str, mark: DrainMark | None) -> None:
-        if self._marks.get(node) == mark:
-            return
-        if mark is None:
-            del self._marks[node]
-        else:
-            self._marks[node] = mark
-        if node == self._link.node_name:
-            self._save_local_mark(mark)
-        for listener in self._listeners:
-            listener()
+    def _adopt_marks(self) -> None:
+        former, self._marks = self._marks, dict(self._mirror.items)
+        if former.get(self._link.node_name) != self.get_local_mark():
+            self._save_local_mark(self.get_local_mark())
+        if former != self._marks:
+            for listener in self._listeners:
+                listener()
 
     def _load_local_mark(self) -> None:
         try:
@@ -140,7 +110,8 @@ class DrainMarks:
         except (OSError, PeerError) as error:
             log.warning("%s cannot be read and is ignored: %s", self._local_mark_path, error)
             return
-        self._set_drain_mark_and_notify(self._link.node_name, mark)
+        self._mirror.items[self._link.node_name] = mark
+        self._adopt_marks()
 
     def _save_local_mark(self, mark: DrainMark | None) -> None:
         try:

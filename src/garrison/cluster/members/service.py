@@ -20,14 +20,15 @@ from garrison.config.nodes_edit import replace_cluster_nodes
 from garrison.config.reader import load_manager_config
 from garrison.coordination.client import EngineLink
 from garrison.coordination.lease import Lease
-from garrison.coordination.link import BucketEntry, Removed
+from garrison.coordination.link import BucketEntry
+from garrison.coordination.mirror import Mirror
 from garrison.coordination.peers_client import CountedPeer, EnginePeers
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
-from garrison.core.errors import CoordinationError, GarrisonError, PeerError, Refused, StoreError
+from garrison.core.errors import CoordinationError, GarrisonError, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.log import ClusterAdapter
-from garrison.core.tasks import Stop, keep_bucket_watch_running, run_periodically
+from garrison.core.tasks import Stop, run_periodically
 
 log = ClusterAdapter("Members", "Main")
 module_log = logging.getLogger(__name__)
@@ -91,10 +92,14 @@ class Membership:
         self._clock = clock
         self._follow = apply_member_list
         self._current = configured_members
-        self._shared_list: MemberList | None = None
+        self._mirror = Mirror(deps.link, clock, BUCKET, _decode_list_entry, self._apply_stored_member_list)
         self._pending_reason: str | None = None
         self._checks = 0
         self._apply_error = ""
+
+    @property
+    def _shared_list(self) -> MemberList | None:
+        return self._mirror.items.get(KEY)
 
     def current_members(self) -> Addresses:
         """Return the addresses of the cluster engine members that this node currently uses."""
@@ -147,25 +152,10 @@ class Membership:
 
     async def run(self, stop: Stop) -> None:
         """Watch the cluster's member list and apply its changes to this node until `stop` is set."""
-        await keep_bucket_watch_running(
-            self._clock, self._watch_stored_member_list, stop, name="list of members"
-        )
+        await self._mirror.run(stop)
 
-    async def _watch_stored_member_list(self, stop: Stop) -> None:
-        bucket = await self._deps.link.open_bucket(BUCKET)
-        async for change in bucket.watch(stop):
-            if isinstance(change, BucketEntry):
-                await self._apply_stored_member_list(change)
-            elif isinstance(change, Removed):
-                self._shared_list = None
-
-    async def _apply_stored_member_list(self, entry: BucketEntry) -> None:
-        if entry.key != KEY:
-            return
-        try:
-            self._shared_list = members.decode_member_list(entry.value)
-        except PeerError as error:
-            log.error("The list of members is ignored: %s", error.reason)
+    async def _apply_stored_member_list(self) -> None:
+        if self._shared_list is None:
             return
         new_members = members.find_newer_member_list_to_adopt(self._current, self._shared_list)
         if new_members is None:
@@ -255,3 +245,8 @@ class Membership:
 async def write_members_to_config_in_thread(home: Home, members: tuple[str, ...]) -> None:
     """Write the member addresses into `etc/ossec.conf` in a thread, so that a slow disk does not block the event loop."""
     await asyncio.to_thread(write_members_to_config, home, members)
+
+
+def _decode_list_entry(entry: BucketEntry) -> MemberList | None:
+    """Return the list of members; None for the other keys of the bucket, which belong to `cluster.joining`."""
+    return members.decode_member_list(entry.value) if entry.key == KEY else None

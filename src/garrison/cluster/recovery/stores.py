@@ -153,7 +153,10 @@ STORES = (
     DataStore(
         name="issued identities",
         buckets=("identities",),
-        paths=("queue/engine/issued.json",),
+        paths=(
+            "queue/engine/issued.json",
+            "queue/identities.json",
+        ),
         is_of_cluster=True,
         unsaved_because="an older list would bring back revoked identities",
         remedy="issue new ones",

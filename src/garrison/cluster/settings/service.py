@@ -29,12 +29,12 @@ from garrison.cluster.settings.versions import (
 )
 from garrison.config.home import Home
 from garrison.config.reader import hash_texts, load_config_with_layers, load_pushed_version, read_pushed_texts
-from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.mirror import Mirror
 from garrison.core.clock import Clock
-from garrison.core.errors import ConfigError, GarrisonError, PeerError, StoreError
+from garrison.core.errors import ConfigError, GarrisonError, StoreError
 from garrison.core.files import make_folder, write_atomic
-from garrison.core.log import printable
-from garrison.core.tasks import Stop, keep_bucket_watch_running, run_periodically
+from garrison.core.tasks import Stop, run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -56,17 +56,26 @@ class PushedConfig:
         self._home = home
         self._clock = clock
         self._apply = reload_config
-        self._versions: dict[str, ConfigVersion] = {}
-        self.is_known = False
-        """True once this node has read all configuration versions from the cluster engine."""
+        self._versions = Mirror(
+            link,
+            clock,
+            BUCKET,
+            lambda entry: decode_version(entry.key, entry.value),
+            self._apply_newest_config_version,
+        )
         self._lock = asyncio.Lock()
         self._stored_number = load_pushed_version(home)
         self._used_number = self._stored_number
         self._refused = ""
 
+    @property
+    def is_known(self) -> bool:
+        """True once this node has read all configuration versions from the cluster engine."""
+        return self._versions.caught_up.is_set()
+
     def newest_version(self) -> ConfigVersion:
         """Return the newest version of the pushed configuration that this node has seen in the cluster engine."""
-        return max(self._versions.values(), key=lambda version: version.number, default=EMPTY_VERSION)
+        return max(self._versions.items.values(), key=lambda version: version.number, default=EMPTY_VERSION)
 
     def used_version(self) -> UsedVersion:
         """Return the number of the configuration version that this node uses.
@@ -111,26 +120,11 @@ class PushedConfig:
             message=f"{former_name} is now named {name}",
         )
         await (await self._link.open_bucket(BUCKET)).create(f"{version.number:06d}", encode_version(version))
-        self._versions[f"{version.number:06d}"] = version
+        self._versions.items[f"{version.number:06d}"] = version
 
     async def run(self, stop: Stop) -> None:
         """Watch the pushed configuration in the cluster engine and apply each new version, until `stop` is set."""
-        await keep_bucket_watch_running(
-            self._clock, self._watch_and_apply_config_versions, stop, name="pushed configuration"
-        )
-
-    async def _watch_and_apply_config_versions(self, stop: Stop) -> None:
-        bucket = await self._link.open_bucket(BUCKET)
-        seen: dict[str, ConfigVersion] = {}
-        async for change in bucket.watch(stop):
-            if isinstance(change, CaughtUp):
-                self._versions, self.is_known = seen, True
-            elif isinstance(change, BucketEntry):
-                self._decode_and_add_config_version(seen, change)
-            else:
-                seen.pop(change.key, None)
-            if self.is_known:
-                await self._apply_newest_config_version()
+        await self._versions.run(stop)
 
     async def run_retry_loop(self, stop: Stop) -> None:
         """Periodically retry a rejected configuration version and revert local edits of the pushed files, until `stop`
@@ -143,12 +137,6 @@ class PushedConfig:
             stop,
             name="pushed configuration",
         )
-
-    def _decode_and_add_config_version(self, versions: dict[str, ConfigVersion], entry: BucketEntry) -> None:
-        try:
-            versions[entry.key] = decode_version(entry.key, entry.value)
-        except PeerError as error:
-            log.warning("Pushed version %s ignored: %s", printable(entry.key, 20), error.reason)
 
     async def _apply_newest_config_version(self) -> None:
         if not await self.write_newest_to_disk() and self._used_number == self._stored_number:

@@ -7,15 +7,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from garrison.cluster.status.known_nodes import decode_nodes, find_absent_nodes, find_node_records_to_update
-from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
-from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
-from garrison.coordination.presence import Presence
+from garrison.coordination.identity.node_info import NodeInfo, encode_node_info
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.mirror import Mirror
+from garrison.coordination.presence import Presence, decode_node_entry
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, StoreError
 from garrison.core.files import write_atomic
-from garrison.core.log import printable
 from garrison.core.rpc import encode
-from garrison.core.tasks import Stop, keep_bucket_watch_running, run_periodically
+from garrison.core.tasks import Stop, run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -38,22 +38,25 @@ class KnownNodes:
 
         `cache_path` is the file that provides the list when the node starts without the cluster engine.
         """
-        self._link = link
         self._presence = presence
         self._clock = clock
         self._cache_path = cache_path
         self._is_master = is_master
-        self._known: dict[str, NodeInfo] = {}
-        self.is_caught_up = False
+        self._mirror = Mirror(link, clock, BUCKET, decode_node_entry, self._save_cache)
+
+    @property
+    def is_caught_up(self) -> bool:
+        """True once the list was read from the cluster engine."""
+        return self._mirror.caught_up.is_set()
 
     def get_all(self) -> Mapping[str, NodeInfo]:
         """Return all known nodes, running or not, keyed by name."""
-        return self._known
+        return self._mirror.items
 
     def list_absent(self) -> tuple[NodeInfo, ...]:
         """Return the known nodes that are not running, sorted by name."""
         return find_absent_nodes(
-            self._known, (node_info.name for node_info in self._presence.list_live_nodes())
+            self._mirror.items, (node_info.name for node_info in self._presence.list_live_nodes())
         )
 
     async def remove_node(self, node: str) -> bool:
@@ -61,11 +64,11 @@ class KnownNodes:
 
         If the node is still running, the master soon adds it again.
         """
-        bucket = await self._link.open_bucket(BUCKET)
+        bucket = await self._mirror.open_bucket()
         was_known = await bucket.get(node) is not None
         if was_known:
             await bucket.delete(node)
-        self._known.pop(node, None)
+        self._mirror.items.pop(node, None)
         return was_known
 
     async def run_update_loop(self, stop: Stop) -> None:
@@ -80,46 +83,23 @@ class KnownNodes:
             return
         wall_time = self._clock.now().timestamp()
         try:
-            bucket = await self._link.open_bucket(BUCKET)
-            for node in find_node_records_to_update(self._known, self._presence.list_live_nodes(), wall_time):
+            bucket = await self._mirror.open_bucket()
+            for node in find_node_records_to_update(
+                self._mirror.items, self._presence.list_live_nodes(), wall_time
+            ):
                 await bucket.put(node.name, encode_node_info(node))
-                self._known[node.name] = node
+                self._mirror.items[node.name] = node
         except CoordinationError as error:
             log.debug("known nodes are written later: %s", error)
 
     async def run(self, stop: Stop) -> None:
         """Load the cached list of known nodes from disk, then watch its bucket until `stop` is set."""
         self._load_cache()
-        await keep_bucket_watch_running(
-            self._clock, self._mirror_node_list_from_bucket, stop, name="known nodes"
-        )
-
-    async def _mirror_node_list_from_bucket(self, stop: Stop) -> None:
-        fresh: dict[str, NodeInfo] = {}
-        bucket = await self._link.open_bucket(BUCKET)
-        async for change in bucket.watch(stop):
-            if isinstance(change, CaughtUp):
-                self._known = fresh
-                self.is_caught_up = True
-            elif isinstance(change, BucketEntry):
-                self._decode_and_add_node_record(change, fresh)
-            else:
-                fresh.pop(change.key, None)
-            if self.is_caught_up:
-                self._save_cache()
-
-    def _decode_and_add_node_record(self, entry: BucketEntry, nodes: dict[str, NodeInfo]) -> None:
-        try:
-            node = decode_node_info(entry.value)
-        except PeerError as error:
-            log.warning("Known node %s ignored: %s", printable(entry.key), error.reason)
-            return
-        if node.name == entry.key:
-            nodes[node.name] = node
+        await self._mirror.run(stop)
 
     def _load_cache(self) -> None:
         try:
-            self._known = decode_nodes(self._cache_path.read_bytes())
+            self._mirror.items = decode_nodes(self._cache_path.read_bytes())
         except FileNotFoundError:
             return
         except (OSError, PeerError) as error:
@@ -127,6 +107,6 @@ class KnownNodes:
 
     def _save_cache(self) -> None:
         try:
-            write_atomic(self._cache_path, encode(list(self._known.values())), durable=False)
+            write_atomic(self._cache_path, encode(list(self._mirror.items.values())), durable=False)
         except StoreError as error:
             log.debug("the copy of the known nodes is not written: %s", error)

@@ -19,6 +19,7 @@ from garrison.coordination.link import (
     MAX_FILE_BYTES,
     Begins,
     Bucket,
+    BucketEnd,
     BucketEntry,
     BucketWrite,
     CaughtUp,
@@ -123,6 +124,9 @@ class GatewayBucket:
 
     async def list_entries(self) -> list[BucketEntry]:
         return await collect_current_entries(self._stream_changes(Stop()), self._name)
+
+    async def read_end(self) -> BucketEnd | None:
+        return None
 
     async def watch(
         self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None

@@ -3,6 +3,7 @@
     queue/engine/engine.conf   written at every start
     queue/engine/engine.pid    written by the engine; identifies a stale engine of this installation
     queue/engine/data/         its data
+    queue/engine/probe         a test write, which shows a full or read-only disk
     queue/engine/tls/          its certificate, see `identity.certificates`
     queue/engine/issued.json   the valid identities of restricted nodes, see `identity.restricted_nodes`
     logs/engine.log            its own log, which it rotates; important events are also in logs/cluster.log
@@ -19,6 +20,7 @@ import os
 import signal
 import socket
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from enum import Enum
 from itertools import count
@@ -52,6 +54,9 @@ BACKOFF_RESET_AFTER_S = 60.0
 
 RESTART_DELAY_S = 1.0
 """Delay before a requested restart, so that the command that requested it still gets its response."""
+
+PROBE_INTERVAL_S, PROBE_BYTES = 2.0, 64 << 10
+"""A test write to the engine's disk. A shorter fault is noticed only through the engine's log."""
 
 _LOG_POLL_INTERVAL_S, _FIRST_LOG_POLL_INTERVAL_S = 0.5, 0.01
 
@@ -102,6 +107,7 @@ class NatsServer:
         self._foreign_seen_at: dict[str, float] = {}
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self._restart_at: float | None = None
+        self._disk_error, self._disk_checked_at = "", 0.0
         self._quit = Stop()
 
     def state(self) -> EngineState:
@@ -124,9 +130,9 @@ class NatsServer:
         sorted_nodes = tuple(sorted(restricted_nodes, key=lambda node: node.id))
         if sorted_nodes == self._restricted_nodes:
             return
-        self._restricted_nodes = sorted_nodes
         write_atomic(self.settings.restricted_nodes_path, encode_identity_list(sorted_nodes), 0o600)
-        self._write_conf()
+        self._write_conf(sorted_nodes)
+        self._restricted_nodes = sorted_nodes  # last, so that a call after a failed write is not skipped
         self.reload()
 
     def change_members(self, members: tuple[str, ...]) -> None:
@@ -135,7 +141,7 @@ class NatsServer:
         Connections between remaining members stay open.
         """
         self.settings = replace(self.settings, members=members)
-        self._write_conf()
+        self._write_conf(self._restricted_nodes)
         self.reload()
 
     def stop_permanently(self) -> None:
@@ -193,11 +199,11 @@ class NatsServer:
         except OSError as error:
             raise StoreError(str(settings.folder), error.strerror or str(error)) from error
         self._restricted_nodes = _read_restricted_nodes(settings.restricted_nodes_path)
-        self._write_conf()
+        self._write_conf(self._restricted_nodes)
         self._archive_data_if_cluster_mode_changed()
 
-    def _write_conf(self) -> None:
-        text = render_engine_conf(self.settings, self._files, self._restricted_nodes)
+    def _write_conf(self, restricted_nodes: Sequence[RestrictedNode]) -> None:
+        text = render_engine_conf(self.settings, self._files, restricted_nodes)
         write_atomic(self.settings.conf_path, text.encode(), 0o600)
 
     def _archive_data_if_cluster_mode_changed(self) -> None:
@@ -210,7 +216,7 @@ class NatsServer:
             settings.folder / "layout",
             "replicated" if settings.is_clustered else "alone",
         )
-        old_layout = layout_path.read_text("ascii").strip() if layout_path.exists() else new_layout
+        old_layout = _read_layout(settings.folder) or new_layout
         if old_layout != new_layout:
             archive_engine_data(self.settings.folder, old_layout)
         write_atomic(layout_path, new_layout.encode())
@@ -228,6 +234,7 @@ class NatsServer:
             self._set_state(EngineState.FAILED, f"{self._program.path}: {error.strerror}")
             return
         self.starts += 1
+        self._disk_error, self._disk_checked_at = "", self._clock.monotonic()
         self._set_state(EngineState.STARTING)
         ended = start_task(self._process.wait(), name="engine.wait")
         try:
@@ -236,13 +243,14 @@ class NatsServer:
                 pause_s = _FIRST_LOG_POLL_INTERVAL_S if is_young else _LOG_POLL_INTERVAL_S
                 await wait_for_first(ended, sleep_or_stop(self._clock, pause_s, stop))
                 self._update_state_from_log_lines(tail.read())
+                if self._clock.monotonic() - self._disk_checked_at >= PROBE_INTERVAL_S:
+                    await self._check_disk()
         finally:
             ended.cancel()
             await asyncio.gather(ended, return_exceptions=True)
         if self._is_restart_due() and not stop.is_set():
-            self._set_state(
-                EngineState.STOPPED, "it restarts, so that all connected nodes authenticate again"
-            )
+            purpose = "it stores again" if self._disk_error else "all connected nodes authenticate again"
+            self._set_state(EngineState.STOPPED, f"it restarts, so that {purpose}")
             await self._terminate_child()
             self._restart_at = None
             self._backoff.reset()
@@ -255,6 +263,30 @@ class NatsServer:
         self._process = None
         if self._clock.monotonic() - started_at >= BACKOFF_RESET_AFTER_S:
             self._backoff.reset()
+
+    async def _check_disk(self) -> None:
+        """Note a disk that takes no write, and restart the engine once it does again.
+
+        After one failed write, nats-server stores nothing more. Its log may be on the same disk, so a probe decides.
+        """
+        self._disk_checked_at = self._clock.monotonic()
+        try:
+            await asyncio.to_thread(
+                write_atomic, self.settings.folder / "probe", bytes(PROBE_BYTES), durable=False
+            )
+        except StoreError as error:
+            self._disk_error = printable(str(error), 200).replace(":", ",")
+            return
+        if self._disk_error and self._restart_at is None:
+            log.warning("The disk takes writes again, so the cluster engine is restarted")
+            self.schedule_restart()
+
+    def describe_disk_problem(self) -> str:
+        """Return "problem: remedy" from a failed write until the engine's restart, else an empty string."""
+        if not self._disk_error:
+            return ""
+        remedy = "make room there, or mount it writable; the engine then restarts by itself"
+        return f"its engine cannot write to its disk ({self._disk_error}): {remedy}"
 
     def _is_restart_due(self) -> bool:
         return self._restart_at is not None and self._clock.monotonic() >= self._restart_at
@@ -308,6 +340,8 @@ class NatsServer:
         if event.kind is EngineEvent.FAILED:
             self._set_state(EngineState.FAILED, printable(event.detail, 300))
             return
+        if event.kind is EngineEvent.DISK and "critical write error" in event.detail.lower():
+            self._disk_error = self._disk_error or "see logs/engine.log"
         if event.kind is EngineEvent.FOREIGN_KEY and (member := self._find_member_by_address(event.peer)):
             self._foreign_seen_at[member] = self._clock.monotonic()
         if not self._log_limit.try_acquire(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
@@ -360,12 +394,23 @@ def archive_engine_data(folder: Path, suffix: str) -> None:
     log.warning("The members changed: the engine's former data (%s) is kept in %s", suffix, archive_path)
 
 
+def _read_layout(folder: Path) -> str:
+    """Return `alone` or `replicated` for the data in the engine's `folder`; an empty string without data.
+
+    A missing or damaged file `layout` decides nothing. The data then shows it: only a replicated engine has a Raft log.
+    """
+    with suppress(OSError):
+        if (text := (folder / "layout").read_bytes().strip()) in (b"alone", b"replicated"):
+            return text.decode()
+    with suppress(OSError):
+        if (folder / "data/jetstream").is_dir():
+            return "replicated" if (folder / "data/jetstream/SYSTEM/_js_").is_dir() else "alone"
+    return ""
+
+
 def has_replicated_data(folder: Path) -> bool:
     """Return True if the engine's `folder` holds data of a multi-member cluster. Return False if it cannot be read."""
-    try:
-        return (folder / "layout").read_bytes().strip() == b"replicated" and (folder / "data").exists()
-    except OSError:
-        return False
+    return _read_layout(folder) == "replicated" and (folder / "data").exists()
 
 
 def restore_single_member_data(folder: Path) -> None:

@@ -1,0 +1,112 @@
+"""After a snapshot, a full disk or a damaged file, the cluster mends itself or raises an alarm."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import httpx2
+import pytest
+
+from tests.network.hosts import Disk
+from tests.support.api.client import ApiClient, first_password
+from tests.support.cluster import Cluster, cluster
+
+
+def has_key(nodes: Cluster, node: str, agent: str) -> bool:
+    return f" {agent} " in (nodes[node].home / "etc/client.keys").read_text()
+
+
+PASSWORD = "A-long-Passw0rd!"
+
+
+def can_log_in(nodes: Cluster, node: str, user: str) -> bool:
+    url = f"https://{nodes[node].address}:{nodes.api_port}/security/user/authenticate"
+    return httpx2.post(url, auth=(user, PASSWORD), verify=False, timeout=90).status_code == 200
+
+
+def log_in(nodes: Cluster) -> ApiClient:
+    return ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", first_password(nodes["m1"].home))
+
+
+@pytest.mark.long
+def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tmp_path: Path) -> None:
+    with cluster(tmp_path, masters=1, workers=1, has_api=True) as nodes:
+        master, worker = nodes["m1"], nodes["w1"]
+        for name in ("kept", "gone"):
+            nodes.change("m1", "add_agent", {"name": name})
+        api = log_in(nodes)
+        for user in ("anna", "bert", "cora"):  # the ids 100 to 102
+            api.post("/security/users", json={"username": user, "password": PASSWORD})
+        order = {"groups": ["default"], "expires_at": 4_000_000_000, "max_uses": 0}
+        token_id = nodes.change("m1", "create_enrollment_token", order)["token"]["id"]
+        master.stop()
+        shutil.copytree(master.home, tmp_path / "snapshot", True, shutil.ignore_patterns("sockets"))
+        nodes.start("m1")
+        nodes.change("m1", "add_agent", {"name": "later", "id": "050"})
+        nodes.change("m1", "revoke_enrollment_token", {"id": token_id})
+        log_in(nodes).delete("/security/users", user_ids="100")
+        copy = worker.home / "api/configuration/security/security.json"
+        nodes.wait(lambda: "bert" in copy.read_text() and "anna" not in copy.read_text())
+        nodes.change("m1", "remove_agent", {"id": "002"})
+        (master.home / "etc/lists/later").write_text("a:b\n")
+        nodes.wait(lambda: (worker.home / "etc/lists/later").exists() and not has_key(nodes, "w1", "gone"))
+        worker.stop()
+        master.kill()
+        shutil.rmtree(master.home)
+        (tmp_path / "snapshot").rename(master.home)
+        (master.home / "queue/engine/layout").write_bytes(b"")
+        nodes.start("m1")
+        assert not list((master.home / "queue/engine").glob("data.*")), "an empty file moves no data"
+        for number in range(8):  # the revision passes that of the worker
+            nodes.change("m1", "add_agent", {"name": f"new{number}"})
+        log_in(nodes).delete("/security/users", user_ids="101")
+        nodes.start("w1")
+        nodes.wait(lambda: not has_key(nodes, "m1", "gone"), what="the master removes the agent again")
+        assert not has_key(nodes, "w1", "gone")
+        nodes.wait(lambda: len(nodes.ask("w1", "status")["alarms"]) == 3, what="agents, files and users")
+        assert nodes.ask("m1", "enrollment_tokens") == []
+        assert not can_log_in(nodes, "w1", "anna") and not can_log_in(nodes, "m1", "anna")
+        status = nodes.try_garrison("m1", "cluster", "status")
+        assert status.returncode == 2 and "older agents" in status.stdout, status.stdout
+        assert "older shared files" in status.stdout
+        done = nodes.garrison("m1", "cluster", "recover")
+        assert done.returncode == 0, done.stdout + done.stderr
+        for node in ("m1", "w1"):
+            nodes.wait(
+                lambda node=node: all(has_key(nodes, node, name) for name in ("kept", "later", "new7"))
+            )
+            nodes.wait((nodes[node].home / "etc/lists/later").exists)
+            assert not has_key(nodes, node, "gone") and not nodes.ask(node, "status")["alarms"]
+            nodes.wait(
+                lambda node=node: "bert" not in (nodes[node].home / copy.relative_to(worker.home)).read_text()
+            )
+            assert [can_log_in(nodes, node, user) for user in ("anna", "bert", "cora")] == [
+                False,
+                False,
+                True,
+            ]
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
+def test_a_member_stores_again_after_a_full_disk_so_that_another_may_die(tmp_path: Path) -> None:
+    with cluster(tmp_path, masters=3, start=False) as nodes:
+        disk = Disk(nodes["m3"].home / "queue/engine", 64)
+        try:
+            nodes.start()
+            nodes.wait(nodes.master)
+            disk.fill()
+            for number in range(20):
+                nodes.change("m2", "add_agent", {"name": f"a{number}"})
+            nodes.wait(lambda: "cannot write to its disk" in str(nodes.ask("m3", "status")["problems"]))
+            disk.empty()
+            nodes.wait(lambda: "cannot write to its disk" not in str(nodes.ask("m3", "status")["problems"]))
+            nodes.wait(lambda: nodes.try_garrison("m3", "cluster", "status").returncode == 0)
+            nodes["m1"].kill()
+            nodes.change("m2", "add_agent", {"name": "after"})
+            nodes.wait(lambda: has_key(nodes, "m3", "after"))
+        finally:
+            nodes["m3"].stop()
+            disk.close()
