@@ -159,6 +159,7 @@ def test_restoring_older_nats_data_removes_no_agent_and_reuses_no_agent_id(tmp_p
             )
             bucket, origin = await again.registry.sync.get_bucket(), again.registry.sync.get_table_origin()
             await supersede_table_copies(bucket, "table", [origin], SystemEntropy())
+            await again.clock.advance(5)  # a node with an alarm looks for the recovery periodically
             await until(lambda: not again.registry.data_loss_alarm())
             await again.registry.enroll(order("new"))
             assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]
