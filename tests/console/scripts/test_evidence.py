@@ -58,7 +58,7 @@ def test_a_saved_search_keeps_its_columns(page: Page) -> None:
     page.locator(".columns").get_by_role("button").click()
     page.locator("[data-column='source.ip'] a").click()
     page.wait_for_url("**sort=source.ip")
-    menu = page.locator("[data-searches]")
+    menu = page.locator("details.searches")
     menu.locator("summary").click()
     menu.locator("[name=name]").fill("by <b>source</b>")
     page.keyboard.press("Enter")
