@@ -35,6 +35,7 @@ CASES = {
     "OutputFails": [("output_up", ZERO, ONE)],
     "OutputRefusesAlerts": [("output_dead_letters_total", RISING, ONE)],
     "DiskLow": [("disk_free_bytes", ONE, ONE), ("disk_size_bytes", "20x400", "5x400")],
+    "CertificateEnds": [("certificate_end_timestamp_seconds", "2000000x400", "3000000x400")],
     "MemoryLow": [('host_memory_bytes,kind="available"', ONE, ONE), ('host_memory_bytes,kind="total"', "30x400", "9x400")],
     "VersionsDiffer": [('build_info,version="1"', ONE, "1x100"), ('build_info,version="2"', ONE, ONE)],
 }  # fmt: skip
