@@ -23,7 +23,7 @@ def import_users(
 
     An import ends all sessions, and replaces the named tokens with those of the backup.
     """
-    differences = _list_differences(current, backup)
+    differences = list_differences(current, backup)
     if not differences:
         return current, ImportedUsers()
     is_new = current.oidc is None and all(current.highest[kind] < RESERVED_BELOW for kind in KINDS)
@@ -53,7 +53,7 @@ def import_users(
     )
 
 
-def _list_differences(current: Security, backup: Security) -> list[str]:
+def list_differences(current: Security, backup: Security) -> list[str]:
     """List the items that differ between the current data and the backup, such as `users 'alice'`.
 
     Revoked tokens do not count as a difference.

@@ -32,7 +32,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from garrison.access import passwords, rights_table
-from garrison.access.importing import import_users
+from garrison.access.importing import import_users, list_differences
 from garrison.access.local_copy_store import LocalSecurityFiles
 from garrison.access.model import (
     FORMAT,
@@ -527,6 +527,14 @@ class SecurityStore:
             and await bucket.get(DOCUMENT) is not None
             and await self._verify_cached_users_not_lost(bucket)
         )
+
+    async def list_overwritten_changes(self) -> list[str]:
+        """Return the items that a recovery from this node replaces, if the engine's users changed after it went back."""
+        stored, fork = await (await self._open_bucket()).get(DOCUMENT), self.copy.fork
+        if fork is None or stored is None or self._current is None or stored.revision <= fork.after:
+            return []
+        present = decode_security(stored.value)
+        return list_differences(present, drop_deleted_accounts(self._current[0], present))
 
     async def restore_local_users_to_cluster(self) -> None:
         """Write this node's users, roles and token key to NATS JetStream, so that all other nodes adopt them."""

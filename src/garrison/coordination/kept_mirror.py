@@ -3,27 +3,35 @@
 Each key of the bucket is written once and never again after its deletion. Invariants:
 
 * A key whose deletion this node has seen is never an item again. If the bucket shows it, this node deletes it again.
-* An entry that the bucket lost is logged, and is no deletion.
-* An engine without a common mark is another one, and the node follows it as it is.
+* An entry that the bucket lost is no item and no deletion. It raises an alarm, until `settle_loss` ends that.
+* A bucket without a common mark has lost everything.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Generic, TypeVar
 
 import msgspec
 
-from garrison.coordination.link import TIMELINE_KEY, BucketEntry, ClusterLink, Removed
+from garrison.coordination.link import (
+    TIMELINE_KEY,
+    UNWATCHED_PREFIX,
+    BucketEntry,
+    BucketWrite,
+    ClusterLink,
+    Removed,
+)
 from garrison.coordination.mirror import Mirror
 from garrison.coordination.timeline import Marks, decode_marks, find_fork, read_marks
 from garrison.core.clock import Clock
-from garrison.core.errors import Refused, StoreError
+from garrison.core.errors import Conflict, CoordinationError, KeyTaken, PeerError, Refused, StoreError
 from garrison.core.files import write_atomic
+from garrison.core.rpc import decode, encode
 from garrison.core.tasks import Stop, run_concurrently, run_periodically
 
 log = logging.getLogger(__name__)
@@ -33,7 +41,10 @@ T = TypeVar("T")
 MAX_DELETED_KEYS = 5000
 """Deletions that a node remembers. An older one is undone if the bucket goes back that far."""
 
-SAVE_RETRY_S = 5.0
+DELETED_KEY = UNWATCHED_PREFIX + "deleted"
+"""Lists the keys whose deletion the bucket lost. A node that missed such a deletion must not restore the entry."""
+
+CHECK_INTERVAL_S = 5.0
 
 
 class _Copy(msgspec.Struct):
@@ -42,7 +53,9 @@ class _Copy(msgspec.Struct):
     entries: dict[str, BucketEntry] = {}
     position: int = 0
     marks: Marks = ()
-    deleted: list[str] = []
+    deleted: dict[str, int] = {}
+    """The revision of each deletion, oldest first; 0 if it is unknown."""
+    lost: dict[str, BucketEntry] = {}
 
 
 class KeptMirror(Mirror[T], Generic[T]):
@@ -65,12 +78,35 @@ class KeptMirror(Mirror[T], Generic[T]):
         self._read: dict[str, BucketEntry] = {}
         """The entries of the present connection, with its marks."""
         self._read_position = 0
+        self.is_compared = False
+        """True once the copy was compared with the bucket."""
 
     async def run(self, stop: Stop) -> None:
         """Load the copy, then follow the bucket until `stop` is set."""
         await asyncio.to_thread(self._load)
-        saving = run_periodically(self._clock, SAVE_RETRY_S, self._save, stop, name=self._title)
+        saving = run_periodically(self._clock, CHECK_INTERVAL_S, self._check_and_save, stop, name=self._title)
         await run_concurrently(super().run(stop), saving, name=self._title)
+
+    def count_lost(self) -> int:
+        """Return the number of entries that only this node's copy has."""
+        return len(self._copy.lost)
+
+    def data_loss_alarm(self) -> str:
+        """Return the alarm while the bucket lacks entries of the copy, else an empty text."""
+        if not self._copy.lost:
+            return ""
+        return (
+            f"the cluster engine lost {len(self._copy.lost)} {self._title}, and this node keeps them: "
+            "run garrison cluster recover"
+        )
+
+    async def settle_loss(self, *, is_accepted: bool) -> None:
+        """Write the lost entries back, or delete them on all nodes if `is_accepted`. Raises `CoordinationError`."""
+        await self._exchange_deletions(list(self._copy.lost) if is_accepted else ())
+        for entry in sorted(self._copy.lost.values(), key=lambda entry: entry.revision):
+            with suppress(KeyTaken):
+                await (await self.open_bucket()).create(entry.key, entry.value)
+        await self._save()
 
     def _begin_table(self) -> dict[str, T]:
         self._read, self._read_position = {}, 0
@@ -85,28 +121,40 @@ class KeptMirror(Mirror[T], Generic[T]):
         else:
             self._read.pop(change.key, None)
             if change.revision:
-                self._remember_deletion(change.key)
+                self._remember_deletion(change.key, change.revision)
         super()._apply(table, change)
 
-    def _remember_deletion(self, key: str) -> None:
+    def _remember_deletion(self, key: str, revision: int) -> None:
         copy = self._copy
         copy.entries.pop(key, None)
-        if key not in copy.deleted:
-            copy.deleted = [*copy.deleted, key][-MAX_DELETED_KEYS:]
+        copy.lost.pop(key, None)
+        copy.deleted[key] = revision
+        if len(copy.deleted) > MAX_DELETED_KEYS:
+            del copy.deleted[next(iter(copy.deleted))]
 
     async def _compare_with_copy(self) -> None:
         self._notify()
         copy, entries = self._copy, dict(self._read)
         marks = decode_marks(entries.pop(TIMELINE_KEY, None))
         missing = [entry for key, entry in copy.entries.items() if key not in entries]
-        revived = entries.keys() & set(copy.deleted)
+        revived = entries.keys() & copy.deleted.keys()
         try:
-            if missing or revived:
+            if missing or revived or self._find_last_shared_revision(marks) is not None:
                 entries |= await self._explain_differences(missing, revived)
             copy.entries = {key: entry for key, entry in entries.items() if key not in copy.deleted}
+            copy.lost = {key: entry for key, entry in copy.lost.items() if key not in entries}
             copy.position, copy.marks = self._read_position, marks
+            self.is_compared = True
         finally:
             await self._save()
+
+    def _find_last_shared_revision(self, marks: Marks) -> int | None:
+        """Return the revision after which a bucket with `marks` lacks the copy's changes; None if it has them all."""
+        copy = self._copy
+        if copy.marks and set(marks).isdisjoint(copy.marks):
+            return 0
+        fork = find_fork(marks, copy.marks, copy.position, is_same_table=False)
+        return None if fork is None else fork.after
 
     async def _explain_differences(
         self, missing: list[BucketEntry], revived: set[str]
@@ -114,24 +162,54 @@ class KeptMirror(Mirror[T], Generic[T]):
         """Sort the missing entries into lost and deleted ones, and return those that the replica lacks only for now."""
         copy, bucket, late = self._copy, await self.open_bucket(), {}
         marks = await read_marks(bucket, copy.marks, copy.position, is_same_table=False)
-        fork = find_fork(marks, copy.marks, copy.position, is_same_table=False)
-        for entry in () if set(marks).isdisjoint(copy.marks) else missing:
+        shared, lost_count = self._find_last_shared_revision(marks), len(copy.lost)
+        for entry in missing:
             if await bucket.get(entry.key) is not None:
                 late[entry.key] = entry
-            elif fork is not None and entry.revision > fork.after:
-                log.error(
-                    "The cluster engine went back in time, and lost %s of the %s", entry.key, self._title
-                )
+            elif shared is not None and entry.revision > shared:
+                copy.lost[entry.key] = entry
             else:
-                self._remember_deletion(entry.key)
+                self._remember_deletion(entry.key, 0)
         with suppress(Refused):  # a restricted node only reads
-            for key in revived:
+            if shared is not None:
+                await self._exchange_deletions([key for key, at in copy.deleted.items() if at > shared])
+            for key in sorted(revived):
                 if await bucket.get(key) is not None:
                     await bucket.delete(key)
                     log.error(
                         "The cluster engine brought back %s of the %s: it is deleted again", key, self._title
                     )
+        if len(copy.lost) > lost_count:
+            log.critical("%s", self.data_loss_alarm())
         return late
+
+    async def _exchange_deletions(self, own_keys: Sequence[str] = ()) -> None:
+        """Add to the deletions that the bucket lost, and give up the lost entries that any node has named there."""
+        bucket = await self.open_bucket()
+        while True:  # it is repeated only after another node's write
+            entry, keys = await bucket.get(DELETED_KEY), []
+            with suppress(PeerError):
+                keys = decode(entry.value, list[str]) if entry else []
+            if set(keys).issuperset(own_keys):
+                break
+            keys = list(dict.fromkeys([*keys, *own_keys]))[-MAX_DELETED_KEYS:]
+            with suppress(Conflict):
+                await bucket.write(
+                    [
+                        BucketWrite(
+                            key=DELETED_KEY, value=encode(keys), revision=entry.revision if entry else 0
+                        )
+                    ]
+                )
+                break
+        for key in self._copy.lost.keys() & set(keys):
+            self._remember_deletion(key, 0)
+
+    async def _check_and_save(self) -> None:
+        if self._copy.lost:
+            with suppress(CoordinationError, Refused):  # the alarm stays
+                await self._exchange_deletions()
+        await self._save()
 
     def _load(self) -> None:
         try:

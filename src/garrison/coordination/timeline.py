@@ -28,7 +28,7 @@ from garrison.coordination.link import TIMELINE_KEY, Bucket, BucketEntry, Bucket
 from garrison.core.errors import ClusterUnavailable, Conflict, PeerError
 from garrison.core.rpc import Count, decode, encode
 
-BUCKETS = frozenset({"agents", "manifest", "security", "identities"})
+BUCKETS = frozenset({"agents", "manifest", "security", "identities", "incident_work"})
 """The buckets with marks. Nodes keep copies of them."""
 
 MAX_MARKS = 100

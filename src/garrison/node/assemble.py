@@ -136,6 +136,7 @@ class Node:
             clock,
             entropy,
             lambda: self.api.store if self.api is not None else None,
+            data.kept_mirrors,
             may_write=not data.is_restricted,
         )
         data.dispatcher.add(

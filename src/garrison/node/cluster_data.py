@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.worker_claims import WorkerClaimValidator
 from garrison.cluster.network.own_entry import choose_announced_address
 from garrison.cluster.network.placement import resolve_placement
+from garrison.cluster.recovery.stores import IDENTITIES, INCIDENT_WORK, DataStore
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.server_certificate_store import ServerCertificates
+from garrison.coordination.kept_mirror import KeptMirror
 from garrison.coordination.lease import Lease
 from garrison.coordination.nats.server import NatsServer
 from garrison.coordination.presence import Presence
 from garrison.filesync.sync import SharedFiles
+from garrison.incidents.live.work_store import follow_saved_changes
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.context import NodeContext
 from garrison.node.engine_connection import make_link, make_nats_server, make_node_info
@@ -46,6 +51,13 @@ class ClusterData:
         self.link = link = self.make_link()
         admit = self.engine.set_allowed_nodes if self.engine is not None else lambda restricted_nodes: None
         self.restricted_nodes = RestrictedNodeStore(link, clock, admit, home.identities)
+        self.incident_work = follow_saved_changes(link, clock, home.incident_work)
+        self.kept_mirrors: dict[DataStore, KeptMirror[Any]] = (
+            {}
+            if self.is_restricted
+            else {IDENTITIES: self.restricted_nodes.mirror, INCIDENT_WORK: self.incident_work}
+        )
+        """The copies from which this node can restore single entries."""
         self.presence = self._make_presence()
         self.status_table = AgentStatusTable(
             link, context.node_name, clock, self.restricted_nodes.is_restricted

@@ -152,7 +152,7 @@ class ConfigReload:
 
     def problems(self) -> list[str]:
         """Return status messages about errors in the pushed configuration, the newest version first."""
-        errors = [self.pushed.used_version().refused]
+        errors = [] if self.pushed.is_lost_by_engine() else [self.pushed.used_version().refused]
         if self._loaded.refused:
             errors.append(f"it conflicts with etc/ossec.conf and is not used: {self._loaded.refused[0]}")
         return [f"the pushed configuration: {error}" for error in errors if error]

@@ -115,6 +115,7 @@ class Features:
                 clock=context.clock,
                 entropy=context.entropy,
                 is_on=is_on,
+                saved_changes=data.incident_work,
                 restored=context.home.restored_incidents,
                 offered=context.home.offered_incidents,
                 map_cluster=self.history_copies.map_known_cluster,

@@ -250,6 +250,8 @@ def _start_data_components(node: Node, stage: _StartupStage, clock: Clock) -> li
         stage.start_supervised(node.data.restricted_nodes.run, "identities"),
         stage.start_supervised(node.duties.joining.run_join_steps, "joining"),
     ]
+    if not node.data.is_restricted:
+        tasks.append(stage.start_supervised(node.data.incident_work.run, "work on incidents"))
     if node.events.correlation is not None:
         tasks.append(stage.start_supervised(node.events.correlation.run, "shared detection"))
     if node.events.analysis.pool is not None:

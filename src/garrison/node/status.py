@@ -293,6 +293,8 @@ class NodeStatus:
                 self._data.registry.data_loss_alarm(),
                 self._data.shared.data_loss_alarm(),
                 self._users_alarm(),
+                self._config_reload.pushed.data_loss_alarm(),
+                *(mirror.data_loss_alarm() for mirror in self._data.kept_mirrors.values()),
             )
             if text
         ]
@@ -308,6 +310,7 @@ class NodeStatus:
             f"{waiting} agents wait for admission (garrison.admission_rate)" if waiting else "",
             self.cluster_rejection_reason() or self._duties.own_entry.placement.membership_problem,
             self._duties.joining.problem,
+            self._data.restricted_nodes.problem,
             self._data.engine.describe_disk_problem() if self._data.engine is not None else "",
             self._describe_cluster_engine_problem(),
             describe_ipv6_port_problem(self._context.config, self._data.presence.node_info().address),

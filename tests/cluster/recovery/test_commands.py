@@ -63,7 +63,7 @@ class World:
             read_local_copy=lambda: PushedCopy(node=name, number=1, text="", own=""),
         )
         commands = RecoveryCommands(
-            deps, pushed, issued, SystemClock(), SeededEntropy(5), lambda: None, may_write=True
+            deps, pushed, issued, SystemClock(), SeededEntropy(5), lambda: None, {}, may_write=True
         )
         deps.dispatcher.add(commands)
         return deps.dispatcher

@@ -16,10 +16,13 @@ from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.identity.copy_map import CopyMap
 from garrison.coordination.identity.history_info import HistoryInfo
 from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.kept_mirror import KeptMirror
 from garrison.core.agent_scope import END_MS
 from garrison.core.rpc import A, Request
 from garrison.incidents.live.service import IncidentDependencies, IncidentService
 from garrison.incidents.live.signal_server import SignalServer
+from garrison.incidents.live.work_copy import SavedChange
+from garrison.incidents.live.work_store import follow_saved_changes
 from garrison.incidents.rpc import (
     ChangeIncidents,
     ChangeOutcome,
@@ -87,6 +90,7 @@ class Lab:
         }
         self.absent: list[NodeInfo] = []
         self.services: dict[str, IncidentService] = {}
+        self.saved_changes: dict[str, KeptMirror[SavedChange]] = {}
         self.dispatchers: dict[str, Dispatcher] = {}
         self.changes: list[tuple[str, int]] = []
         self.memberships: dict[str, Past] = defaultdict(lambda: (Membership(0, END_MS, ()),))
@@ -98,6 +102,7 @@ class Lab:
         link = self.hub.link(name)
         lease: Any = _Lease(self, name)
         dispatcher = self.dispatchers[name] = Dispatcher(link, lease, self.clock)
+        self.saved_changes[name] = follow_saved_changes(link, self.clock, None)
         service = self.services[name] = IncidentService(
             IncidentDependencies(
                 link=link,
@@ -106,6 +111,7 @@ class Lab:
                 clock=self.clock,
                 entropy=SeededEntropy(seed),
                 is_on=True,
+                saved_changes=self.saved_changes[name],
                 restored=self.folder / name / "restored",
                 offered=self.folder / name / "offered",
                 map_cluster=lambda: CopyMap(self.live.values(), self.absent),

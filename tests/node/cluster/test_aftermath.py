@@ -9,6 +9,8 @@ from pathlib import Path
 import httpx2
 import pytest
 
+from garrison.config.home import Home
+from tests.incidents.live.test_cluster import fail_logins, wait_for_incident
 from tests.network.hosts import Disk
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
@@ -26,6 +28,10 @@ def can_log_in(nodes: Cluster, node: str, user: str) -> bool:
     return httpx2.post(url, auth=(user, PASSWORD), verify=False, timeout=90).status_code == 200
 
 
+def list_identities(nodes: Cluster) -> list[str]:
+    return [identity["node"] for identity in nodes.ask("m1", "identities")]
+
+
 def log_in(nodes: Cluster) -> ApiClient:
     return ApiClient(nodes["m1"].address, int(nodes.api_port), "wazuh", first_password(nodes["m1"].home))
 
@@ -39,12 +45,20 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         api = log_in(nodes)
         for user in ("anna", "bert", "cora"):  # the ids 100 to 102
             api.post("/security/users", json={"username": user, "password": PASSWORD})
+        nodes.garrison("m1", "cluster", "issue", "revoked", "--out", str(tmp_path / "revoked"))
         order = {"groups": ["default"], "expires_at": 4_000_000_000, "max_uses": 0}
         token_id = nodes.change("m1", "create_enrollment_token", order)["token"]["id"]
         master.stop()
         shutil.copytree(master.home, tmp_path / "snapshot", True, shutil.ignore_patterns("sockets"))
         nodes.start("m1")
         nodes.change("m1", "add_agent", {"name": "later", "id": "050"})
+        fail_logins(nodes, "w1", 1)
+        number = wait_for_incident(nodes, "m1", 1)["id"]
+        note = {"revisions": {str(number): 0}, "key": "k", "owner": "cora", "note": "blocked"}
+        assert nodes.change("m1", "change_incidents", note)["failed"] == {}
+        nodes.garrison("m1", "cluster", "issue", "branch", "--out", str(tmp_path / "branch"))
+        assert nodes.garrison("m1", "cluster", "revoke", "revoked").returncode == 0
+        nodes.change("m1", "config_push", {"text": "<alerts><log_alert_level>2</log_alert_level></alerts>"})
         nodes.change("m1", "revoke_enrollment_token", {"id": token_id})
         log_in(nodes).delete("/security/users", user_ids="100")
         copy = worker.home / "api/configuration/security/security.json"
@@ -62,10 +76,13 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         for number in range(8):  # the revision passes that of the worker
             nodes.change("m1", "add_agent", {"name": f"new{number}"})
         log_in(nodes).delete("/security/users", user_ids="101")
+        log_in(nodes).post("/security/users", json={"username": "dora", "password": PASSWORD})
+        nodes.change("m1", "config_push", {"text": "<alerts><log_alert_level>1</log_alert_level></alerts>"})
         nodes.start("w1")
         nodes.wait(lambda: not has_key(nodes, "m1", "gone"), what="the master removes the agent again")
         assert not has_key(nodes, "w1", "gone")
-        nodes.wait(lambda: len(nodes.ask("w1", "status")["alarms"]) == 3, what="agents, files and users")
+        nodes.wait(lambda: len(nodes.ask("w1", "status")["alarms"]) == 6, what="an alarm for each table")
+        nodes.wait(lambda: list_identities(nodes) == [])
         assert nodes.ask("m1", "enrollment_tokens") == []
         assert not can_log_in(nodes, "w1", "anna") and not can_log_in(nodes, "m1", "anna")
         status = nodes.try_garrison("m1", "cluster", "status")
@@ -73,6 +90,12 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         assert "older shared files" in status.stdout
         done = nodes.garrison("m1", "cluster", "recover")
         assert done.returncode == 0, done.stdout + done.stderr
+        assert "1 changes of incidents restored" in done.stdout and "users 'dora'" in done.stderr
+        (row,) = nodes.wait(lambda: nodes.ask("w1", "incidents", {"owner": "cora"})["items"])
+        notes = nodes.ask("w1", "incident", {"id": row["id"]})["notes"]
+        assert [note["text"] for note in notes] == ["cora", "blocked"]
+        nodes.wait(lambda: list_identities(nodes) == ["branch"])
+        nodes.wait(lambda: ">2<" in Home(master.home).pushed_conf.read_text())
         for node in ("m1", "w1"):
             nodes.wait(
                 lambda node=node: all(has_key(nodes, node, name) for name in ("kept", "later", "new7"))

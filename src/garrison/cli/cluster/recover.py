@@ -9,6 +9,7 @@ from garrison.cli.target.options import add_target_options, create_target_node_c
 from garrison.cluster.recovery.plan import Snapshot, has_data_lost_by_engine
 from garrison.cluster.recovery.stores import list_unrecoverable_stores
 from garrison.cluster.rpc.recovery import RecoverCluster, RecoveryOutcome
+from garrison.core.log import printable
 
 RECOVERY_TIMEOUT_S = 900.0
 """Timeout for the master to write all agents and files back into the cluster engine."""
@@ -19,8 +20,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.description = (
         "Restore agents and shared files after the cluster engine lost its data. Every node keeps its own copy; this "
         "command uses the newest one. It restores agents with ids, keys and groups; group files, rules, decoders, lists, "
-        "the enrollment password, the pushed configuration, and the users of the API. Afterwards all nodes are the "
-        "same. It can be repeated."
+        "the enrollment password, the pushed configuration, the users of the API, issued identities, and the latest "
+        "work on incidents. Afterwards all nodes are the same. It can be repeated."
     )
     parser.add_argument(
         "--dry-run", action="store_true", help="show what would be restored, and change nothing"
@@ -89,5 +90,14 @@ def _print_recovery_outcome(outcome: RecoveryOutcome, restored_phrase: str) -> N
         print(f"{files.restored} shared files {restored_phrase} from {outcome.files_from}")
     if outcome.users_from:
         print(f"users, roles and policies of the API {restored_phrase} from {outcome.users_from}")
+    for snapshot in outcome.snapshots:
+        if snapshot.node == outcome.users_from and snapshot.overwritten_users:
+            print(
+                "WARNING: users were changed after the engine went back. Deletions hold; repeat the other changes of "
+                f"these items: {printable(snapshot.overwritten_users, None)}",
+                file=sys.stderr,
+            )
+    for name in sorted({name for snapshot in outcome.snapshots for name in snapshot.lost}):
+        print(f"{max(snapshot.lost.get(name, 0) for snapshot in outcome.snapshots)} {name} {restored_phrase}")
     if outcome.pushed:
         print(f"version {outcome.pushed} of the pushed configuration {restored_phrase}")

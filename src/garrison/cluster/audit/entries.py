@@ -104,9 +104,9 @@ def _describe_cluster_command(request: object, response: object) -> tuple[Kind, 
         case ChangeMembers(), MemberPlan(before=before, after=after) if before != after:
             return "members changed", _join_description(["now", *map(_sanitize_text, after)])
         case RecoverCluster(is_tried=False, accept_loss=is_accepted), RecoveryOutcome() as done:
-            if used := dict.fromkeys(
-                _sanitize_text(name) for name in (done.agents_from, done.files_from, done.users_from) if name
-            ):
+            others = (snapshot.node for snapshot in done.snapshots if snapshot.lost or snapshot.pushed)
+            names = (done.agents_from, done.files_from, done.users_from, *others)
+            if used := dict.fromkeys(_sanitize_text(name) for name in names if name):
                 return "cluster recovered", "the loss accepted" if is_accepted else f"from {', '.join(used)}"
         case ImportUsers(is_tried=False), ImportedUsers(users=count) if count:
             return "cluster recovered", f"{count} users from a backup"

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Protocol
+from functools import partial
+from typing import Any, Protocol
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.recovery.plan import (
+    MAX_TEXT,
     PushedCopy,
     Snapshot,
     choose_restore_source,
@@ -30,6 +32,7 @@ from garrison.cluster.rpc.recovery import (
     RestoredFiles,
     RestoreFiles,
     RestoreUsers,
+    SettleLostEntries,
     ShowOwnPushed,
     ShowOwnSnapshot,
     UsersExport,
@@ -38,10 +41,12 @@ from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import BUCKET, encode_version
 from garrison.coordination.dispatcher import Gathered, handler
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.kept_mirror import KeptMirror
 from garrison.coordination.table_id import TableCopy, supersede_table_copies
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, GarrisonError, KeyTaken, Refused, StoreError
+from garrison.core.log import join_first
 from garrison.core.rpc import Acknowledged
 from garrison.filesync.manifest import COMPLETE
 from garrison.registry.membership_store import restore_pasts
@@ -65,6 +70,8 @@ class Users(Protocol):
     def data_loss_alarm(self) -> str: ...
 
     async def are_users_stored_in_cluster(self) -> bool: ...
+
+    async def list_overwritten_changes(self) -> list[str]: ...
 
     async def restore_local_users_to_cluster(self) -> None: ...
 
@@ -107,14 +114,17 @@ class RecoveryCommands:
         clock: Clock,
         entropy: Entropy,
         users: Callable[[], Users | None],
+        mirrors: Mapping[DataStore, KeptMirror[Any]],
         *,
         may_write: bool,
     ) -> None:
         """Set up recovery. `users` returns the API user store, or None on a node without the API.
 
-        `may_write_bucket_entry` is False on a node with an issued identity.
+        `mirrors` are the stores whose entries are restored one by one. `may_write` is False on a node with an issued
+        identity.
         """
         self._users = users
+        self._mirrors = {store.name: mirror for store, mirror in mirrors.items()}
         self._clock = clock
         self._pushed = pushed
         self._deps = deps
@@ -128,6 +138,7 @@ class RecoveryCommands:
             FILES: self._coordinate_shared_file_recovery,
             USERS: self._coordinate_api_user_recovery,
             PUSHED: self._recover_pushed_config,
+            **{store: partial(self._coordinate_entry_recovery, store) for store in mirrors},
         }
 
     @handler
@@ -151,7 +162,7 @@ class RecoveryCommands:
 
     async def _recover_all_data_stores(self, recovery: _Recovery) -> None:
         for store in STORES:
-            if store.is_recovered:
+            if store in self.steps:
                 await self.steps[store](recovery)
         if not recovery.asked.is_tried:  # last, because this makes the nodes discard their local copies
             for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
@@ -171,6 +182,7 @@ class RecoveryCommands:
         """
         deps, users = self._deps, self._users()
         has_compared = deps.registry.caught_up.is_set() and self._pushed.is_known
+        has_compared &= all(mirror.is_compared for mirror in self._mirrors.values())
         if not (has_compared and deps.shared.manifest.table and deps.shared.settled.is_set()):
             return False
         has_users = users is None or await users.are_users_stored_in_cluster()
@@ -211,6 +223,13 @@ class RecoveryCommands:
             if await bucket.get(NEWER_USERS_KEY) is not None:
                 await bucket.put(NEWER_USERS_KEY, b"{}")
 
+    async def _coordinate_entry_recovery(self, store: DataStore, recovery: _Recovery) -> None:
+        for snapshot in () if recovery.asked.is_tried else recovery.snapshots:
+            if store.name in snapshot.lost:
+                await self._call_node(
+                    snapshot.node, SettleLostEntries(store.name, recovery.asked.accept_loss)
+                )
+
     async def _wait_until_nodes_load_restored_data(self) -> list[str]:
         """Wait until all nodes have loaded the restored data, which usually takes two seconds.
 
@@ -236,11 +255,15 @@ class RecoveryCommands:
         copies = [await self._call_node(node, ShowOwnPushed()) for node in nodes]
         author = f"{recovery.asked.asked_by}@{self._deps.link.node_name}"
         version = rebuild_pushed_config_from_copies(copies, author, self._clock.now().timestamp())
+        engine_version = self._pushed.newest_version()
+        if (
+            engine_version.number >= version.number
+        ):  # later pushes have taken its number, and stay in the history
+            version = replace(version, number=engine_version.number + 1)
         if recovery.asked.accept_loss:
-            engine_version = self._pushed.newest_version()
             version = replace(
                 version,
-                number=version.number + 1,
+                number=max(engine_version.number, *(copy.number for copy in copies)) + 1,
                 text=engine_version.text,
                 nodes=engine_version.nodes,
                 message="the loss accepted",
@@ -274,6 +297,7 @@ class RecoveryCommands:
             USERS: users.copy if users is not None else None,
         }
         former = {AGENTS: registry.sync.former, FILES: shared.planner.former}
+        overwritten = await users.list_overwritten_changes() if users and users.data_loss_alarm() else []
         return Snapshot(
             node=self._deps.link.node_name,
             agents=registry.count(),
@@ -283,9 +307,11 @@ class RecoveryCommands:
             position=agents.position,
             copies={store.name: copy for store, copy in copies.items() if copy is not None},
             former={store.name: copy for store, copy in former.items() if copy is not None},
+            lost={name: count for name, mirror in self._mirrors.items() if (count := mirror.count_lost())},
             pushed=self._pushed.used_version().number if self._pushed.is_lost_by_engine() else 0,
             agents_alarm=registry.data_loss_alarm(),
             files_alarm=shared.data_loss_alarm(),
+            overwritten_users=join_first(overwritten, 10)[:MAX_TEXT],
             users_alarm=users.data_loss_alarm() if users is not None else "",
         )
 
@@ -323,6 +349,15 @@ class RecoveryCommands:
             )
         except (CoordinationError, StoreError) as error:
             raise self._wrap_error_for_remote_caller(error) from error
+
+    @handler
+    async def _settle_lost_entries(self, request: SettleLostEntries) -> Acknowledged:
+        try:
+            if (mirror := self._mirrors.get(request.store)) is not None:
+                await mirror.settle_loss(is_accepted=request.is_loss_accepted)
+        except CoordinationError as error:
+            raise self._wrap_error_for_remote_caller(error) from error
+        return Acknowledged()
 
     @handler
     async def _restore_users_from_local_copy(self, request: RestoreUsers) -> Acknowledged:

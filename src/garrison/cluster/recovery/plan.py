@@ -46,8 +46,12 @@ class Snapshot:
     files_alarm: _Text = ""
     users_alarm: _Text = ""
     """Why the node's API users are no longer synchronized from the cluster engine; empty if they are."""
+    overwritten_users: _Text = ""
+    """The items in which this copy differs from users that were changed after the engine went back in time."""
     copies: _Copies = field(default_factory=dict)
     """The source table and revision of each local copy, by data store name."""
+    lost: Annotated[Mapping[_Text, Count], Meta(max_length=100)] = field(default_factory=dict)
+    """The number of single entries that only this node has, by data store name."""
     former: _Copies = field(default_factory=dict)
     """The node's copies of lost tables that had nothing to restore, by data store name.
 
@@ -83,7 +87,9 @@ class PushedCopy:
 
 def has_data_lost_by_engine(snapshot: Snapshot) -> bool:
     """Return True if the node's disk holds data that the cluster engine has lost."""
-    return bool(snapshot.agents_alarm or snapshot.files_alarm or snapshot.users_alarm or snapshot.pushed)
+    return any(
+        (snapshot.agents_alarm, snapshot.files_alarm, snapshot.users_alarm, snapshot.pushed, snapshot.lost)
+    )
 
 
 def choose_restore_source(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | None:
@@ -141,5 +147,6 @@ def rebuild_pushed_config_from_copies(
         who=author,
         at=created_at,
         message="restored from the nodes",
+        is_recovery=True,
         nodes={copy.node: copy.own for copy in same if copy.own},
     )

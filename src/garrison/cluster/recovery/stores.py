@@ -83,7 +83,7 @@ INCIDENTS = DataStore(
     name="incidents",
     buckets=("incidents", "incident_snapshots"),
     part="incidents",
-    remedy="garrison restore brings back those of a backup",
+    remedy="the alerts are grouped again, and garrison restore brings back the older work of a backup",
 )
 SETTINGS = DataStore(
     name="node's settings",
@@ -127,6 +127,23 @@ RESTORES = DataStore(
     buckets=("restores",),
     unsaved_because="they describe the cluster into which a backup was restored",
 )
+IDENTITIES = DataStore(
+    name="issued identities",
+    buckets=("identities",),
+    paths=("queue/engine/issued.json", "queue/identities.json"),
+    is_recovered=True,
+    is_of_cluster=True,
+    unsaved_because="an older list would bring back revoked identities",
+    remedy="issue new ones",
+)
+INCIDENT_WORK = DataStore(
+    name="changes of incidents",
+    buckets=("incident_work",),
+    paths=("queue/incident-work.json",),
+    is_recovered=True,
+    is_of_cluster=True,
+    unsaved_because="the incidents in a backup include them",
+)
 
 STORES = (
     FILES,  # before the agents, which need their groups
@@ -150,17 +167,8 @@ STORES = (
         unsaved_because="they can take 64 MiB for each file",
         remedy="keep the files under version control",
     ),
-    DataStore(
-        name="issued identities",
-        buckets=("identities",),
-        paths=(
-            "queue/engine/issued.json",
-            "queue/identities.json",
-        ),
-        is_of_cluster=True,
-        unsaved_because="an older list would bring back revoked identities",
-        remedy="issue new ones",
-    ),
+    IDENTITIES,
+    INCIDENT_WORK,
     DataStore(
         name="marks of drained nodes",
         buckets=("drains",),

@@ -9,7 +9,7 @@ from msgspec import Struct, field
 from garrison.cluster.recovery.plan import PushedCopy, Snapshot
 from garrison.cluster.settings.versions import ConfigVersion
 from garrison.core.errors import Diagnostic
-from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc
+from garrison.core.rpc import Acknowledged, Name, Request, SignedRequest, Via, rpc
 from garrison.registry.memberships import SavedMemberships
 from garrison.registry.token import StoredToken
 
@@ -190,6 +190,14 @@ class GiveUpUsers(Request[Acknowledged], frozen=True):
     """Request that the receiving node discards its local copy of the REST API users and adopts the users stored in NATS
     JetStream.
     """
+
+
+@rpc("settle_entries", Via.CALL, RESTORE_TIMEOUT_S)
+class SettleLostEntries(Request[Acknowledged], frozen=True):
+    """Write the entries of a store that only the receiving node has to the cluster engine, or give them up."""
+
+    store: Name
+    is_loss_accepted: bool = False
 
 
 @rpc("accept_removals", Via.CALL, RESTORE_TIMEOUT_S)

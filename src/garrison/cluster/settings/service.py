@@ -5,8 +5,8 @@ If that version is invalid here, the node keeps the last valid version.
     bucket `pushed` ──newest──▶ valid with this node's own file?  yes ▶ etc/pushed/..., reload     no ▶ refused, no change
 
 The files on disk are a copy that lets the node start while the cluster engine is unavailable. Local edits to these
-files are reverted. If the cluster engine holds only older versions than this node, it has lost data, and the node keeps
-its files.
+files are reverted. If the cluster engine holds only older versions than this node, or another version with the same
+number, it has lost data, and the node keeps its files.
 """
 
 from __future__ import annotations
@@ -66,6 +66,7 @@ class PushedConfig:
         self._lock = asyncio.Lock()
         self._stored_number = load_pushed_version(home)
         self._used_number = self._stored_number
+        self._stored_at = _load_version_time(home)
         self._refused = ""
 
     @property
@@ -82,17 +83,32 @@ class PushedConfig:
 
         If that is not the newest version, the result also says why.
         """
-        lost = f"the cluster engine lost it, and version {self._stored_number} is kept: run garrison cluster recover"
-        return UsedVersion(
-            number=self._used_number, refused=lost if self.is_lost_by_engine() else self._refused
+        return UsedVersion(number=self._used_number, refused=self.data_loss_alarm() or self._refused)
+
+    def data_loss_alarm(self) -> str:
+        """Return the alarm while the cluster engine lacks this node's version, else an empty text."""
+        if not self.is_lost_by_engine():
+            return ""
+        return (
+            f"the cluster engine lost version {self._stored_number} of the pushed configuration, and this node keeps "
+            "it: run garrison cluster recover"
         )
 
     def is_lost_by_engine(self) -> bool:
         """Return True if the cluster engine (NATS JetStream) has lost the pushed configuration.
 
-        The loss is assumed if this node's disk holds a newer version than the engine does.
+        The loss is assumed if this node's disk holds a newer version than the engine does, or if the engine gave the
+        number of that version a second time.
         """
-        return self.is_known and self.newest_version().number < self._stored_number
+        if not (self.is_known and self._stored_number):
+            return False
+        later = [
+            version for version in self._versions.items.values() if version.number >= self._stored_number
+        ]
+        is_replaced = self._stored_at is not None and any(
+            version.number == self._stored_number and version.at != self._stored_at for version in later
+        )
+        return not later or (is_replaced and not any(version.is_recovery for version in later))
 
     async def read_local_copy(self) -> PushedCopy:
         """Read the pushed configuration that is stored on this node's disk."""
@@ -175,7 +191,7 @@ class PushedConfig:
             return False
         # only the texts of other nodes changed
         if load_pushed_version(self._home) and read_pushed_texts(self._home) == texts:
-            self._save_version_number_and_digest(newest.number, texts)
+            self._save_version_number_and_digest(newest, texts)
             self._stored_number = self._used_number = newest.number
             self._refused = ""
             return False
@@ -188,7 +204,7 @@ class PushedConfig:
         used = f"version {self._stored_number}" if self._stored_number else "etc/ossec.conf alone"
         try:
             if not errors:
-                self._write_config_files(newest.number, files, texts)
+                self._write_config_files(newest, files, texts)
         except (OSError, StoreError) as error:
             errors = (str(error),)
         if errors:
@@ -206,9 +222,9 @@ class PushedConfig:
         self._refused = refused
 
     def _write_config_files(
-        self, version_number: int, files: tuple[Path, ...], config_texts: tuple[str, ...]
+        self, version: ConfigVersion, files: tuple[Path, ...], config_texts: tuple[str, ...]
     ) -> None:
-        if self._stored_number == version_number and version_number:
+        if self._stored_number == version.number and version.number:
             log.warning(
                 "etc/pushed was changed on this node and is restored: use garrison cluster config push"
             )
@@ -218,12 +234,21 @@ class PushedConfig:
                 write_atomic(path, text.encode())
             else:
                 path.unlink(missing_ok=True)
-        self._save_version_number_and_digest(version_number, config_texts)
+        self._save_version_number_and_digest(version, config_texts)
 
-    def _save_version_number_and_digest(self, version_number: int, config_texts: tuple[str, ...]) -> None:
-        state = {"number": version_number, "digest": hash_texts(config_texts)}
+    def _save_version_number_and_digest(self, version: ConfigVersion, config_texts: tuple[str, ...]) -> None:
+        state = {"number": version.number, "at": version.at, "digest": hash_texts(config_texts)}
         make_folder(self._home.pushed_state.parent)
         write_atomic(self._home.pushed_state, json.dumps(state).encode())
+        self._stored_at = version.at
+
+
+def _load_version_time(home: Home) -> float | None:
+    """Return the time of the version on disk; None if it is unknown, as in a file of release 0.4.0."""
+    try:
+        return float(json.loads(home.pushed_state.read_bytes())["at"])
+    except (OSError, ValueError, KeyError, TypeError, RecursionError):
+        return None
 
 
 def _exists(path: Path) -> bool:

@@ -59,6 +59,8 @@ class ConfigVersion:
     message: Annotated[str, Meta(max_length=MAX_MESSAGE_CHARS)] = ""
     nodes: Annotated[Mapping[StoredName, str], Meta(max_length=MAX_NODES)] = field(default_factory=dict)
     back_to: Annotated[int, Meta(ge=0, lt=10**9)] | None = None
+    is_recovery: bool = False
+    """True if `garrison cluster recover` made this version. It replaces the nodes' copies of lost versions."""
 
 
 EMPTY_VERSION = ConfigVersion(number=0, text="", who="", at=0.0)

@@ -41,8 +41,8 @@ class RestrictedNodeStore:
     def __init__(self, link: ClusterLink, clock: Clock, admit: Admit, copy_path: Path | None = None) -> None:
         self._clock = clock
         self._admit = admit
-        self._is_admitted = True
-        """False while the engine member lacks a change, because its files could not be written."""
+        self.problem = ""
+        """A text for the status while the engine member lacks a change, because its files could not be written."""
         self.mirror = KeptMirror(
             link,
             clock,
@@ -97,14 +97,14 @@ class RestrictedNodeStore:
         await run_concurrently(self.mirror.run(stop), retries, name="identities")
 
     async def _repeat_admission(self) -> None:
-        if not self._is_admitted:
+        if self.problem:
             self._send_allowed_nodes_to_nats_server()
 
     def _send_allowed_nodes_to_nats_server(self) -> None:
         try:
             self._admit(self.list_identities())
-            self._is_admitted = True
+            self.problem = ""
         except StoreError as error:
-            if self._is_admitted:
+            if not self.problem:
                 log.error("The engine member gets the issued identities later: %s", error)
-            self._is_admitted = False
+            self.problem = f"its engine lacks a change of the issued identities: check the disk ({error})"

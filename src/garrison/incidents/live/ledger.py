@@ -37,8 +37,10 @@ MAX_NODE_POSITIONS = 100
 MAX_PAUSE_S = 7 * DAY_S
 """A longer time between two entries does not count for the retention, because a clock may be wrong."""
 PRUNE_INTERVAL_S = 60
+MAX_SAVED_CHANGES = 1000
+"""Changes of analysts of which the nodes keep a copy; see `work_copy`."""
 
-LossKind = Literal["malformed", "deleted", "skipped", "foreign", "dropped", "diverged"]
+LossKind = Literal["malformed", "deleted", "skipped", "foreign", "dropped", "diverged", "work", "early_work"]
 Changes = list[tuple[ChangeKind, int]]
 
 
@@ -72,6 +74,10 @@ class Entry(Struct, frozen=True, kw_only=True, omit_defaults=True):
     losses: Sequence[Loss] = ()
     change: ChangeIncidents | None = None
     merge: MergeIncidents | None = None
+    work_id: str = ""
+    """The id of the saved change that this entry completes."""
+    worked_at: float = 0.0
+    """The time of the analyst's request, if this entry repeats a saved change."""
 
 
 class Ledger(Struct):
@@ -85,6 +91,10 @@ class Ledger(Struct):
     pruned_at: float = 0.0
     began_at: float = 0.0
     """The time of the first entry."""
+    work_ids: dict[str, None] = {}
+    """The saved changes that were applied, oldest first."""
+    has_only_replayed_work: bool = False
+    """True if all work comes from saved changes, so that it would return in another ledger too."""
 
     def resolve(self, incident_id: int) -> Case | None:
         """Return an incident, or the one that it was merged into; None if there is neither."""
@@ -103,8 +113,12 @@ class Ledger(Struct):
         for signal in entry.signals:
             grouper.add(signal)
             yield
+        if entry.change or entry.merge:
+            self.has_only_replayed_work = bool(entry.worked_at) and not self.has_own_work()
+        if entry.work_id:
+            self.work_ids = dict.fromkeys([*self.work_ids, entry.work_id][-2 * MAX_SAVED_CHANGES :])
         if entry.change is not None:
-            self._apply_change(entry.change, entry.at, grouper, changes)
+            self._apply_change(entry.change, entry, grouper, changes)
         if entry.merge is not None:
             yield from self._apply_merge(entry.merge, grouper)
         self._take_over(grouper.take_changes(), entry, changes)
@@ -143,6 +157,10 @@ class Ledger(Struct):
 
     # -- backups
 
+    def has_own_work(self) -> bool:
+        """Return True if analysts did work that only this ledger has."""
+        return not self.has_only_replayed_work and any(case.is_touched for case in self.cases.values())
+
     def drop_agents(self, agent_ids: Set[str]) -> int:
         """Delete the incidents and open groups of these agents, and return the number of incidents."""
         count = len(self.cases)
@@ -172,8 +190,10 @@ class Ledger(Struct):
 
     # -- work
 
-    def _apply_change(self, change: ChangeIncidents, at: float, grouper: Grouper, changes: Changes) -> None:
-        author, key = change.asked_by, change.key
+    def _apply_change(
+        self, change: ChangeIncidents, entry: Entry, grouper: Grouper, changes: Changes
+    ) -> None:
+        author, key, at = change.asked_by, change.key, entry.worked_at or entry.at
         for case in {case.incident.id: case for case in map(self.resolve, change.revisions) if case}.values():
             before, work = case.work, plan_work(case.work, change)
             steps: tuple[tuple[Literal["status", "verdict", "owner"], str, str], ...] = (
@@ -192,7 +212,7 @@ class Ledger(Struct):
                 case = case.with_work(work, at, author)
             if work.verdict != before.verdict:
                 case = _judge(case, grouper)
-            self.cases[case.incident.id] = replace(case.with_notes(notes), updated_at=at)
+            self.cases[case.incident.id] = replace(case.with_notes(notes), updated_at=entry.at)
             changes.append(("work", case.incident.id))
 
     def _apply_merge(self, merge: MergeIncidents, grouper: Grouper) -> Iterator[None]:
@@ -225,7 +245,14 @@ class Ledger(Struct):
         author, key = (entry.merge.asked_by, entry.merge.key) if entry.merge else ("", "")
         for source in sources:
             case = case.absorb(
-                source, Note(at=at, author=author, kind="merged", text=str(source.incident.id), key=key)
+                source,
+                Note(
+                    at=entry.worked_at or at,
+                    author=author,
+                    kind="merged",
+                    text=str(source.incident.id),
+                    key=key,
+                ),
             )
         rules, hosts = case.news
         known = (before, *sources) if before else ()

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from garrison.access.past_rights import PastRights
 from garrison.coordination.dispatcher import Dispatcher, handler
 from garrison.coordination.identity.copy_map import CopyMap
+from garrison.coordination.kept_mirror import KeptMirror
 from garrison.coordination.lease import Lease
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
@@ -34,6 +35,8 @@ from garrison.incidents.live.rpc import (
 )
 from garrison.incidents.live.signal_client import PATIENCE_S, Fetched, SignalClient, describe_loss
 from garrison.incidents.live.store import MAX_JOURNAL_FACTOR, IncidentStore, decode_snapshot, encode_snapshot
+from garrison.incidents.live.work_copy import SavedChange
+from garrison.incidents.live.work_store import WorkStore
 from garrison.incidents.rpc import (
     INCIDENTS_OFF,
     ChangeFailure,
@@ -78,6 +81,7 @@ class IncidentDependencies:
     clock: Clock
     entropy: Entropy
     is_on: bool
+    saved_changes: KeptMirror[SavedChange]
     restored: Path
     """The file in which the snapshot of a backup waits for the first start."""
     offered: Path
@@ -97,6 +101,7 @@ class IncidentService:
     def __init__(self, deps: IncidentDependencies) -> None:
         self._deps, self._clock = deps, deps.clock
         self._store = IncidentStore(deps.link, deps.clock, deps.entropy, self._report_changes)
+        self._work = WorkStore(self._store, deps.saved_changes, deps.clock, deps.entropy)
         self._client = SignalClient(deps.dispatcher, deps.clock, deps.is_restricted, deps.find_agent)
         self._listeners: list[Listener] = []
         self._jobs, self._wakeup = TaskSet("incidents"), Wakeup()
@@ -192,7 +197,7 @@ class IncidentService:
             altered, failed = answers.check_change(ledger, request, self._build_rights(request))
             if altered:
                 change = replace(request, restriction=None, revisions=dict.fromkeys(altered, 0))
-                await self._store.append(Entry(at=self._now(), change=change))
+                await self._work.append(Entry(at=self._now(), change=change))
             return _build_outcome(ledger, list(request.revisions), failed)
 
     @handler
@@ -200,7 +205,7 @@ class IncidentService:
         async with self._use_ledger() as ledger:
             is_due, failed = answers.check_merge(ledger, request, self._build_rights(request))
             if is_due:
-                await self._store.append(Entry(at=self._now(), merge=replace(request, restriction=None)))
+                await self._work.append(Entry(at=self._now(), merge=replace(request, restriction=None)))
             return _build_outcome(ledger, [] if failed else list(request.revisions), failed)
 
     # -- backups
@@ -231,7 +236,7 @@ class IncidentService:
             raise Refused(f"The incidents of the backup are damaged or cannot be read: {error}") from error
         own, foreign_count = self._store.ledger, saved.drop_agents(set(offer.foreign_ids))
         is_continued = bool(own.began_at) and own.began_at == saved.began_at
-        if not is_continued and not any(case.is_touched for case in own.cases.values()):
+        if not is_continued and not own.has_own_work():
             if not is_tried:
                 await self._store.replace_ledger(saved)
             return ImportedIncidents(len(saved.cases), False, foreign_count)
@@ -270,11 +275,15 @@ class IncidentService:
             if now - since > PATIENCE_S
         ][:1]
         losses = [loss for loss in self._store.ledger.losses.values() if at - loss.at < LOSS_MEMORY_S]
-        return problems or self._client.list_problems(), list(map(describe_loss, losses))
+        return problems or self._client.list_problems(), [
+            *self._work.list_notices(),
+            *map(describe_loss, losses),
+        ]
 
     def _list_gaps(self, request: IncidentRequest[Any]) -> list[str]:
         problems, notices = self.describe_state()
-        gaps = [*problems, *self._client.list_unread_nodes(), *notices][:MAX_GAPS]
+        alarm = self._deps.saved_changes.data_loss_alarm()
+        gaps = [*filter(None, [alarm]), *problems, *self._client.list_unread_nodes(), *notices][:MAX_GAPS]
         if gaps and request.restriction is not None:
             return ["some alerts may be missing from the incidents: ask an administrator"]
         return gaps
@@ -320,6 +329,9 @@ class IncidentService:
             for batches in _split_into_entries(list(self._client.fetched.values())):
                 await self._store_batches(batches)
                 has_more, pause_s = has_more or any(batch.has_more for batch in batches), BUSY_ROUND_S
+            if not has_more:
+                async with self._use_ledger():
+                    await self._work.catch_up()
         except Refused:
             return ROUND_S
         except CoordinationError as error:

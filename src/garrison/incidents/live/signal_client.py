@@ -247,5 +247,9 @@ def describe_loss(loss: Loss) -> str:
             return f"{count} alerts of {node} name agents of other nodes and are not grouped: check this node"
         case "dropped":
             return f"{count} incidents were deleted for lack of room: silence the noise of agent {detail}"
+        case "work":
+            return f"{count} recovered changes found no incident, such as that of incident {detail}: ask the analysts"
+        case "early_work":
+            return "work on incidents is lost that is older than the nodes' copies: run garrison restore"
         case "diverged":
             return "this release groups the last alerts differently: check the notes of the newest incidents"
