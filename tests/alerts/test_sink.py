@@ -488,3 +488,18 @@ def test_alert_ids_do_not_depend_on_the_write_batch_size(tmp_path: Path) -> None
     for name in ("alerts/alerts.json", "archives/archives.json"):
         assert first.lines(name) == second.lines(name)
     assert quiet_lines == [first.lines("archives/archives.json")[1]]
+
+
+def test_a_past_day_is_compressed_soon_after_the_disk_refused_it(tmp_path: Path) -> None:
+    async def story(stage: Stage) -> None:
+        await stage.clock.advance(0.1)
+        stage.write(log=b"late")
+        obstacle = stage.logs / "alerts/2026/Nov/ossec-alerts-25.json.gz"
+        obstacle.mkdir(parents=True)
+        await stage.clock.advance(20)
+        assert "not signed or compressed" in stage.sink.past_days_problem
+        obstacle.rmdir()
+        await stage.clock.advance(40)
+        assert obstacle.is_file() and not stage.sink.past_days_problem
+
+    play(tmp_path, story, begin=EVENING)

@@ -41,6 +41,9 @@ from garrison.core.tasks import Stop, Wakeup, run_periodically, sleep_or_stop
 
 log = logging.getLogger(__name__)
 
+MIN_CLOSE_RETRY_S, MAX_CLOSE_RETRY_S = 30.0, 900.0
+"""Pause after the files of a past day could not be signed or compressed. It grows, because a try may fill the disk."""
+
 SHUTDOWN_TIMEOUT_S = 5.0
 """Time limit for the final writes at shutdown. After it, the remaining records are saved in `queue/` instead."""
 
@@ -95,6 +98,8 @@ class OutputBuffers:
         self._current_second = -1
         self._rotation_due_s = -1.0
         self._today = date.min
+        self.past_days_problem = ""
+        self._close_retry_s = MIN_CLOSE_RETRY_S
         self._close_due_s = 0.0
         self._failure_reason = ""
         self._analyzed = 0
@@ -327,10 +332,16 @@ class OutputBuffers:
                 )
             )
         except StoreError as error:
-            log.error(
-                "the files of a past day were not signed or compressed; the next try is tomorrow or after a restart: %s",
-                error,
+            if not self.past_days_problem:
+                log.error("The files of a past day are signed and compressed later: %s", error)
+            self._close_due_s = self._clock.monotonic() + self._close_retry_s
+            self._close_retry_s = min(self._close_retry_s * 2, MAX_CLOSE_RETRY_S)
+            self.past_days_problem = (
+                f"the alert files of a past day are not signed or compressed ({error.reason}): "
+                "make room under logs/, or make it writable"
             )
+        else:
+            self.past_days_problem, self._close_retry_s = "", MIN_CLOSE_RETRY_S
 
     async def _shut_down(self, *, is_write_hung: bool) -> None:
         """Write the remaining records and close the files, or save the records for the next start.

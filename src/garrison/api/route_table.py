@@ -133,7 +133,7 @@ def _build_monitoring_routes() -> list[Route]:
         route(
             "GET /x/v1/ready",
             read,
-            "whether the node takes agents",
+            "whether the node takes agents and stores changes",
             node_views.respond_to_readiness_probe,
             is_open_locally=True,
         ),

@@ -16,7 +16,7 @@ from garrison.coordination.escape import escape, unescape
 from garrison.coordination.link import Answer, require_within_max_value_size
 from garrison.coordination.session import EngineSession
 from garrison.core.clock import Clock
-from garrison.core.errors import ClusterUnavailable, PeerError, Refused
+from garrison.core.errors import ClusterUnavailable, PeerError, Refused, StoreError
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import printable
 from garrison.core.tasks import TaskSet
@@ -117,6 +117,11 @@ class CallServer:
             log.warning("The call %s did not finish: %s", command, error)
             envelope = calls.encode_failure(
                 "the cluster engine did not answer it; a change may still take effect"
+            )
+        except StoreError as error:  # the log may be on the same disk
+            log.error("The call %s failed: %s", command, error)
+            envelope = calls.encode_failure(
+                f"{command} met an error of its disk ({printable(error.reason, 100)})"
             )
         except Exception:
             log.exception("Answering the call %s failed", command)

@@ -7,6 +7,7 @@ See `garrison.coordination.link.ClusterLink` for the interface and `connection` 
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import re
 from collections import deque
@@ -28,6 +29,7 @@ from garrison.coordination.escape import escape, unescape
 from garrison.coordination.file_store import EngineFiles
 from garrison.coordination.leader_choice import LeaderChoice
 from garrison.coordination.link import Answer, Bucket, FileStore, require_within_max_value_size
+from garrison.coordination.nats.conf import HEALTH_SUBJECT
 from garrison.coordination.session import EngineSession
 from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable, PeerError
 from garrison.core.log import printable
@@ -37,6 +39,8 @@ log = logging.getLogger(__name__)
 
 MAX_QUEUED = 4096
 """The maximum number of unread messages per subscription. Beyond it, the oldest message is dropped."""
+
+HEALTH_TIMEOUT_S = 2.0
 
 _TOPIC = "topic."
 """Prefix of all published subjects, so that none collides with a subject of the engine or of a call."""
@@ -122,6 +126,16 @@ class EngineLink(EngineConnection):
             if peer.name:
                 lags[_decode_node_name(peer.name)] = -1 if peer.offline else int(peer.lag or 0)
         return lags
+
+    async def has_own_member_stopped_storing(self) -> bool:
+        """Return True if this node's member reports that it stores nothing more, until its restart."""
+        session = self.require_session()
+        request = {"server_name": escape(self.node_name), "exact_match": True, "details": True}
+        with session.translate_errors("reading the health of the engine"):
+            response = await session.client.request(
+                HEALTH_SUBJECT, json.dumps(request).encode(), HEALTH_TIMEOUT_S
+            )
+        return b"write error" in response.data or b"JetStream not enabled" in response.data
 
     async def list_streams(self) -> tuple[StreamState, ...]:
         """Return the replication state of all JetStream streams in the cluster engine."""

@@ -152,6 +152,7 @@ class SharedFiles:
         self._disk = LocalStore(root)
         self._debouncer = EditDebouncer(quiet_s)
         self._write_errors = WriteErrors(self._log)
+        self._is_base_unsaved = False
         self.planner = SharedPlanner()
         self.manifest = ManifestSync(link, clock, entropy, self.planner, self._wake, self._log)
         self.contents = ContentSync(self.manifest, self._disk, clock, self._wake)
@@ -276,6 +277,7 @@ class SharedFiles:
                 local_files, self.manifest.files, table if is_all_attempted else None, position
             )
             or done
+            or self._is_base_unsaved
         ):
             await self._save_last_synced_state()
         self._debouncer.record_own_writes(local_files)
@@ -493,7 +495,9 @@ class SharedFiles:
             make_folder(self._base_path.parent)
             text = manifest.encode_last_synced_state(self.planner.base, self.planner.copy)
             await asyncio.to_thread(write_atomic, self._base_path, text)
+            self._is_base_unsaved = False
         except StoreError as error:
+            self._is_base_unsaved = True
             self._write_errors.record_error(BASE_FILE, error)
 
 

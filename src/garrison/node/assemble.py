@@ -214,6 +214,7 @@ class Node:
                 duties.current_placement,
                 data.cluster_keys.credentials.files,
                 self.certificates.list_problems,
+                self.status.describe_disk_fault,
             ),
             MemberCommands(deps, duties.membership),
             self.recovery,

@@ -49,6 +49,8 @@ class ClusterData:
             config, home, self.placement, self.cluster_keys.credentials, clock, entropy
         )
         self.link = link = self.make_link()
+        if self.engine is not None:
+            self.engine.ask_if_storing_stopped = link.has_own_member_stopped_storing
         admit = self.engine.set_allowed_nodes if self.engine is not None else lambda restricted_nodes: None
         self.restricted_nodes = RestrictedNodeStore(link, clock, admit, home.identities)
         self.incident_work = follow_saved_changes(link, clock, home.incident_work)

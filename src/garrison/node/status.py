@@ -179,6 +179,7 @@ class NodeStatus:
             loads_rule_sets=loads_rule_sets(self._context.config.ruleset, self._context.home.root),
             config_digest=self._data.presence.node_info().config_digest,
             engine=get_engine_state(self._data.link),
+            cannot_store=bool(status.disk_fault),
             closed="; ".join(status.closed),
             problems=tuple(status.problems),
             alarms=tuple(status.alarms),
@@ -239,6 +240,7 @@ class NodeStatus:
             ],
             refusal=self.cluster_rejection_reason(),
             start_fault=self.startup_error(),
+            disk_fault=self.describe_disk_fault(),
             agents=self._count_connected_agents(),
             max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.admission_queue_length() if agents is not None else 0,
@@ -311,7 +313,8 @@ class NodeStatus:
             self.cluster_rejection_reason() or self._duties.own_entry.placement.membership_problem,
             self._duties.joining.problem,
             self._data.restricted_nodes.problem,
-            self._data.engine.describe_disk_problem() if self._data.engine is not None else "",
+            self.describe_disk_fault(),
+            self._events.analysis.outputs.past_days_problem,
             self._describe_cluster_engine_problem(),
             describe_ipv6_port_problem(self._context.config, self._data.presence.node_info().address),
             self._events.enrollment.describe_why_agents_cannot_enroll()
@@ -380,10 +383,16 @@ class NodeStatus:
         )
         return doubt if doubt and (is_new or (self._context.home.engine / "data").exists()) else ""
 
+    def describe_disk_fault(self) -> str:
+        """Return "problem: remedy" while this node's engine member cannot store, else an empty string."""
+        return self._data.engine.describe_disk_problem() if self._data.engine is not None else ""
+
     def _describe_cluster_engine_problem(self) -> str:
         if not self._data.link.is_connected():
             return "the cluster engine is away: known agents are served, enrollment is not possible"
         if not self._data.link.is_writable():
+            if len(self._duties.membership.current_members()) == 1:
+                return "the cluster engine stores nothing: known agents are served; look at the disk of its only member"
             return (
                 "the cluster engine has no majority: known agents are served, nothing can be changed until more "
                 f"of its members are back ({', '.join(self._duties.membership.current_members())})"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.cluster.drain.store import DrainMark, DrainMarks
 from garrison.cluster.status.known_nodes import (
     MAX_KNOWN_NODES,
     decode_nodes,
@@ -118,3 +120,24 @@ async def test_stopped_node_is_listed_as_absent_until_dismissed_even_if_nats_is_
     await clock.advance(5)
     for task in tasks:
         await task
+
+
+@played
+async def test_the_copies_of_known_nodes_and_of_the_drain_mark_are_written_after_an_error_of_the_disk(
+    tmp_path: Path,
+) -> None:
+    clock = FakeClock()
+    link, stop, folder = Hub(clock).link("m1"), Stop(), tmp_path / "missing"
+    presence = Presence(link, clock, node_info("m1"))
+    known = KnownNodes(link, presence, clock, folder / "known.json", lambda: True)
+    drains = DrainMarks(link, clock, folder / "drained.json")
+    parts = (presence.run, known.run, known.run_update_loop, drains.run)
+    tasks = [start_task(run(stop), name="part") for run in parts]
+    await drains.mark_drained("m1", DrainMark(at=1.0))
+    for _ in range(20):
+        await clock.advance(0.5)
+    folder.mkdir()
+    await clock.advance(6)
+    assert "m1" in (folder / "known.json").read_text() and (folder / "drained.json").exists()
+    stop.set()
+    await asyncio.gather(*tasks)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import resource
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import httpx2
@@ -124,6 +126,7 @@ def test_a_member_stores_again_after_a_full_disk_so_that_another_may_die(tmp_pat
             for number in range(20):
                 nodes.change("m2", "add_agent", {"name": f"a{number}"})
             nodes.wait(lambda: "cannot write to its disk" in str(nodes.ask("m3", "status")["problems"]))
+            assert "2 of 3 engine members up" in nodes.try_garrison("m3", "cluster", "status").stdout
             disk.empty()
             nodes.wait(lambda: "cannot write to its disk" not in str(nodes.ask("m3", "status")["problems"]))
             nodes.wait(lambda: nodes.try_garrison("m3", "cluster", "status").returncode == 0)
@@ -133,3 +136,33 @@ def test_a_member_stores_again_after_a_full_disk_so_that_another_may_die(tmp_pat
         finally:
             nodes["m3"].stop()
             disk.close()
+
+
+@pytest.mark.long
+def test_an_only_master_that_cannot_store_says_so_everywhere_and_mends_itself(tmp_path: Path) -> None:
+    with cluster(tmp_path, has_api=True) as nodes:
+        folder, api = nodes["m1"].home / "queue/engine", log_in(nodes)
+
+        def block_probe() -> bool:
+            with suppress(FileExistsError):
+                (folder / "probe").unlink(missing_ok=True)
+                (folder / "probe").mkdir()
+            return (folder / "probe").is_dir()
+
+        nodes.wait(block_probe)
+        nodes.wait(lambda: "cannot write to its disk" in api.answer("GET", "/x/v1/ready", 503).text)
+        status = nodes.try_garrison("m1", "cluster", "status")
+        assert status.returncode == 2 and "0 of 1 engine members up" in status.stdout, status.stdout
+        assert "make room under queue/engine/" in status.stdout and "replace it" not in status.stdout
+        doctor = nodes.try_garrison("m1", "cluster", "doctor")
+        assert doctor.returncode == 2 and "cannot write to its disk" in doctor.stdout, doctor.stdout
+        (folder / "probe").rmdir()
+        nodes.wait(lambda: api.answer("GET", "/x/v1/ready").status_code == 200)
+        nodes.change("m1", "add_agent", {"name": "first"})
+
+        # Only the engine sees this error: the probe succeeds, and the engine cannot write its log.
+        pid = int((folder / "engine.pid").read_text())
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, (1, 1))
+        nodes.wait(lambda: not Path(f"/proc/{pid}").exists(), what="the restart of the engine")
+        nodes.change("m1", "add_agent", {"name": "second"})
+        nodes.wait(lambda: has_key(nodes, "m1", "first") and has_key(nodes, "m1", "second"))

@@ -61,8 +61,8 @@ class NodeHandlers:
     @handler
     async def _get_readiness(self, request: ShowReadiness) -> Readiness:
         status = self._deps.status()
-        if status.start_fault:
-            return Readiness(reasons=[status.start_fault])
+        if fault := status.start_fault or status.disk_fault:
+            return Readiness(reasons=[fault])
         return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
 
     @handler

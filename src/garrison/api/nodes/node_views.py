@@ -279,9 +279,9 @@ async def respond_to_liveness_probe(call: Call, api: Api) -> dict[str, Any]:
 
 
 async def respond_to_readiness_probe(call: Call, api: Api) -> dict[str, Any]:
-    """Respond to a load balancer's readiness probe: `ok`, or HTTP 503 with the reasons why the node accepts no agents."""
+    """Respond to a load balancer's readiness probe: `ok`, or HTTP 503 with the reasons why the node is not ready."""
     call.rights.require_permission("manager:read")
     reasons = (await api.cluster.call_node(api.cluster.name, ShowReadiness())).reasons
     if reasons:
-        raise ApiError(503, f"the node takes no agents: {'; '.join(reasons)}", title="Service Unavailable")
+        raise ApiError(503, f"the node is not ready: {'; '.join(reasons)}", title="Service Unavailable")
     return envelope.build_data_response({"status": "ok"})

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import argparse
 import logging
+import os
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from garrison.cli.cluster.status_text import format_problems
 from garrison.cli.terminal.output import format_table
@@ -27,7 +29,9 @@ from garrison.cluster.status.health import compute_exit_status
 from garrison.config.home import Home
 from garrison.config.reader import load_manager_config
 from garrison.config.sections.checks import is_ip_or_host_name
+from garrison.coordination.nats.log import DISK_REMEDY
 from garrison.coordination.nats.probe_client import Reach
+from garrison.coordination.nats.server import PROBE_BYTES
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import GarrisonError
@@ -80,18 +84,18 @@ def run(options: argparse.Namespace) -> int:
             return EXIT_BROKEN
         placement = resolve_placement(config, home, entropy)
         examination = collect_network_diagnostics(config, placement, SystemClock(), entropy)
+        running = [one for one in examination.surveys if one.node == examination.own.node]
         warnings = [  # the files count also while this node is stopped
             *list_certificate_problems(home, config, SystemClock().now()),
-            *(
-                text
-                for one in examination.surveys
-                if one.node == examination.own.node
-                for text in one.warnings
-            ),
+            *(text for one in running for text in one.warnings),
         ]
-        examination = replace(
-            examination, own=replace(examination.own, warnings=list(dict.fromkeys(warnings)))
+        faults = [*examination.own.faults, *(text for one in running for text in one.faults)]
+        if examination.is_stopped and _is_full_or_read_only(home.engine):
+            faults.append(f"the disk of its engine is full or read-only: {DISK_REMEDY}")
+        own = replace(
+            examination.own, warnings=list(dict.fromkeys(warnings)), faults=list(dict.fromkeys(faults))
         )
+        examination = replace(examination, own=own)
     except GarrisonError as error:
         print(error, file=sys.stderr)
         return EXIT_BROKEN
@@ -114,6 +118,14 @@ def run(options: argparse.Namespace) -> int:
         ]
         print("\n\n".join(filter(None, parts)))
     return compute_exit_status(problems)
+
+
+def _is_full_or_read_only(folder: Path) -> bool:
+    try:
+        disk = os.statvfs(folder)
+    except OSError:  # an engine that never ran has no folder
+        return False
+    return bool(disk.f_flag & os.ST_RDONLY) or disk.f_bavail * disk.f_frsize < PROBE_BYTES
 
 
 def _format_nodes_table(examination: Examination) -> str:

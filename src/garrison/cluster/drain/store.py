@@ -14,13 +14,14 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from garrison.coordination.kept_mirror import SAVE_RETRY_S
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.mirror import Mirror
 from garrison.coordination.records import decode_record, encode_record
 from garrison.core.clock import Clock
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import write_atomic
-from garrison.core.tasks import Stop
+from garrison.core.tasks import Stop, run_concurrently, run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +54,8 @@ class DrainMarks:
 
     def __init__(self, link: ClusterLink, clock: Clock, local_mark_path: Path) -> None:
         """Start without marks. `local_mark_path` is the file that persists this node's own drain mark."""
-        self._link = link
+        self._link, self._clock = link, clock
+        self._is_unsaved = False
         self._local_mark_path = local_mark_path
         self._marks: dict[str, DrainMark] = {}
         self._listeners: list[Callable[[], None]] = []
@@ -92,7 +94,12 @@ class DrainMarks:
     async def run(self, stop: Stop) -> None:
         """Load this node's drain mark from disk, then watch the bucket of drain marks until `stop` is set."""
         self._load_local_mark()
-        await self._mirror.run(stop)
+        saving = run_periodically(self._clock, SAVE_RETRY_S, self._repeat_failed_save, stop, name=BUCKET)
+        await run_concurrently(self._mirror.run(stop), saving, name=BUCKET)
+
+    async def _repeat_failed_save(self) -> None:
+        if self._is_unsaved:
+            self._save_local_mark(self.get_local_mark())
 
     def _adopt_marks(self) -> None:
         former, self._marks = self._marks, dict(self._mirror.items)
@@ -119,6 +126,10 @@ class DrainMarks:
                 self._local_mark_path.unlink(missing_ok=True)
             else:
                 write_atomic(self._local_mark_path, encode_mark(mark))
+            self._is_unsaved = False
         except (OSError, StoreError) as error:
-            log.error("%s cannot be written: started without the engine, this node would not know whether "
-                      "it is drained: %s", self._local_mark_path, error)  # fmt: skip
+            if not self._is_unsaved:
+                log.error(
+                    "This node's drain mark cannot be written yet; a start without the engine needs it: %s", error
+                )
+            self._is_unsaved = True

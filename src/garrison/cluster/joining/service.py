@@ -97,6 +97,7 @@ class ClusterJoiner:
         self._probe: EngineLink | None = None
         self._founder: Founder | None = None
         self._is_marked_formed = False
+        self._is_origin_unsaved = False
         self._step_lock = asyncio.Lock()
         self._former_data_warnings = list_former_cluster_warnings(home)
         is_renamed = origin is not None and origin.place.node_name != deps.place().node_name
@@ -260,15 +261,19 @@ class ClusterJoiner:
         origin = Origin(
             place=place, has_other_nodes=deps.has_other_nodes(), seen_at=self._clock.now().timestamp()
         )
-        if is_shutting_down or former is None or replace(former, seen_at=origin.seen_at) != origin:
+        is_changed = former is None or replace(former, seen_at=origin.seen_at) != origin
+        if is_shutting_down or is_changed or self._is_origin_unsaved:
             await self._save_data_origin_record(origin)
 
     async def _save_data_origin_record(self, origin: Origin) -> None:
         self._origin = origin
         try:
             await asyncio.to_thread(save_origin, self._home, origin)
+            self._is_origin_unsaved = False
         except StoreError as error:
-            log.warning("The origin of this node's data is not recorded: %s", error)
+            if not self._is_origin_unsaved:
+                log.warning("The origin of this node's data is recorded later: %s", error)
+            self._is_origin_unsaved = True
 
 
 async def read_engine_state(link: ClusterLink) -> EngineFacts:

@@ -27,11 +27,13 @@ class NetworkCommands:
         placement: Callable[[], Placement],
         files: IdentityFiles,
         warnings: Callable[[], list[str]],
+        disk_fault: Callable[[], str],
     ) -> None:
         self._deps = deps
         self._placement = placement
         self._files = files
         self._warnings = warnings
+        self._disk_fault = disk_fault
         self._lock = asyncio.Lock()
 
     @handler
@@ -46,4 +48,6 @@ class NetworkCommands:
             )
 
         async with self._lock:
-            return replace(await asyncio.to_thread(run_probes), warnings=self._warnings())
+            survey = await asyncio.to_thread(run_probes)
+        faults = [*survey.faults, *filter(None, [self._disk_fault()])]
+        return replace(survey, faults=faults, warnings=self._warnings())

@@ -56,7 +56,7 @@ class Survey:
     resolved: Mapping[Text, Sequence[Text]]
     paths: Sequence[Path]
     faults: Sequence[Text] = ()
-    """Errors in the node's own configuration, each as "problem: remedy"."""
+    """Errors in the node's own configuration or disk, each as "problem: remedy"."""
     warnings: Sequence[Text] = ()
     """The problems of the node's certificates, in the same form."""
     live: Sequence[NodeInfo] = ()

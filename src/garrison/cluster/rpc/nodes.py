@@ -87,6 +87,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
 
     Such a node does not count as started.
     """
+    disk_fault: str = ""
+    """The reason why the node's engine member stores nothing, with the remedy."""
     lost: int
     host_drops: Mapping[str, int] = {}
     """The numbers of dropped host inventory messages, responses to them, and vulnerability alerts, by reason."""

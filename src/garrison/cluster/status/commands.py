@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -48,10 +48,11 @@ def build_member_statuses(
     live_nodes: Sequence[NodeInfo],
     absent_nodes: Sequence[NodeInfo],
     lag_by_node: Mapping[str, int],
+    unable_to_store: Collection[str] = (),
 ) -> tuple[MemberView, ...]:
     """Return one cluster engine member status for each address in `<nodes>`.
 
-    `lag_by_node` holds each replica's lag by node name, or -1 if it is offline.
+    `lag_by_node` holds each replica's lag by node name, or -1 if it is offline. A member is up only if it stores.
 
     A member may advertise an address that differs from its `<nodes>` entry, for example a host name instead of an IP
     address. Such a member is assigned to an entry that matches no other member.
@@ -71,7 +72,7 @@ def build_member_statuses(
             views.append(MemberView(address=entry, is_up=False))
             continue
         lag = lag_by_node.get(node.name)
-        is_up = node in live_nodes and (lag or 0) >= 0
+        is_up = node in live_nodes and (lag or 0) >= 0 and node.name not in unable_to_store
         views.append(MemberView(address=node.address, node=node.name, is_up=is_up, lag=lag))
     return tuple(views)
 
@@ -98,9 +99,9 @@ class StatusCommands:
     async def _show_cluster_status(self, request: ShowClusterStatus) -> ClusterStatus:
         deps = self._deps
         node_infos = membership.sort_master_first(deps.presence.list_live_nodes(), deps.lease.get_holder())
-        nodes, members, term = await asyncio.gather(
+        nodes, lags, term = await asyncio.gather(
             asyncio.gather(*(self._build_node_status_entry(node_info) for node_info in node_infos)),
-            self._list_engine_member_statuses(node_infos),
+            self._read_replica_lags(),
             self._read_current_master_term(),
         )
         holder, statuses, absent = (
@@ -113,6 +114,7 @@ class StatusCommands:
         stranded = find_stranded_agents(
             deps.drains.get_marks_by_node(), statuses, deps.registry.agent
         ).values()
+        failing = {node.name for node in nodes if node.report is not None and node.report.cannot_store}
         view = ClusterView(
             asked=deps.link.node_name,
             cluster=deps.config.cluster.name if is_cluster else "",
@@ -121,7 +123,7 @@ class StatusCommands:
             term=term[0] if term is not None and term[2] == holder else None,
             engine=get_engine_state(deps.link),
             nodes=(*nodes, *(_build_status_entry_for_down_node(node, node_infos) for node in absent)),
-            members=members,
+            members=build_member_statuses(deps.members(), node_infos, absent, lags, failing),
             losses=summarize_lost_agent_connections(
                 statuses,
                 {node_info.name for node_info in node_infos},
@@ -168,16 +170,12 @@ class StatusCommands:
         except (CoordinationError, Refused):
             return None, None
 
-    async def _list_engine_member_statuses(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
-        """Return the configured cluster engine members, with the replication state that the engine reports."""
+    async def _read_replica_lags(self) -> Mapping[str, int]:
         try:
             async with asyncio.timeout(REPORT_TIMEOUT_S):
-                lags = await self._deps.link.get_replica_lags("agents")
+                return await self._deps.link.get_replica_lags("agents")
         except (CoordinationError, TimeoutError):
-            lags = {}
-        return build_member_statuses(
-            self._deps.members(), node_infos, self._deps.known_nodes.list_absent(), lags
-        )
+            return {}
 
 
 async def measure_clock_offset(

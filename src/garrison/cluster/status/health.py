@@ -22,6 +22,7 @@ from garrison.cluster.status.lost_agents import (
 )
 from garrison.cluster.status.report import NodeReport
 from garrison.config.sections.checks import is_ip_address, is_loopback
+from garrison.coordination.nats.log import DISK_REMEDY
 
 LOW_DISK_SHARE = 0.10
 """Fraction of free disk space below which the cluster status shows a warning."""
@@ -187,6 +188,10 @@ def _find_cluster_wide_problems(view: ClusterView) -> Iterator[Problem]:
             "it reaches no engine member",
             "garrison cluster doctor names the cause",
         )
+    elif view.engine == "no majority" and len(view.members) == 1:
+        yield _make_critical_problem(
+            "", "the engine stores nothing: nothing can be changed", "garrison cluster doctor names the cause"
+        )
     elif view.engine == "no majority":
         yield _make_critical_problem(
             "",
@@ -194,9 +199,10 @@ def _find_cluster_wide_problems(view: ClusterView) -> Iterator[Problem]:
             "start the members that are down; if they run, see garrison cluster doctor",
         )
     if view.master is None:
-        yield _make_critical_problem(
-            "", "there is no master", "an election takes some seconds; if it lasts, start another candidate"
-        )
+        remedy = "an election takes some seconds; if it lasts, start another candidate"
+        if len(view.members) == 1:
+            remedy = "if it lasts, solve the problems of the only engine member"
+        yield _make_critical_problem("", "there is no master", remedy)
     if view.nodes and not any(node.report is not None and not node.report.closed for node in view.nodes):
         yield _make_critical_problem("", "no node takes agents", "solve the problems of each node")
     candidates = [node for node in view.nodes if node.type == "master" and not node.is_down]
@@ -209,12 +215,16 @@ def _find_cluster_wide_problems(view: ClusterView) -> Iterator[Problem]:
 def _find_engine_member_problems(view: ClusterView) -> Iterator[Problem]:
     down = [member for member in view.members if not member.is_up]
     spare_members = len(view.members) - len(down) - quorum_size(len(view.members))
+    failing = {node.name for node in view.nodes if node.report is not None and node.report.cannot_store}
     for member in down:
         name = member.node or member.address
         description = f"the engine member at {member.address} is down: {_describe_quorum_risk(spare_members)}"
-        yield (_make_critical_problem if spare_members < 0 else _make_warning)(
-            name, description, "start it, or replace it; if it runs, see garrison cluster doctor"
-        )
+        remedy = "start it, or replace it; if it runs, see garrison cluster doctor"
+        if member.node in failing:
+            remedy = DISK_REMEDY
+        elif len(view.members) == 1:
+            remedy = "start it; if it runs, see garrison cluster doctor"
+        yield (_make_critical_problem if spare_members < 0 else _make_warning)(name, description, remedy)
     for member in view.members:
         if member.is_up and member.lag is not None and member.lag > MAX_LAG:
             remedy = "wait; if it does not shrink, look at its disk and network"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from garrison.cluster.status.known_nodes import decode_nodes, find_absent_nodes, find_node_records_to_update
 from garrison.coordination.identity.node_info import NodeInfo, encode_node_info
+from garrison.coordination.kept_mirror import SAVE_RETRY_S
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.mirror import Mirror
 from garrison.coordination.presence import Presence, decode_node_entry
@@ -15,7 +16,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.rpc import encode
-from garrison.core.tasks import Stop, run_periodically
+from garrison.core.tasks import Stop, run_concurrently, run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -42,6 +43,7 @@ class KnownNodes:
         self._clock = clock
         self._cache_path = cache_path
         self._is_master = is_master
+        self._is_unsaved = False
         self._mirror = Mirror(link, clock, BUCKET, decode_node_entry, self._save_cache)
 
     @property
@@ -95,7 +97,12 @@ class KnownNodes:
     async def run(self, stop: Stop) -> None:
         """Load the cached list of known nodes from disk, then watch its bucket until `stop` is set."""
         self._load_cache()
-        await self._mirror.run(stop)
+        saving = run_periodically(self._clock, SAVE_RETRY_S, self._repeat_failed_save, stop, name=BUCKET)
+        await run_concurrently(self._mirror.run(stop), saving, name=BUCKET)
+
+    async def _repeat_failed_save(self) -> None:
+        if self._is_unsaved:
+            self._save_cache()
 
     def _load_cache(self) -> None:
         try:
@@ -108,5 +115,7 @@ class KnownNodes:
     def _save_cache(self) -> None:
         try:
             write_atomic(self._cache_path, encode(list(self._mirror.items.values())), durable=False)
+            self._is_unsaved = False
         except StoreError as error:
-            log.debug("the copy of the known nodes is not written: %s", error)
+            self._is_unsaved = True
+            log.debug("the copy of the known nodes is written later: %s", error)

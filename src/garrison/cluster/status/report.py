@@ -91,6 +91,8 @@ class NodeReport:
     config_digest: _Text = ""
     engine: _Text = ""
     """The state of the node's cluster engine connection: `connected`, `no majority` or `away` (unreachable)."""
+    cannot_store: bool = False
+    """True if the node's engine member has met a write error. `problems` has the remedy."""
     closed: _Text = ""
     problems: tuple[str, ...] = ()
     alarms: tuple[str, ...] = ()

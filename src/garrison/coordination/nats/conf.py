@@ -8,7 +8,8 @@ of requests connect the accounts:
     node.<node>.<command>              from a trusted node to a restricted one; there `issued.<node>.<command>`
 
 Responses return through the engine's own mapping. So no request can make a trusted node or the engine write to another
-subject. The third account, SYSTEM, is only for `peers_client`, which lists the engine's members and removes one.
+subject. The third account, SYSTEM, is for `peers_client`, which lists the engine's members and removes one. Trusted
+nodes may only ask it for a member's health.
 
 A single member keeps its data alone. Three or more members replicate it, and work while a majority is up. A change
 from one member to three changes the layout of the data; see `engine.process` for the old data.
@@ -40,6 +41,7 @@ RESTRICTED_SUBSCRIPTIONS = ("status.seen", "alerts.wanted")
 """Subjects that restricted nodes may subscribe to."""
 
 REMOVE_MEMBER_SUBJECT = "$JS.API.SERVER.REMOVE"
+HEALTH_SUBJECT = "$SYS.REQ.SERVER.PING.HEALTHZ"
 LIST_MEMBERS_SUBJECT = "$SYS.REQ.SERVER.PING.JSZ"
 """The NATS system subject that lists the JetStream members."""
 
@@ -215,6 +217,7 @@ accounts {{
         }}
       }}
     ]
+    exports: [ {{ service: {_quote_value(HEALTH_SUBJECT)}, accounts: [NODES] }} ]
   }}
   NODES {{
     jetstream: enabled
@@ -225,6 +228,7 @@ accounts {{
     ]
     imports: [
       {{ service: {{ account: ISSUED, subject: "node.*.*" }}, to: "issued.$1.$2" }}
+      {{ service: {{ account: SYSTEM, subject: {_quote_value(HEALTH_SUBJECT)} }} }}
     ]
   }}
   ISSUED {{

@@ -14,6 +14,8 @@ import re
 from dataclasses import dataclass
 from enum import Enum
 
+DISK_REMEDY = "make room under queue/engine/, or make it writable; the engine then restarts by itself"
+
 
 class EngineEvent(Enum):
     """The kinds of `nats-server` log events that matter to an operator."""
@@ -41,8 +43,11 @@ _HANDSHAKE = re.compile(
 )
 _FOREIGN = re.compile(r"unknown (certificate )?authority|bad certificate|unknown ca|certificate required")
 _DISK = re.compile(
-    r"no space left on device|read-only file system|permission denied|input/output error", re.I
+    r"no space left on device|disk quota exceeded|read-only file system|permission denied|input/output error"
+    r"|critical write error|will be DISABLED",
+    re.I,
 )
+_CONNECTION = re.compile(r" - [a-z]id:\d+ - ")
 
 
 def parse_log_line(line: str) -> LogEvent | None:
@@ -60,6 +65,6 @@ def parse_log_line(line: str) -> LogEvent | None:
         return LogEvent(kind=EngineEvent.READY) if text == "Server is ready" else None
     if "duplicate server name" in text.lower() or "duplicate name" in text.lower():
         return LogEvent(kind=EngineEvent.SAME_NAME)
-    if level in ("ERR", "FTL", "WRN") and _DISK.search(text):
+    if level in ("ERR", "FTL", "WRN") and _DISK.search(text) and not _CONNECTION.search(text):
         return LogEvent(kind=EngineEvent.DISK, detail=text[:300])
     return LogEvent(kind=EngineEvent.FAILED, detail=text[:300]) if level == "FTL" else None

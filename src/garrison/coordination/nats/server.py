@@ -19,7 +19,7 @@ import errno
 import os
 import signal
 import socket
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from enum import Enum
@@ -33,16 +33,16 @@ from garrison.coordination.identity.restricted_nodes import (
     encode_identity_list,
 )
 from garrison.coordination.nats.conf import EngineSettings, format_host_port, render_engine_conf
-from garrison.coordination.nats.log import EngineEvent, LogEvent, parse_log_line
+from garrison.coordination.nats.log import DISK_REMEDY, EngineEvent, LogEvent, parse_log_line
 from garrison.coordination.nats.program import ServerProgram, find_nats_server_executable
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import PeerError, StoreError
+from garrison.core.errors import CoordinationError, PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import ClusterAdapter, printable
 from garrison.core.process import describe_exit_code, die_with_parent
-from garrison.core.tasks import Backoff, Stop, sleep_or_stop, start_task, wait_for_first
+from garrison.core.tasks import Backoff, Stop, run_periodically, sleep_or_stop, start_task, wait_for_first
 
 log = ClusterAdapter("Engine", "Main")
 
@@ -56,7 +56,7 @@ RESTART_DELAY_S = 1.0
 """Delay before a requested restart, so that the command that requested it still gets its response."""
 
 PROBE_INTERVAL_S, PROBE_BYTES = 2.0, 64 << 10
-"""A test write to the engine's disk. A shorter fault is noticed only through the engine's log."""
+"""A test write to the engine's disk. A shorter fault shows in the engine's log, or in its report of health."""
 
 _LOG_POLL_INTERVAL_S, _FIRST_LOG_POLL_INTERVAL_S = 0.5, 0.01
 
@@ -107,7 +107,11 @@ class NatsServer:
         self._foreign_seen_at: dict[str, float] = {}
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self._restart_at: float | None = None
-        self._disk_error, self._disk_checked_at = "", 0.0
+        self.ask_if_storing_stopped: Callable[[], Awaitable[bool]] | None = None
+        """Asks the running engine. The node sets it, because its link is built later."""
+        self._probe_error = self._write_error = ""
+        self._failed_start = 0
+        """The value of `starts` at the last write error. That process stores nothing more."""
         self._quit = Stop()
 
     def state(self) -> EngineState:
@@ -173,14 +177,20 @@ class NatsServer:
         log.info("The cluster engine is %s", self._program)
         await terminate_stale_server(self.settings, self._clock)
         quitting = start_task(self._set_quit_event_when_stopped(stop), name="engine.quit")
+        checks = run_periodically(self._clock, PROBE_INTERVAL_S, self._check_disk, self._quit, name="disk")
+        checking = start_task(checks, name="engine.disk")
         try:
             while not self._quit.is_set():
+                if self._probe_error:  # failed starts would lengthen the backoff
+                    await sleep_or_stop(self._clock, _LOG_POLL_INTERVAL_S, self._quit)
+                    continue
                 await self._start_and_monitor_process(self._quit)
                 if not self._quit.is_set():
                     await sleep_or_stop(self._clock, self._backoff.next_delay_s(), self._quit)
         finally:
             quitting.cancel()
-            await asyncio.gather(quitting, return_exceptions=True)
+            checking.cancel()
+            await asyncio.gather(quitting, checking, return_exceptions=True)
             await self._terminate_child()
             self._set_state(EngineState.STOPPED)
         if not stop.is_set():
@@ -234,7 +244,6 @@ class NatsServer:
             self._set_state(EngineState.FAILED, f"{self._program.path}: {error.strerror}")
             return
         self.starts += 1
-        self._disk_error, self._disk_checked_at = "", self._clock.monotonic()
         self._set_state(EngineState.STARTING)
         ended = start_task(self._process.wait(), name="engine.wait")
         try:
@@ -243,17 +252,17 @@ class NatsServer:
                 pause_s = _FIRST_LOG_POLL_INTERVAL_S if is_young else _LOG_POLL_INTERVAL_S
                 await wait_for_first(ended, sleep_or_stop(self._clock, pause_s, stop))
                 self._update_state_from_log_lines(tail.read())
-                if self._clock.monotonic() - self._disk_checked_at >= PROBE_INTERVAL_S:
-                    await self._check_disk()
         finally:
             ended.cancel()
             await asyncio.gather(ended, return_exceptions=True)
         if self._is_restart_due() and not stop.is_set():
-            purpose = "it stores again" if self._disk_error else "all connected nodes authenticate again"
+            purpose = "it stores again" if self._write_error else "all connected nodes authenticate again"
             self._set_state(EngineState.STOPPED, f"it restarts, so that {purpose}")
             await self._terminate_child()
             self._restart_at = None
-            self._backoff.reset()
+            # An error that the probe does not see may return at each start.
+            if not self._write_error or self._clock.monotonic() - started_at >= BACKOFF_RESET_AFTER_S:
+                self._backoff.reset()
             return
         if stop.is_set() or self._process.returncode is None:
             return
@@ -267,26 +276,39 @@ class NatsServer:
     async def _check_disk(self) -> None:
         """Note a disk that takes no write, and restart the engine once it does again.
 
-        After one failed write, nats-server stores nothing more. Its log may be on the same disk, so a probe decides.
+        After one failed write, nats-server stores nothing more. Its log may be on the same disk, and lack the error.
         """
-        self._disk_checked_at = self._clock.monotonic()
         try:
             await asyncio.to_thread(
                 write_atomic, self.settings.folder / "probe", bytes(PROBE_BYTES), durable=False
             )
         except StoreError as error:
-            self._disk_error = printable(str(error), 200).replace(":", ",")
+            self._probe_error = error.reason
+            self._note_write_error(error.reason)
             return
-        if self._disk_error and self._restart_at is None:
-            log.warning("The disk takes writes again, so the cluster engine is restarted")
+        self._probe_error = ""
+        if self._state is not EngineState.READY or self._restart_at is not None:
+            return
+        start = self.starts
+        if self._failed_start != start:
+            with suppress(CoordinationError):  # the status names an engine that does not answer
+                is_stopped = self.ask_if_storing_stopped is not None and await self.ask_if_storing_stopped()
+                if is_stopped and start == self.starts:
+                    self._note_write_error("see logs/engine.log")
+        if self._failed_start != self.starts:
+            self._write_error = ""
+        else:
+            log.warning("The disk takes writes, so the cluster engine is restarted after its write error")
             self.schedule_restart()
 
+    def _note_write_error(self, reason: str) -> None:
+        self._write_error, self._failed_start = self._probe_error or reason, self.starts
+
     def describe_disk_problem(self) -> str:
-        """Return "problem: remedy" from a failed write until the engine's restart, else an empty string."""
-        if not self._disk_error:
+        """Return "problem: remedy" from a failed write until a new engine process works, else an empty string."""
+        if not self._write_error:
             return ""
-        remedy = "make room there, or mount it writable; the engine then restarts by itself"
-        return f"its engine cannot write to its disk ({self._disk_error}): {remedy}"
+        return f"its engine cannot write to its disk ({self._write_error.replace(':', ',')}): {DISK_REMEDY}"
 
     def _is_restart_due(self) -> bool:
         return self._restart_at is not None and self._clock.monotonic() >= self._restart_at
@@ -340,8 +362,8 @@ class NatsServer:
         if event.kind is EngineEvent.FAILED:
             self._set_state(EngineState.FAILED, printable(event.detail, 300))
             return
-        if event.kind is EngineEvent.DISK and "critical write error" in event.detail.lower():
-            self._disk_error = self._disk_error or "see logs/engine.log"
+        if event.kind is EngineEvent.DISK:
+            self._note_write_error("see logs/engine.log")
         if event.kind is EngineEvent.FOREIGN_KEY and (member := self._find_member_by_address(event.peer)):
             self._foreign_seen_at[member] = self._clock.monotonic()
         if not self._log_limit.try_acquire(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
