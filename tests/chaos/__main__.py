@@ -8,8 +8,8 @@ import sys
 import time
 from pathlib import Path
 
-from tests.chaos.faults import FAULTS, SHORT
-from tests.chaos.play import play
+from tests.chaos.faults import SHORT
+from tests.chaos.play import NAMES, play
 
 
 def main() -> int:
@@ -24,14 +24,21 @@ def main() -> int:
         "--loopback", action="store_true", help="on loopback, where hosts of their own could be had too"
     )
     given = words.parse_args()
-    names = list(SHORT if given.short else FAULTS)
+    names = list(SHORT if given.short else NAMES)
     if given.only:
-        names = [name for name in FAULTS if any(word in name for word in given.only)]
+        names = [name for name in NAMES if any(word in name for word in given.only)]
     if not names:
-        words.error(f"no fault of that name; there are: {', '.join(FAULTS)}")
+        words.error(f"no fault of that name; there are: {', '.join(NAMES)}")
     signal.signal(signal.SIGTERM, _interrupted)
     began = time.monotonic()
-    verdict = play(names, agents=given.agents, folder=given.folder, say=_say, on_loopback=given.loopback)
+    verdict = play(
+        names,
+        agents=given.agents,
+        folder=given.folder,
+        say=_say,
+        on_loopback=given.loopback,
+        loses_another=not given.short,
+    )
     print(f"\n{verdict.text()}\n{time.monotonic() - began:.0f} s")
     return 1 if verdict.wrong else 0
 

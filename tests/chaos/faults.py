@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.chaos.stage import SETTLE_S, Machine, Stage
-from tests.network.hosts import end
+from tests.network.hosts import end, run
 from tests.network.site import NGINX_STREAM_MODULE
 
 SILENT_S = 25
@@ -34,20 +34,30 @@ class FaultRecord:
     killed: list[tuple[float, set[str]]] = field(default_factory=list)
     """The time of each kill, and the agents whose lines the process or its kernel held."""
     notes: list[str] = field(default_factory=list)
+    hit: str = ""
+    """The node that the fault has hit."""
+    steps: list[str] = field(default_factory=list)
+    """The steps that the operator had to take."""
+    next_loss_s: float | None = None
+    """The time from the death of another member until all tables had taken writes."""
 
 
 Diagnostic = Callable[[Stage, FaultRecord], None]
 
 
-def _master(stage: Stage) -> Machine:
-    return stage.nodes[stage.until(stage.master, 90, "a master")]
+def pick_master(stage: Stage, course: FaultRecord) -> Machine:
+    """Return the master, as the node that the fault hits."""
+    course.hit = stage.until(stage.master, 90, "a master")
+    return stage.nodes[course.hit]
 
 
-def _worker(stage: Stage) -> Machine:
-    """Return the worker with the most agents."""
-    master = _master(stage).name
-    workers = [node for name, node in stage.nodes.items() if name != master]
-    return max(workers, key=lambda node: len(stage.served_by(node.name)))
+def pick_worker(stage: Stage, course: FaultRecord) -> Machine:
+    """Return the worker with the most agents, as the node that the fault hits."""
+    master = pick_master(stage, course).name
+    course.hit = max(
+        (name for name in stage.nodes if name != master), key=lambda name: len(stage.served_by(name))
+    )
+    return stage.nodes[course.hit]
 
 
 def _bring_agent(stage: Stage, course: FaultRecord, node: Machine, settle_s: float = SETTLE_S) -> Machine:
@@ -70,31 +80,31 @@ def _note_agents(stage: Stage, course: FaultRecord, node: Machine) -> None:
     course.notes.append(f"{node.name} served {served}" if served else f"FAULT: {node.name} served no agent")
 
 
-def _kill(stage: Stage, course: FaultRecord, node: Machine) -> None:
+def kill_node(stage: Stage, course: FaultRecord, node: Machine) -> None:
     served = stage.served_by(node.name)
     course.killed.append((time.time(), served))
     node.kill()
 
 
 def kill_master(stage: Stage, course: FaultRecord) -> None:
-    node = _master(stage)
+    node = pick_master(stage, course)
     if stage.balancer is not None:
         _bring_agent(stage, course, node)
-    _kill(stage, course, node)
+    kill_node(stage, course, node)
     time.sleep(12)
     node.start()
 
 
 def kill_worker(stage: Stage, course: FaultRecord) -> None:
-    node = _worker(stage)
+    node = pick_worker(stage, course)
     _bring_agent(stage, course, node)
-    _kill(stage, course, node)
+    kill_node(stage, course, node)
     time.sleep(8)
     node.start()
 
 
 def kill_engine(stage: Stage, course: FaultRecord) -> None:
-    os.kill(_master(stage).engine_pid(), signal.SIGKILL)
+    os.kill(pick_master(stage, course).engine_pid(), signal.SIGKILL)
     time.sleep(6)
 
 
@@ -106,7 +116,7 @@ def kill_agent(stage: Stage, course: FaultRecord) -> None:
 
 
 def freeze_master(stage: Stage, course: FaultRecord) -> None:
-    node = _master(stage)
+    node = pick_master(stage, course)
     node.signal(signal.SIGSTOP)
     try:
         time.sleep(12)
@@ -115,11 +125,11 @@ def freeze_master(stage: Stage, course: FaultRecord) -> None:
 
 
 def switch_off_master(stage: Stage, course: FaultRecord) -> None:
-    _switch_off(stage, course, _master(stage))
+    _switch_off(stage, course, pick_master(stage, course))
 
 
 def switch_off_worker(stage: Stage, course: FaultRecord) -> None:
-    _switch_off(stage, course, _worker(stage))
+    _switch_off(stage, course, pick_worker(stage, course))
 
 
 def _switch_off(stage: Stage, course: FaultRecord, node: Machine) -> None:
@@ -134,7 +144,7 @@ def _switch_off(stage: Stage, course: FaultRecord, node: Machine) -> None:
 
 def freeze_worker(stage: Stage, course: FaultRecord) -> None:
     """Freeze a worker and its engine. Its kernel still accepts the connections of a balancer."""
-    node = _worker(stage)
+    node = pick_worker(stage, course)
     _bring_agent(stage, course, node)
     _note_agents(stage, course, node)
     host = stage.host_of(node)
@@ -147,7 +157,7 @@ def freeze_worker(stage: Stage, course: FaultRecord) -> None:
 
 def cut_off_master(stage: Stage, course: FaultRecord) -> None:
     """Cut off the master and one agent. The minority must refuse writes, and the majority must elect a master."""
-    node = _master(stage)
+    node = pick_master(stage, course)
     agent = _bring_agent(stage, course, node, settle_s=0.0)
     alone = [node.name, agent.name]
     course.notes.append(f"cut off: {', '.join(alone)}")
@@ -181,7 +191,7 @@ def loss(stage: Stage, course: FaultRecord) -> None:
 
 def _impair(stage: Stage, course: FaultRecord, delay_s: float, share: float) -> None:
     """Impair the master's link; `delay_s` applies to each direction."""
-    name = _master(stage).name
+    name = pick_master(stage, course).name
     course.notes.append(
         "by netem" if stage.hosts.has_netem else "the kernel has no netem: by a relay of our own"
     )
@@ -194,7 +204,7 @@ def _impair(stage: Stage, course: FaultRecord, delay_s: float, share: float) -> 
 
 def distant_worker(stage: Stage, course: FaultRecord) -> None:
     """Put a worker behind 50 ms (round trip) and 2 Mbit/s, until a large file of the master has arrived there."""
-    master, node, network = _master(stage), _worker(stage), stage.site.network
+    master, node, network = pick_master(stage, course), pick_worker(stage, course), stage.site.network
     _bring_agent(stage, course, node)
     network.impair(node.name, 0.025, 0.0, by_relay=True)
     try:
@@ -216,7 +226,7 @@ def distant_worker(stage: Stage, course: FaultRecord) -> None:
 
 
 def flap(stage: Stage, course: FaultRecord) -> None:
-    name, dice = _worker(stage).name, random.Random(1)
+    name, dice = pick_worker(stage, course).name, random.Random(1)
     for _ in range(5):
         stage.hosts.cable(name, is_in=False)  # type: ignore[union-attr]
         time.sleep(dice.uniform(0.3, 2.5))
@@ -226,17 +236,44 @@ def flap(stage: Stage, course: FaultRecord) -> None:
 
 def full_disk(stage: Stage, course: FaultRecord) -> None:
     assert stage.disk is not None
-    course.notes.append("the logs of m3")
+    course.hit = stage.members[-1]
     stage.had_full_disk = True
     stage.disk.fill()
     try:
         time.sleep(12)
+        if stage.disk_folder == ".":
+            _expect_named_disk(stage, course)
     finally:
         stage.disk.empty()
 
 
-def skew(stage: Stage, course: FaultRecord) -> None:
-    raise AssertionError("never done: see why_not")
+def read_only_disk(stage: Stage, course: FaultRecord) -> None:
+    """Make the master's files immutable, which also stops writes to open files. A remount refuses while they are open."""
+    home = pick_master(stage, course).home
+    if stage.disk is not None and course.hit == stage.members[-1]:  # a tmpfs goes on writing to open files
+        home = stage.nodes[stage.members[0]].home
+        course.hit = home.name
+    stage.had_full_disk = True
+    try:
+        run("chattr", "-R", "-f", "+i", str(home))  # it reports the sockets as failures
+        time.sleep(12)
+        _expect_named_disk(stage, course)
+    finally:
+        run("chattr", "-R", "-f", "-i", str(home))
+
+
+def _expect_named_disk(stage: Stage, course: FaultRecord) -> None:
+    status = stage.try_ask(course.hit, "cluster_status", 15.0)
+    if status is None or any(one["is_up"] for one in status["view"]["members"] if one["node"] == course.hit):
+        course.notes.append(f"FAULT: {course.hit} counts as up while it cannot store")
+
+
+def _why_no_immutable_files(folder: Path) -> str:
+    (path := folder / "immutable").touch()
+    if not shutil.which("chattr") or run("chattr", "+i", str(path)).returncode:
+        return "needs chattr, and the right to make files immutable"
+    run("chattr", "-i", str(path))
+    return ""
 
 
 BALANCERS = {"a frozen worker behind nginx": "nginx", "a frozen worker behind HAProxy": "haproxy"}
@@ -256,7 +293,7 @@ FAULTS: dict[str, Diagnostic] = {
     "50 ms and 2 Mbit/s between sites": distant_worker,
     "a worker's link flaps": flap,
     "a full disk": full_disk,
-    "clock skew": skew,
+    "a read-only disk": read_only_disk,
 }
 SHORT = (
     "kill -9 of the master",
@@ -275,10 +312,12 @@ LOSING_FAULTS = {
     freeze_worker,
     cut_off_master,
     flap,
+    full_disk,
+    read_only_disk,
 }
-"""The faults that kill, freeze or cut off a node. Only they may cost counts."""
+"""The faults that kill, freeze or cut off a node or its engine. Only they may cost counts."""
 
-_NEEDS_HOSTS = {
+NEEDS_HOSTS = {
     switch_off_master,
     switch_off_worker,
     freeze_worker,
@@ -292,8 +331,8 @@ _NEEDS_HOSTS = {
 
 def why_not(stage: Stage, name: str) -> str:
     """Return why this machine cannot cause the fault; empty when it can."""
-    fault = FAULTS[name]
-    if fault in _NEEDS_HOSTS and not stage.hosts.can_cut:
+    fault = FAULTS.get(name)
+    if fault in NEEDS_HOSTS and not stage.hosts.can_cut:
         return "needs network namespaces"
     program = BALANCERS.get(name)
     if program and not shutil.which(program):
@@ -302,9 +341,4 @@ def why_not(stage: Stage, name: str) -> str:
         return f"needs the stream module of nginx at {NGINX_STREAM_MODULE}"
     if fault is full_disk and stage.disk is None:
         return f"needs the right to mount a small disk ({stage.why_no_disk})"
-    if fault is skew:
-        return (
-            "a process cannot be given a wall clock of its own here (a time namespace shifts the monotonic clock only); "
-            "the simulation jumps the clocks"
-        )
-    return ""
+    return _why_no_immutable_files(stage.folder) if fault is read_only_disk else ""

@@ -5,20 +5,26 @@ from __future__ import annotations
 import contextlib
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.chaos import report
-from tests.chaos.faults import BALANCERS, FAULTS, LOSING_FAULTS, FaultRecord, why_not
+from tests.chaos.data_faults import DATA_FAULTS, PAIR_FAULTS
+from tests.chaos.faults import BALANCERS, FAULTS, LOSING_FAULTS, NEEDS_HOSTS, FaultRecord, full_disk, why_not
+from tests.chaos.recovery import WELL_WITHIN_S, lose_another_member, wait_for_recovery
 from tests.chaos.report import Lines
-from tests.chaos.stage import Stage, archived, client_keys
+from tests.chaos.stage import NODES, Stage, client_keys
 from tests.chaos.traffic import Traffic
+from tests.chaos.witness import Witness
 from tests.network.hosts import Loopback, Namespaces, why_no_namespaces
 
-WELL_WITHIN_S = 120.0
 ARRIVED_WITHIN_S = 120.0
 QUIET_S = 3.0
+
+FULL_ONLY_MASTER = "a full disk of the only master"
+PAIR_NAMES = (FULL_ONLY_MASTER, *PAIR_FAULTS)
+NAMES = (*FAULTS, *DATA_FAULTS, *PAIR_NAMES)
 
 
 @dataclass
@@ -32,6 +38,8 @@ class Verdict:
     groups: int = 0
     assigned: int = 0
     called: int = 0
+    searches: int = 0
+    probes: int = 0
     wrong: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
@@ -42,6 +50,9 @@ class Verdict:
             [
                 self.table,
                 "",
+                report.as_text(report.recovery_rows(self.courses), report.RECOVERY_HEAD),
+                "",
+                f"searches checked {self.searches}, revocations probed {self.probes}",
                 f"enrollments acknowledged {self.enrolled}, groups {self.groups}, assignments {self.assigned}, "
                 f"calls of the API {self.called}",
                 f"lines sent {lines.sent}, seen {lines.seen}, doubled {lines.doubled}, "
@@ -60,30 +71,82 @@ def play(
     say: Callable[[str], None] = print,
     folder: Path | None = None,
     on_loopback: bool = False,
+    loses_another: bool = True,
 ) -> Verdict:
-    """Build the cluster, cause the named faults in order, and check the outcome."""
+    """Cause the named faults in order, each with its proof of recovery, and check the outcome.
+
+    Three members carry a steady load. The faults in PAIR_NAMES follow, on an only master with one worker.
+    """
     why = "as asked" if on_loopback else why_no_namespaces()
     if why is not None:
         say(f"on loopback: {why}")
-    with tempfile.TemporaryDirectory(prefix="garrison-chaos-", dir=folder) as place:
-        stage = Stage(Path(place), Loopback() if why is not None else Namespaces(), agents)
-        traffic = Traffic(stage)
-        try:
-            stage.build()
-            stage.start()
-            say("the cluster is up")
-            traffic.start()
-            time.sleep(QUIET_S)
-            courses = [cause_fault(stage, name, say) for name in names]
-            return _judge(stage, traffic, courses, say)
-        finally:
-            traffic.stop()
-            stage.close()
+
+    @contextlib.contextmanager
+    def staged(members: tuple[str, ...], workers: tuple[str, ...]) -> Iterator[tuple[Stage, Witness]]:
+        with tempfile.TemporaryDirectory(prefix="garrison-chaos-", dir=folder) as place:
+            hosts = Loopback() if why is not None else Namespaces()
+            stage = Stage(Path(place), hosts, agents, disk_folder=".", members=members, workers=workers)
+            with contextlib.closing(stage), contextlib.closing(Witness(stage)) as witness:
+                stage.build()
+                for node in stage.nodes.values():
+                    with (node.home / "api/configuration/api.yaml").open("a") as file:
+                        file.write("access:\n  max_request_per_minute: 0\n")
+                stage.start()
+                say(f"the cluster is up: {', '.join(stage.nodes)}")
+                yield stage, witness
+                verdict.wrong += witness.wrong
+                verdict.searches += witness.searches
+                verdict.probes += witness.probes
+
+    verdict = Verdict([])
+    if of_three := [name for name in names if name not in PAIR_NAMES]:
+        with staged(NODES, ()) as (stage, witness):
+            traffic = Traffic(stage)
+            try:
+                traffic.start()
+                courses = _cause_and_prove(stage, witness, of_three, say, loses_another=loses_another)
+                verdict = _judge(stage, traffic, courses, say)
+            finally:
+                traffic.stop()
+    if of_pair := [name for name in names if name in PAIR_NAMES]:
+        with staged(("m1",), ("w1",)) as (stage, witness):
+            verdict.courses += _cause_and_prove(stage, witness, of_pair, say, loses_another=False)
+    courses = verdict.courses
+    notes = [f"{course.name}: skipped: {course.skipped}" for course in courses if course.skipped]
+    notes += [f"{course.name}: {note}" for course in courses for note in course.notes]
+    verdict.notes[:0] = notes
+    verdict.wrong += [note for note in notes if "FAULT" in note]
+    return verdict
 
 
-def cause_fault(stage: Stage, name: str, say: Callable[[str], None]) -> FaultRecord:
-    """Return the record of the fault, once the cluster is healthy again."""
-    course = FaultRecord(name, skipped=why_not(stage, name))
+def _cause_and_prove(
+    stage: Stage, witness: Witness, names: Sequence[str], say: Callable[[str], None], *, loses_another: bool
+) -> list[FaultRecord]:
+    first, courses = stage.nodes[stage.members[0]], []
+    for _ in range(2):  # the second grant revokes the first
+        witness.change_access(first)
+    for name in names:
+        witness.raise_alerts()
+        reported = len(witness.wrong)
+        with witness.watching(name, probes_agents=FAULTS.get(name) not in NEEDS_HOSTS):
+            courses.append(course := cause_fault(stage, name, say, witness))
+            if loses_another and not course.skipped:
+                lose_another_member(stage, witness, course)
+                say(f"    after the loss of another member, writes took {course.next_loss_s:.1f} s")
+                time.sleep(QUIET_S)
+            elif len(stage.members) == 1:
+                witness.change_access(first)
+        for text in witness.wrong[reported:]:
+            say(f"    WRONG: {text}")
+    return courses
+
+
+def cause_fault(
+    stage: Stage, name: str, say: Callable[[str], None], witness: Witness | None = None
+) -> FaultRecord:
+    """Return the record of the fault, once the cluster is healthy again. Faults of data need the witness."""
+    fault = full_disk if name == FULL_ONLY_MASTER else FAULTS.get(name)
+    course = FaultRecord(name, skipped=why_not(stage, "a full disk" if fault is full_disk else name))
     if course.skipped:
         say(f"{name}: skipped: {course.skipped}")
         return course
@@ -91,13 +154,21 @@ def cause_fault(stage: Stage, name: str, say: Callable[[str], None]) -> FaultRec
     needs_balancer = name in BALANCERS and stage.balancer is None
     with stage.behind_balancer(BALANCERS[name]) if needs_balancer else contextlib.nullcontext():
         course.began = time.time()
-        stage.may_have_losses |= FAULTS[name] in LOSING_FAULTS
-        FAULTS[name](stage, course)
+        stage.may_have_losses |= fault is None or fault in LOSING_FAULTS
+        if fault is not None:
+            fault(stage, course)
+        else:
+            assert witness is not None
+            (DATA_FAULTS | PAIR_FAULTS)[name](stage, course, witness)
         course.ended = time.time()
-        stage.until_well(WELL_WITHIN_S, f"all well after: {name}")
-        course.well = time.time()
-        say(f"    lasted {course.ended - course.began:.1f} s, well {course.well - course.ended:.1f} s later")
-        time.sleep(QUIET_S)
+        if witness is None:
+            stage.until_well(WELL_WITHIN_S, f"all well after: {name}")
+        course.well = time.time() if witness is None else wait_for_recovery(stage, witness, course)
+        steps = "".join(f"; {step}" for step in course.steps)
+        say(
+            f"    lasted {course.ended - course.began:.1f} s, well {course.well - course.ended:.1f} s later{steps}"
+        )
+        time.sleep(max(0.0, course.well + QUIET_S - time.time()))
     return course
 
 
@@ -110,8 +181,6 @@ def _judge(stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Call
     verdict = Verdict(courses, lines=lines, enrolled=len(enrolled), groups=len(traffic.groups))
     verdict.called = sum(told["ok"] for told in traffic.calls)
     verdict.assigned = len(traffic.assigned)
-    verdict.notes = [f"{course.name}: skipped: {course.skipped}" for course in courses if course.skipped]
-    verdict.notes += [f"{course.name}: {note}" for course in courses for note in course.notes]
     verdict.notes += report.failed_attempts(courses, traffic.enrollments, traffic.refused, traffic.calls)
     table = report.rows(
         courses,
@@ -126,7 +195,6 @@ def _judge(stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Call
         },
     )
     verdict.table = report.as_text(table)
-    verdict.wrong += [note for note in verdict.notes if "FAULT" in note]
     verdict.wrong += [f"agent {agent}: line {number} is lost" for agent, number in lines.lost]
     verdict.wrong += report.two_masters(traffic.claims)
     verdict.wrong += traffic.failures
@@ -138,7 +206,7 @@ def _wait_for_lines(stage: Stage, traffic: Traffic, courses: list[FaultRecord]) 
     """Wait until a fault explains every missing line, or until no more lines arrive."""
     deadline = time.monotonic() + ARRIVED_WITHIN_S
     while True:
-        seen = report.sightings(event for node in stage.nodes.values() for event in archived(node.home))
+        seen = report.sightings(stage.list_archived())
         lines = report.judge_lines(traffic.written, seen, courses)
         if not lines.lost or time.monotonic() > deadline:
             return lines

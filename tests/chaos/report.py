@@ -15,6 +15,8 @@ from tests.chaos.faults import FaultRecord
 LINE = re.compile(r"agent (\w+) line (\d+) \.$")
 KILLED_BEFORE_S, KILLED_AFTER_S = 5.0, 1.0
 """Lines may be lost within these times before and after the kill of their node; see docs/reliability.md."""
+WRONG_DATE_S = 86_400
+"""A line that seems this late was stamped by a wrong clock."""
 
 
 @dataclass
@@ -54,7 +56,8 @@ def judge_lines(
             if found:
                 lines.seen += 1
                 lines.doubled += len(found) - 1
-                lines.lag_s[agent, number] = min(found) - moment
+                if abs(min(found) - moment) < WRONG_DATE_S:
+                    lines.lag_s[agent, number] = min(found) - moment
             elif any(
                 agent in agents and at - KILLED_BEFORE_S <= moment <= at + KILLED_AFTER_S
                 for at, agents in killed
@@ -173,6 +176,23 @@ HEAD = [
     "slowest line s",
     "well after s",
 ]
+
+
+RECOVERY_HEAD = ["fault", "well after s", "the operator's steps", "writes after the next loss s"]
+
+
+def recovery_rows(courses: Sequence[FaultRecord]) -> list[list[str]]:
+    """The table of recoveries, fault by fault."""
+    return [
+        [
+            course.name,
+            f"{course.well - course.ended:.1f}",
+            ", ".join(dict.fromkeys(course.steps)) or "none",
+            "" if course.next_loss_s is None else f"{course.next_loss_s:.1f}",
+        ]
+        for course in courses
+        if not course.skipped
+    ]
 
 
 def as_text(table: Sequence[Sequence[str]], head: Sequence[str] = HEAD) -> str:

@@ -1,8 +1,9 @@
-"""The cluster under test: three manager nodes that are candidates and engine members, and agents, on hosts of their own."""
+"""The cluster under test: manager nodes and agents on hosts of their own. By default, three nodes are engine members."""
 
 from __future__ import annotations
 
 import contextlib
+import gzip
 import json
 import os
 import re
@@ -20,13 +21,16 @@ from garrison.cluster.control.client import send_raw_command
 from garrison.core.errors import GarrisonError
 from tests.network.hosts import Disk, Loopback, Namespaces, end, must
 from tests.network.site import Host, Site
+from tests.support.forked import run_garrison
 from tests.support.ports import free_ports
 
 KEY = "0123456789abcdef0123456789abcdef"
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
 NODES = ("m1", "m2", "m3")
-DISK_MB = 160
-"""The disk of one node's logs. A node closes when less than 64 MB are free."""
+WITNESS = "witness"
+"""The host from which the witness probes the nodes."""
+DISK_MB = 400
+"""The small disk of the last member. A node closes when less than 64 MB are free."""
 SETTLE_S = 7.0
 """The pause after the restart of an agent, so that its late lines do not count for the next fault."""
 
@@ -92,6 +96,10 @@ class Stage:
     hosts: Hosts
     agent_count: int
     disk_mb: int = DISK_MB
+    disk_folder: str = "logs"
+    """The folder of the last member's home that lies on the small disk."""
+    members: tuple[str, ...] = NODES
+    workers: tuple[str, ...] = ()
     nodes: dict[str, Machine] = field(default_factory=dict)
     agents: dict[str, Machine] = field(default_factory=dict)
     disk: Disk | None = None
@@ -102,20 +110,22 @@ class Stage:
     """True once a node was killed, frozen or cut off. The status names the lost counts for an hour."""
     had_full_disk: bool = False
     """True once the disk of a node's logs was full. The status goes on naming the log lines that it cost."""
+    _saved_events: list[dict[str, Any]] = field(default_factory=list)
 
     def build(self) -> None:
         """Create the home folders without starting a process."""
-        addresses = {name: self.hosts.add(name) for name in NODES}
+        addresses = {name: self.hosts.add(name) for name in (*self.members, *self.workers)}
         ports = [1516, 1517, 1514, 1515, 55000]
         if isinstance(self.hosts, Loopback):
             ports = free_ports(5)
         self.port, self.engine_port, self.agent_port, self.enroll_port, self.api_port = ports
         self.tools_address = self.hosts.add("tools")
-        members = ",".join(addresses.values())
+        members = ",".join(addresses[name] for name in self.members)
+        self._mount_disk(self.folder / self.members[-1] / self.disk_folder)
         for name, address in addresses.items():
-            home = self.folder / name
+            home, kind = self.folder / name, "master" if name in self.members else "worker"
             must(
-                *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", "master",
+                *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", kind,
                 "--bind", address, "--nodes", members, "--key", KEY, "--no-password", "--logall",
                 "--port", str(self.port), "--engine-port", str(self.engine_port),
                 "--agent-port", str(self.agent_port), "--enroll-port", str(self.enroll_port),
@@ -124,9 +134,9 @@ class Stage:
             self.nodes[name] = Machine(
                 name, address, home, self.hosts.words(name, *GARRISON, "node", "--home", str(home))
             )
-        self._mount_disk(self.nodes["m3"].home / "logs")
         for number in range(self.agent_count):
             self._add_agent(f"a{number + 1}", number)
+        self.hosts.add(WITNESS)
 
     def _mount_disk(self, folder: Path) -> None:
         try:
@@ -136,7 +146,8 @@ class Stage:
 
     def _add_agent(self, name: str, number: int) -> None:
         address, home = self.hosts.add(name), self.folder / name
-        turned = [self.nodes[NODES[(number + place) % len(NODES)]].address for place in range(len(NODES))]
+        servers = [node.address for node in self.nodes.values()]
+        turned = [servers[(number + place) % len(servers)] for place in range(len(servers))]
         managers = [word for server in turned for word in ("--manager", f"{server}:{self.agent_port}")]
         must(
             *GARRISON, "init", "agent", "--home", str(home), "--name", name, "--log", str(self.lines(name)),
@@ -236,6 +247,35 @@ class Stage:
             return self.ask(node, command, timeout_s, **given)
         except GarrisonError:
             return None
+
+    def run(self, node: str, *words: str) -> subprocess.CompletedProcess[str]:
+        """Run `garrison WORDS` with the node's home."""
+        return run_garrison(words, {"GARRISON_HOME": str(self.nodes[node].home)})
+
+    def list_running(self) -> list[Machine]:
+        return [node for node in self.nodes.values() if node.is_up()]
+
+    def list_cluster_problems(self) -> list[tuple[str, str]]:
+        """Return the node and the text of each unexpected problem in `garrison cluster status`."""
+        if (status := self.try_ask(self.members[0], "cluster_status", 15.0)) is None:
+            return [(self.members[0], "it gives no status")]
+        problems = [
+            (one["node"], f"{one['what']}: {one['do']}")
+            for one in status["problems"]
+            if one["severity"] != "notice"
+        ]
+        return [(node, text) for node, text in problems if not self._is_expected(text)]
+
+    def save_archive(self, node: Machine) -> None:
+        """Remember the node's archived events, because its disk is about to go back in time."""
+        self._saved_events += archived(node.home)
+
+    def list_archived(self) -> list[dict[str, Any]]:
+        """Return the events that the nodes have archived, also those of a disk that went back."""
+        events = [event for node in self.nodes.values() for event in archived(node.home)]
+        present = {json.dumps(event) for event in events} if self._saved_events else set()
+        saved = {json.dumps(event): event for event in self._saved_events}
+        return events + [event for text, event in saved.items() if text not in present]
 
     def master(self) -> str | None:
         """Return the master; None while the nodes disagree."""
@@ -355,9 +395,14 @@ def client_keys(home: Path) -> dict[str, tuple[str, str]]:
 def archived(home: Path) -> list[dict[str, Any]]:
     """The events that a node archived. The present file has two names."""
     found = []
-    files = {path.stat().st_ino: path for path in (home / "logs/archives").rglob("*.json")}
+    files = {
+        path.stat().st_ino: path
+        for path in (home / "logs/archives").rglob("*.json*")
+        if path.suffix != ".sum"
+    }
     for path in files.values():
-        for line in path.read_text(errors="replace").splitlines():
+        content = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
+        for line in content.decode(errors="replace").splitlines():
             with contextlib.suppress(ValueError):
                 found.append(json.loads(line))
     return found

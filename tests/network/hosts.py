@@ -10,6 +10,7 @@ and removes them.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import itertools
 import os
 import shutil
@@ -17,6 +18,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -51,6 +53,11 @@ def why_no_namespaces() -> str | None:
     finally:
         run("ip", "netns", "del", name)
     return None
+
+
+def _set_namespace(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, 0):
+        raise RuntimeError(f"setns: {os.strerror(ctypes.get_errno())}")
 
 
 class Namespaces:
@@ -118,6 +125,19 @@ class Namespaces:
     def words(self, name: str, *words: str) -> list[str]:
         """The command as it runs on that host. `ip netns exec` becomes the command: its id is the process's own."""
         return ["ip", "netns", "exec", self._stem + name, *words]
+
+    @contextlib.contextmanager
+    def enter(self, name: str) -> Iterator[None]:
+        """Within the block, the new sockets of this thread belong to that host."""
+        with (
+            Path("/proc/thread-self/ns/net").open() as own,
+            Path("/run/netns", self._stem + name).open() as other,
+        ):
+            _set_namespace(other.fileno())
+            try:
+                yield
+            finally:
+                _set_namespace(own.fileno())
 
     # -- faults ---------------------------------------------------------------------------------------------------
 
@@ -230,6 +250,9 @@ class Loopback:
 
     def words(self, name: str, *words: str) -> list[str]:
         return list(words)
+
+    def enter(self, name: str) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
 
     def close(self) -> None: ...
 

@@ -13,7 +13,7 @@ from typing import Any
 from garrison.demo.advisories import write_advisories
 from garrison.demo.hosts import CVE, DemoHosts
 from garrison.demo.stage import DemoStage
-from tests.chaos.faults import FAULTS, FaultRecord, delay, distant_worker, loss, skew
+from tests.chaos.faults import FAULTS, FaultRecord, delay, distant_worker, loss, read_only_disk
 from tests.chaos.play import cause_fault
 from tests.chaos.report import as_text
 from tests.chaos.stage import GARRISON, NODES, ClusterUnhealthy, Stage
@@ -28,7 +28,7 @@ from tests.soak.load import SoakLoad
 AGENTS, SCANNED_HOSTS = 6, 3
 FROZEN_BEHIND_NGINX = "a frozen worker behind nginx"
 FAULT_ORDER = sorted(
-    (name for name, fault in FAULTS.items() if fault is not skew and "HAProxy" not in name),
+    (name for name, fault in FAULTS.items() if fault is not read_only_disk and "HAProxy" not in name),
     key=lambda name: FAULTS[name] in (delay, loss, distant_worker),
 )
 """The kills come first, and the slow links last."""

@@ -20,9 +20,14 @@ _read_time = time.time
 
 def shift_clock(node: Any, seconds: float) -> None:
     """Set the clock of a `NodeProcess` so far ahead of the true time."""
-    (node.home / "clock-shift.new").write_text(str(seconds))
-    (node.home / "clock-shift.new").replace(node.home / "clock-shift")
+    write_shift(node.home, seconds)
     node.program = PROGRAM
+
+
+def write_shift(home: Path, seconds: float) -> None:
+    """Set the shift of a node that runs as `PROGRAM`."""
+    (home / "clock-shift.new").write_text(str(seconds))
+    (home / "clock-shift.new").replace(home / "clock-shift")
 
 
 @lru_cache(maxsize=1)
