@@ -24,6 +24,7 @@ from garrison.registry.sync import TABLE_KEY
 from tests.registry.test_store import Node, order, running
 from tests.support.clock import SeededEntropy
 from tests.support.memory_coordination import Hub
+from tests.support.played import played
 from tests.support.wait import until
 
 
@@ -165,3 +166,22 @@ def test_restoring_older_nats_data_removes_no_agent_and_reuses_no_agent_id(tmp_p
             assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]
 
     asyncio.run(scene())
+
+
+@pytest.mark.parametrize("is_of_0_4_0", [False, True])
+@played
+async def test_a_copy_that_is_cut_at_a_line_end_is_read_again(tmp_path: Path, is_of_0_4_0: bool) -> None:
+    hub = Hub()
+    one = Node(hub, tmp_path, "one")
+    async with running(one):
+        await enrolled(one, 3)
+        await one.registry.change_groups("001", lambda groups: ("web",))
+        await until(lambda: one.registry.sync.position == hub.tables["agents"].revision)
+    lines = one.home.registry_view.read_bytes().splitlines(keepends=True)
+    if is_of_0_4_0:
+        lines[0] = b'{"table":"%b"}\n' % one.registry.sync.get_table_origin().table.id.encode()
+    one.home.registry_view.write_bytes(b"".join(lines[:-1]))
+    again = Node(hub, tmp_path, "one")
+    async with running(again):
+        assert await again.registry.find("003") is not None
+        assert again.registry.agents() == one.registry.agents() and not again.registry.data_loss_alarm()

@@ -79,8 +79,14 @@ def find_fork(marks: Marks, known: Marks, position: int, *, is_same_table: bool)
     only if `is_same_table`.
     """
     if common := [index for index, mark in enumerate(marks) if mark in known]:
-        later = [mark for mark in marks[common[-1] + 1 :] if mark.after < position]
-        return min(later, key=lambda mark: mark.after, default=None)
+        later = marks[common[-1] + 1 :]
+        if (
+            later
+        ):  # the copy may be on a branch of its own, after a return to an older and then to a newer snapshot
+            later += known[known.index(marks[common[-1]]) + 1 :]
+        return min(
+            (mark for mark in later if mark.after < position), key=lambda mark: mark.after, default=None
+        )
     # A copy of release 0.4.0 knows no marks; 0.6.0 removes this exception.
     earlier = [mark for mark in marks if mark.after < position and (known or mark.is_gap)]
     return earlier[-1] if earlier and is_same_table else None

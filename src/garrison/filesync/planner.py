@@ -64,6 +64,8 @@ class SharedPlanner:
         """
         self.alarm = ""
         """A message that says why this node stopped synchronizing its shared files and how to fix it; empty normally."""
+        self.has_newer_files = False
+        """True if the reason for the alarm is a manifest that is older than this node's files."""
 
     def plan_steps(
         self,
@@ -83,7 +85,7 @@ class SharedPlanner:
         `manifest_id` is the manifest's id, None before a master has published all its files. `intended_deletions` are the
         paths that somebody deleted on purpose, and `marks` are those of the manifest's timeline.
         """
-        self.alarm = ""
+        self.alarm, self.has_newer_files = "", False
         if manifest_id is None:
             may_act = is_master or not self.base
             steps = manifest.plan_sync_steps(
@@ -120,6 +122,7 @@ class SharedPlanner:
         if manifest_id.is_behind(self.copy):  # a file that this node lacks was deleted on purpose
             if all(step.path == AR_CONF for step in steps):
                 return steps
+            self.has_newer_files = True
             self.alarm = f"the cluster engine has older shared files than this node, which keeps its own: {RECOVERY_HINT}"
             return []
         if manifest.does_plan_only_add_files(steps, local_files.keys() - {AR_CONF}):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from garrison.cluster.admission.enrollment import find_enrollment_block_reason
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.keys.cluster_keys import ClusterKeys
@@ -64,7 +65,7 @@ class ClusterData:
         self.status_table = AgentStatusTable(
             link, context.node_name, clock, self.restricted_nodes.is_restricted
         )
-        self.registry = Registry(
+        self.registry: Registry = Registry(
             link,
             home,
             clock,
@@ -72,7 +73,7 @@ class ClusterData:
             self.status_table.get,
             self.presence.rank_and_node_count,
             WRITE_BATCH_DELAY_S,
-            self._enrollment_suspension_reason,
+            lambda: find_enrollment_block_reason(self.presence, self.restricted_nodes, self.registry),
         )
         self.lease = self._make_master_lease()
         self.dispatcher = Dispatcher(link, self.lease, clock)
@@ -140,23 +141,6 @@ class ClusterData:
                 address=choose_announced_address(context.config, placement.address, address)
             )
         return presence
-
-    def _enrollment_suspension_reason(self) -> str:
-        """Return the reason why enrollment must be suspended, or an empty string.
-
-        Enrollment is suspended if NATS JetStream has lost agents that a node still has on disk. New agents would
-        otherwise reuse their ids.
-
-        Restricted workers are ignored, because a compromised worker could otherwise block all enrollment.
-        """
-        for node in self.presence.list_live_nodes():
-            is_trusted = not self.restricted_nodes.list_node_identities(node.name)
-            if node.kept_agents > self.registry.count() and is_trusted:
-                return (
-                    f"{node.name} keeps {node.kept_agents} agents that the cluster engine lost: "
-                    "run garrison cluster recover"
-                )
-        return ""
 
     def _make_master_lease(self) -> Lease:
         """Return the lease that elects the master.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from garrison.analysis.ruleset_reader import loads_rule_sets
+from garrison.cluster.admission.enrollment import announce_kept_data
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import SmoothedEventRate
 from garrison.cluster.network.own_entry import describe_ipv6_port_problem
@@ -97,10 +98,12 @@ class NodeStatus:
             self._events.acceptor_pool.events.replayed if self._events.acceptor_pool is not None else 0
         )
         self._events.counts.set_count(REPORTED, self._count_lost_events() + counted_twice)
-        if (
-            kept := self._data.registry.count_agents_needing_recovery()
-        ) != self._data.presence.node_info().kept_agents:
-            self._data.presence.update_node_info(kept_agents=kept)
+        announce_kept_data(
+            self._data.presence,
+            self._data.registry,
+            self._data.shared,
+            has_newer_settings=self._config_reload.pushed.is_lost_by_engine(),
+        )
         self._data.presence.update_node_info(
             history_since=int(min(filter(None, self._features.history.since.values()), default=0))
         )

@@ -212,7 +212,7 @@ class EnrollmentStore:
             raise Refused("The enrollment token is used up")
         for holder in holders:
             self._require_replaceable(holder, request, now, checked.token)
-        agent = await self._create_agent(request, now, holders, [checked.build_use_write()])
+        agent = await self._create_agent(request, now, holders, await self._tokens.build_use_writes(checked))
         for holder in holders:
             log.info("Duplicate name. Removing old agent '%s' (id '%s').", holder.name, holder.id)
         log.info("The enrollment token %d has enrolled agent %s.", checked.token.id, agent.id)

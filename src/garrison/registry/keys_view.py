@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from time import localtime, strftime
+from zlib import crc32
 
 from msgspec import Struct
 
@@ -20,6 +21,7 @@ from garrison.core.errors import PeerError
 from garrison.core.rpc import decode, encode
 from garrison.registry.memberships import Past
 from garrison.registry.model import Agent, decode_agent, encode_agent
+from garrison.registry.token import TokenChanges
 from garrison.wire.client_keys import encode_key_file
 
 
@@ -62,10 +64,10 @@ class RegistryView:
     position: int = 0
     table: TableId = field(default_factory=TableId)
     marks: Marks = ()
-    revoked_tokens: tuple[int, ...] = ()
+    tokens: TokenChanges = field(default_factory=TokenChanges)
     pasts: Mapping[str, Past] = field(default_factory=dict)
     has_all_pasts: bool = True
-    """False if `pasts` may lack changes up to `position`."""
+    """False if `pasts` may lack changes up to `position`. The node then reads the whole bucket again."""
 
 
 class _PastsFile(Struct):
@@ -88,7 +90,8 @@ def add_pasts_from_file(local_copy: RegistryView, text: bytes) -> RegistryView:
         stored = decode(text, _PastsFile)
     except PeerError:
         return replace(local_copy, has_all_pasts=False)
-    return replace(local_copy, pasts=stored.pasts, has_all_pasts=stored.position == local_copy.position)
+    is_whole = local_copy.has_all_pasts and stored.position == local_copy.position
+    return replace(local_copy, pasts=stored.pasts, has_all_pasts=is_whole)
 
 
 class _TableLine(Struct):
@@ -96,10 +99,13 @@ class _TableLine(Struct):
 
     table: str
     marks: Marks = ()
-    revoked_tokens: tuple[int, ...] = ()
+    tokens: TokenChanges = TokenChanges()
+    checksum: int | None = None
+    """The CRC-32 of the file with `null` in this place. A file of release 0.4.0 has none."""
 
 
 _POSITION, _REVISION, _TABLE = b'{"position":', b'{"revision":', b'{"table":"'
+_CHECKSUM, _NO_CHECKSUM = b'"checksum":%d}', b'"checksum":null}'
 
 
 def encode_local_copy(local_copy: RegistryView) -> bytes:
@@ -113,17 +119,18 @@ def encode_local_copy(local_copy: RegistryView) -> bytes:
         b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:])
         for agent in sort_by_id(local_copy.agents)
     ]
-    line = _TableLine(local_copy.table.id, local_copy.marks, local_copy.revoked_tokens)
+    line = _TableLine(local_copy.table.id, local_copy.marks, local_copy.tokens)
     table = encode(line) + b"\n" if local_copy.table.id else b""
     if local_copy.table.replaces:
         table = b"%b\n%b" % (encode_table_id(local_copy.table), table)
-    return b"%b%b%d}\n%b" % (table, _POSITION, local_copy.position, b"".join(lines))
+    text = b"%b%b%d}\n%b" % (table, _POSITION, local_copy.position, b"".join(lines))
+    return text.replace(_NO_CHECKSUM, _CHECKSUM % crc32(text), 1) if table else text
 
 
 def decode_local_copy(text: bytes) -> tuple[RegistryView, int]:
     """Decode the local copy of the registry, and return it with the number of damaged lines.
 
-    If any line is damaged, the copy's bucket revision `position` is set to 0 (unknown).
+    A wrong checksum counts as one such line. A damaged copy keeps its agents, but its origin is unknown.
     """
     agents, position, table, damaged = [], 0, TableId(), 0
     timeline = _TableLine("")
@@ -142,5 +149,10 @@ def decode_local_copy(text: bytes) -> tuple[RegistryView, int]:
                 agents.append(decode_agent(line))
         except (PeerError, ValueError):
             damaged += 1
-    view = RegistryView(agents=agents, position=0 if damaged else position, table=table)
-    return replace(view, marks=timeline.marks, revoked_tokens=timeline.revoked_tokens), damaged
+    checksum = timeline.checksum
+    if damaged or (
+        checksum is not None and checksum != crc32(text.replace(_CHECKSUM % checksum, _NO_CHECKSUM, 1))
+    ):
+        return RegistryView(agents=agents), damaged or 1
+    view = RegistryView(agents=agents, position=position, table=table, has_all_pasts=checksum is not None)
+    return replace(view, marks=timeline.marks, tokens=timeline.tokens), 0

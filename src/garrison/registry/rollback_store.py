@@ -7,30 +7,32 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 
 from garrison.coordination.link import Bucket
 from garrison.core.errors import Conflict, PeerError
-from garrison.registry import memberships
+from garrison.registry import memberships, model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.memberships import Past
 from garrison.registry.model import Agent
 from garrison.registry.record_store import build_removal_writes
 from garrison.registry.recovery_store import decode_agent_entries, plan_update_after_restore
+from garrison.registry.token import TokenChanges, used_key
 from garrison.registry.token_store import TokenStore
 
 log = logging.getLogger(__name__)
 
 
 async def hold_revocations(
-    table: AgentTable, tokens: TokenStore, bucket: Bucket, common_until: int, revoked_tokens: Collection[int]
+    table: AgentTable, tokens: TokenStore, bucket: Bucket, common: tuple[int, int], changes: TokenChanges
 ) -> bool:
     """Repeat each side's removals on the other side. Return True if the bucket lacked any change of `table`.
 
-    `common_until` is the last revision that both have. Raises `CoordinationError`.
+    `common` is the last revision that both have, in the numbers of the copy and of the bucket. Raises
+    `CoordinationError`.
     """
+    known_until, common_until = common
     entries = await bucket.list_entries()
     stored = {agent.id: agent for agent in await asyncio.to_thread(decode_agent_entries, entries)}
     for entry in entries:
@@ -49,22 +51,46 @@ async def hold_revocations(
         elif own.removed if own and is_same else _has_ended(agent, table.pasts.get(agent.id, ())):
             revived.append(agent)
     plan = await asyncio.to_thread(
-        plan_update_after_restore, table.snapshot(), stored.values(), common_until, common_until
+        plan_update_after_restore, table.snapshot(), stored.values(), known_until, common_until
     )
     if await bucket.read_end() is None:  # a restricted node only reads
         return bool(revived or plan.add or plan.change or plan.outdated)
+    revived = [agent for agent in revived if await _was_added_until(bucket, agent, common_until)]
     for agent in revived:
         with suppress(Conflict):  # the other write causes another comparison
             await bucket.write(await build_removal_writes(bucket, agent, purge=False))
             log.warning(
                 "Agent %s is removed again, because the cluster engine had lost its removal", agent.id
             )
-    revived_tokens = [token.id for token in await tokens.list_tokens() if token.id in revoked_tokens]
-    for token_id in revived_tokens:
-        await tokens.revoke(token_id)
-    return bool(revived or revived_tokens or plan.add or plan.change or plan.outdated)
+    has_older_tokens = await _hold_token_changes(tokens, changes, known_until)
+    return bool(revived or has_older_tokens or plan.add or plan.change or plan.outdated)
+
+
+async def _was_added_until(bucket: Bucket, agent: Agent, revision: int) -> bool:
+    """Return False for an agent that somebody added after `revision`. Only that writes the claim of its name anew."""
+    if agent.revision <= revision:
+        return True
+    claim = await bucket.get(model.name_claim_key(agent.name))
+    return claim is None or claim.revision <= revision
+
+
+async def _hold_token_changes(tokens: TokenStore, changes: TokenChanges, known_until: int) -> bool:
+    """End the tokens whose revocation or uses the bucket lacks, and return True if there were any."""
+    has_any = False
+    for token in await tokens.list_tokens():
+        if token.id in changes.revoked:
+            has_any = True
+            await tokens.revoke(token.id)
+        elif changes.last_uses.get(used_key(token.id), 0) > known_until and not token.is_used_up:
+            has_any = True
+            with suppress(Conflict):  # the other write causes another comparison
+                await tokens.use_up(token.id)
+                log.warning(
+                    "The enrollment token %d ends, because the cluster engine lost uses of it", token.id
+                )
+    return has_any
 
 
 def _has_ended(agent: Agent, past: Past) -> bool:
-    """Return True if the agent's present membership has ended in `past`, which without a record means a purge."""
-    return bool(past) and past[-1].until_ms > round(max(agent.added_at, agent.member_since) * 1000)
+    """Return True if a membership in `past` ended after the agent was added, which without a record means a purge."""
+    return bool(past) and past[-1].until_ms > int(agent.added_at * 1000)

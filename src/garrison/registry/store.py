@@ -99,7 +99,8 @@ class Registry(AgentTable):
         view = await self.local_copy.load()
         if view is not None:
             self.sync.load_local_copy(view)
-            self.local_copy.is_stale.clear()
+            if not self.local_copy.is_key_file_wrong:
+                self.local_copy.is_stale.clear()
         task_set = TaskSet("registry")
         task_set.start(
             run_with_restart_on_error(self._clock, self.local_copy.run, stop, name="key file"), name="view"

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from heapq import nlargest
 
@@ -38,7 +38,7 @@ from garrison.core.tasks import Stop, keep_bucket_watch_running, sleep_or_stop
 from garrison.registry import memberships, model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.keys_view import RegistryView
-from garrison.registry.token import REVOKED_KEY
+from garrison.registry.token import REVOKED_KEY, USED_KEY_PREFIX, TokenChanges
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +62,7 @@ class RegistrySync:
         clock: Clock,
         entropy: Entropy,
         on_edit: Callable[[], None],
-        hold_revocations: Callable[[Bucket, int, Collection[int]], Awaitable[bool]],
+        hold_revocations: Callable[[Bucket, tuple[int, int], TokenChanges], Awaitable[bool]],
     ) -> None:
         """Create the watcher. `on_edit` is called when the table id changes, so that the copy on disk is rewritten.
 
@@ -74,7 +74,7 @@ class RegistrySync:
         """The mark from which the engine's table lacks changes of this node; None if it has them all."""
         self._compared_end: BucketEnd | None = None
         """The end of a table that went back, when it was last compared."""
-        self._revoked_tokens: tuple[int, ...] = ()
+        self._tokens = TokenChanges()
         self._agents = table
         self._link = link
         self._clock = clock
@@ -138,7 +138,7 @@ class RegistrySync:
         for agent in local_copy.agents:
             self._agents.put_without_notifying(agent)
         self.position, self._table = local_copy.position, local_copy.table
-        self._marks, self._revoked_tokens = local_copy.marks, local_copy.revoked_tokens
+        self._marks, self._tokens = local_copy.marks, local_copy.tokens
         self._agents.pasts.update(local_copy.pasts)
         self._has_all_pasts = local_copy.has_all_pasts
         if local_copy.agents:
@@ -152,7 +152,7 @@ class RegistrySync:
             position=origin.position,
             table=origin.table,
             marks=origin.marks,
-            revoked_tokens=self._revoked_tokens,
+            tokens=self._tokens,
             pasts=dict(self._agents.pasts),
             has_all_pasts=self._has_all_pasts,
         )
@@ -237,10 +237,8 @@ class RegistrySync:
             elif change.key == TIMELINE_KEY and isinstance(change, BucketEntry):
                 if not self._continue_with(advance_marks(self._marks, change)):
                     return
-            elif change.key == REVOKED_KEY and isinstance(change, BucketEntry):
-                with suppress(PeerError):  # the next revocation reports it
-                    self._revoked_tokens = decode(change.value, tuple[int, ...])
-                    self._on_edit()
+            elif change.key == REVOKED_KEY or change.key.startswith(USED_KEY_PREFIX):
+                self._apply_token_change(change)
             elif change.key.startswith("agent."):
                 self._apply_agent_record_change(change, change.key.removeprefix("agent."))
             elif change.key.startswith(memberships.KEY_PREFIX):
@@ -257,8 +255,9 @@ class RegistrySync:
             end = await bucket.read_end()
             if origin.fork == self._fork and end == self._compared_end:
                 return False
-            common_until = table.locate_difference(origin)[1]
-            has_differences = await self._hold_revocations(bucket, common_until, self._revoked_tokens)
+            has_differences = await self._hold_revocations(
+                bucket, table.locate_difference(origin), self._tokens
+            )
             if has_differences or origin.fork == self._fork:  # a repeated removal does not end the alarm
                 self._fork, self._compared_end = origin.fork, end
                 return False
@@ -287,6 +286,18 @@ class RegistrySync:
             self._agents.apply_bucket_entry(change)
         else:
             self._agents.delete(agent_id)
+
+    def _apply_token_change(self, change: BucketEntry | Removed) -> None:
+        revoked, last_uses = self._tokens.revoked, dict(self._tokens.last_uses)
+        if isinstance(change, Removed):
+            last_uses.pop(change.key, None)
+        elif change.key == REVOKED_KEY:
+            with suppress(PeerError):  # the next revocation reports it
+                revoked = decode(change.value, tuple[int, ...])
+        else:
+            last_uses[change.key] = change.revision
+        self._tokens = TokenChanges(revoked, last_uses)
+        self._on_edit()
 
     def _apply_past_change(self, change: BucketEntry | Removed, agent_id: str) -> None:
         if isinstance(change, Removed):

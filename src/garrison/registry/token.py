@@ -4,6 +4,7 @@
     ~token.<id>                       the token in the bucket `agents`, with the hash of its secret
     ~tokens                           the ids of all tokens
     revoked-tokens                    the ids of the last revoked tokens; nodes keep a copy of this entry
+    used-token.<id>                   written with each use of a token with a limit; nodes keep its revision
 
 The agent reads each refusal in its log. Source: docs/decisions/064-enrollment-tokens-and-memberships.md.
 """
@@ -21,6 +22,7 @@ from garrison.registry.model import Agent
 TOKEN_FORMAT = TokenFormat("garrison_enroll_")
 INDEX_KEY = f"{UNWATCHED_PREFIX}tokens"
 REVOKED_KEY = "revoked-tokens"
+USED_KEY_PREFIX = "used-token."
 
 UNKNOWN_TOKEN, TOO_MANY_TOKENS = 5080, 5081
 
@@ -66,6 +68,19 @@ class StoredToken(Struct, frozen=True):
 
     token: EnrollmentToken
     digest: str
+
+
+class TokenChanges(Struct, frozen=True):
+    """A node's copy of the changes that must hold if the cluster engine goes back in time."""
+
+    revoked: tuple[int, ...] = ()
+    last_uses: dict[str, int] = {}
+    """The revision of the last use of each token with a limit, by `used_key`."""
+
+
+def used_key(token_id: int) -> str:
+    """Return the bucket key that tells all nodes of a token's use."""
+    return f"{USED_KEY_PREFIX}{token_id}"
 
 
 def token_key(token_id: int) -> str:

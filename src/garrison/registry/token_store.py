@@ -30,6 +30,7 @@ from garrison.registry.token import (
     EnrollmentToken,
     StoredToken,
     token_key,
+    used_key,
 )
 
 MAX_TOKENS = 500
@@ -54,9 +55,9 @@ class CheckedToken(NamedTuple):
         """The token without its hash."""
         return self.stored.token
 
-    def build_use_write(self) -> BucketWrite:
-        """Return the write that counts one use. It fails if the token was used or revoked meanwhile."""
-        used = replace(self.stored, token=replace(self.token, uses=self.token.uses + 1))
+    def build_uses_write(self, uses: int) -> BucketWrite:
+        """Return the write that sets the number of uses. It fails if the token was used or revoked meanwhile."""
+        used = replace(self.stored, token=replace(self.token, uses=uses))
         return BucketWrite(key=token_key(self.token.id), value=encode(used), revision=self.revision)
 
 
@@ -96,6 +97,7 @@ class TokenStore:
                 writes.append(
                     BucketWrite(key=token_key(oldest.token.id), value=None, revision=oldest.revision)
                 )
+                await bucket.delete(used_key(oldest.token.id))
             with contextlib.suppress(Conflict):
                 await bucket.write([*writes, _build_index_write([*ids, token.id], revision)])
                 return token, TOKEN_FORMAT.format(token.id, secret)
@@ -137,6 +139,7 @@ class TokenStore:
         if token_id not in ids:
             raise Refused(f"there is no enrollment token {token_id}", UNKNOWN_TOKEN)
         await bucket.delete(token_key(token_id))  # without a revision, so that no use can delay it
+        await bucket.delete(used_key(token_id))
         for _ in range(MAX_CHANGE_TRIES):
             with contextlib.suppress(Conflict):
                 index = _build_index_write([kept for kept in ids if kept != token_id], revision)
@@ -155,6 +158,20 @@ class TokenStore:
         if checked.token.is_expired(self._clock.now().timestamp()):
             raise Refused("The enrollment token has expired")
         return checked
+
+    async def build_use_writes(self, checked: CheckedToken) -> list[BucketWrite]:
+        """Return the writes that count one use. They fail if the token was used or revoked meanwhile."""
+        writes = [checked.build_uses_write(checked.token.uses + 1)]
+        if checked.token.max_uses:
+            entry = await (await self._get_bucket()).get(key := used_key(checked.token.id))
+            writes.append(BucketWrite(key=key, value=b"{}", revision=entry.revision if entry else 0))
+        return writes
+
+    async def use_up(self, token_id: int) -> None:
+        """Take the remaining uses from a token with a limit. Raises `Conflict` if it is used meanwhile."""
+        bucket = await self._get_bucket()
+        if (checked := await _read_token(bucket, token_id)) is not None:
+            await bucket.write([checked.build_uses_write(checked.token.max_uses)])
 
     @contextlib.asynccontextmanager
     async def take_turn(self, token_id: int) -> AsyncIterator[None]:

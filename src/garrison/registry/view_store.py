@@ -40,6 +40,8 @@ class LocalCopyStore:
         self._lock = threading.Lock()
         self._key_file = KeyFileStore(home.client_keys)
         self.is_stale = asyncio.Event()
+        self.is_key_file_wrong = False
+        """True if `load` found a `client.keys` that differs from the copy."""
         self.preexisting_keys_backup: Path | None = None
         """Path of the backup of a key file that existed before the node's first start.
 
@@ -57,9 +59,11 @@ class LocalCopyStore:
             return None
         view, damaged = keys_view.decode_local_copy(await asyncio.to_thread(path.read_bytes))
         if damaged:
-            log.error("%d damaged lines in %s ignored", damaged, path)
+            log.error("%s is damaged, so this node reads all agents from the cluster again", path)
         if await asyncio.to_thread(self._key_file_matches, view):
             self._key_file.mark_as_written_by_this_node()
+        else:
+            self.is_key_file_wrong = True
         return await asyncio.to_thread(self._add_pasts, view)
 
     def _add_pasts(self, local_copy: RegistryView) -> RegistryView:

@@ -12,6 +12,7 @@ import httpx2
 import pytest
 
 from garrison.config.home import Home
+from garrison.core.errors import GarrisonError
 from tests.incidents.live.test_cluster import fail_logins, wait_for_incident
 from tests.network.hosts import Disk
 from tests.support.api.client import ApiClient, first_password
@@ -32,6 +33,13 @@ def can_log_in(nodes: Cluster, node: str, user: str) -> bool:
 
 def list_identities(nodes: Cluster) -> list[str]:
     return [identity["node"] for identity in nodes.ask("m1", "identities")]
+
+
+def try_enrollment(nodes: Cluster) -> str:
+    """Return the reason why the master adds no agent. The name is taken, so there always is one."""
+    with pytest.raises(GarrisonError) as refusal:
+        nodes.ask("m1", "add_agent", {"name": "kept"})
+    return str(refusal.value)
 
 
 def log_in(nodes: Cluster) -> ApiClient:
@@ -87,6 +95,7 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         nodes.wait(lambda: list_identities(nodes) == [])
         assert nodes.ask("m1", "enrollment_tokens") == []
         assert not can_log_in(nodes, "w1", "anna") and not can_log_in(nodes, "m1", "anna")
+        nodes.wait(lambda: "w1 has newer data" in try_enrollment(nodes), what="enrollment is suspended")
         status = nodes.try_garrison("m1", "cluster", "status")
         assert status.returncode == 2 and "older agents" in status.stdout, status.stdout
         assert "older shared files" in status.stdout

@@ -74,6 +74,8 @@ class NodeInfo:
     history: HistoryInfo = NO_HISTORY
     kept_agents: Count = 0
     """The number of agents that the node still retains locally although the cluster engine lost them."""
+    has_newer_data: bool = False
+    """True while the cluster engine has older agents, shared files or pushed configuration than the node."""
     protocol: int = 1
     """The node's `version.NODE_PROTOCOL`."""
     left_at: _Time = 0.0

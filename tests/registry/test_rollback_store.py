@@ -1,0 +1,107 @@
+"""While the engine is older than a node's copy, revocations hold, and later decisions of the operator hold too."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from garrison.coordination.timeline import mark_start
+from garrison.core.errors import Refused
+from garrison.registry.memberships import SavedMemberships
+from tests.registry.test_store import Node, order, running
+from tests.registry.test_token_store import create_token
+from tests.support.memory_coordination import Hub
+from tests.support.played import played
+from tests.support.wait import until
+
+
+class Scene:
+    """A worker that makes changes, and a master that returns without them."""
+
+    def __init__(self, root: Path) -> None:
+        self.hub, self._root = Hub(), root
+
+    @asynccontextmanager
+    async def worker(self) -> AsyncIterator[Node]:
+        await mark_start(await self.hub.link("worker").open_bucket("agents"), "first")
+        node = Node(self.hub, self._root, "worker")
+        async with running(node):
+            yield node
+            await until(lambda: node.registry.sync.position >= self.hub.tables["agents"].log[-1].revision)
+
+    def take_snapshot(self) -> None:
+        self._snapshot = deepcopy(self.hub.tables)
+
+    @asynccontextmanager
+    async def older_master(self) -> AsyncIterator[Node]:
+        self.hub.go_back(self._snapshot)
+        await mark_start(await self.hub.link("master").open_bucket("agents"), "second")
+        node = Node(self.hub, self._root, "master", seed=8)
+        async with running(node):
+            yield node
+
+    @asynccontextmanager
+    async def alarmed_worker(self) -> AsyncIterator[None]:
+        node = Node(self.hub, self._root, "worker")
+        async with running(node):
+            assert "older agents" in node.registry.data_loss_alarm()
+            yield
+
+    def is_registered(self, agent_id: str) -> bool:
+        return b'"removed":false' in self.hub.tables["agents"].entries[f"agent.{agent_id}"].value
+
+
+@played
+async def test_an_agent_that_is_imported_anew_after_the_fork_stays(tmp_path: Path) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        agent = await worker.registry.enroll(order("web01"))
+        await worker.registry.remove(agent.id, purge=True)
+        scene.take_snapshot()
+        later = await worker.registry.enroll(order("web02"))
+        await worker.registry.remove(later.id, purge=False)
+        await worker.registry.enroll(order("web03"))
+    async with scene.older_master() as master:
+        lines = f"{agent.entry.format_line()}\n{later.entry.format_line()}\n"
+        assert not (await master.registry.import_keys(lines, "keys", saved=SavedMemberships())).faults
+        async with scene.alarmed_worker():
+            assert scene.is_registered(agent.id) and scene.is_registered(later.id)
+
+
+@pytest.mark.parametrize("purge", [False, True])
+@played
+async def test_a_removal_holds_although_the_agent_changed_its_groups_after_the_fork(
+    tmp_path: Path, purge: bool
+) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        agent = await worker.registry.enroll(order("web01"))
+        scene.take_snapshot()
+        await worker.registry.remove(agent.id, purge=purge)
+    async with scene.older_master() as master:
+        await master.clock.advance(60)
+        await master.registry.change_groups(agent.id, lambda groups: ("web",))
+        async with scene.alarmed_worker():
+            assert not scene.is_registered(agent.id)
+
+
+@played
+async def test_a_token_whose_uses_the_engine_lost_is_used_up_and_others_stay(tmp_path: Path) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        used, earlier, endless = [
+            await create_token(worker, "web", max_uses=limit, lifetime_s=3600) for limit in (1, 2, 0)
+        ]
+        await worker.registry.enroll(order("web01", token=earlier))
+        scene.take_snapshot()
+        await worker.registry.enroll(order("web02", token=used))
+        await worker.registry.enroll(order("web03", token=endless))
+    async with scene.older_master() as master, scene.alarmed_worker():
+        with pytest.raises(Refused, match="used up"):
+            await master.registry.enroll(order("web04", token=used))
+        await master.registry.enroll(order("web05", token=earlier))
+        await master.registry.enroll(order("web06", token=endless))
