@@ -89,7 +89,9 @@ def read_pushed_texts(home: Home) -> tuple[str, str]:
     alone.
     """
     cluster_text, node_text = (
-        _read_text_and_digest(path)[0] if path.is_file() else ""
+        _read_text_and_digest(path, "replace")[0]
+        if path.is_file()
+        else ""  # the node restores a damaged text
         for path in (home.pushed_conf, home.pushed_own_conf)
     )
     return cluster_text, node_text
@@ -162,10 +164,11 @@ def _read_internal_options(home: Home) -> dict[str, str]:
     return {str(path): _read_text_and_digest(path)[0] for path in files if path.is_file()}
 
 
-def _read_text_and_digest(path: Path) -> tuple[str, str]:
+def _read_text_and_digest(path: Path, errors: str = "strict") -> tuple[str, str]:
     try:
         content = _read_regular_file(path)
-        return _COMMENT.sub(_sanitize_comment_encoding, content).decode(), hashlib.sha256(content).hexdigest()
+        text = _COMMENT.sub(_sanitize_comment_encoding, content).decode(errors=errors)
+        return text, hashlib.sha256(content).hexdigest()
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
         diagnostic = Diagnostic(

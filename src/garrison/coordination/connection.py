@@ -90,6 +90,8 @@ class EngineConnection:
         self.connected = asyncio.Event()
         self.refusal = ""
         """The reason why the cluster refuses this node, and the remedy; empty while it does not."""
+        self.refusing_members: set[str] = set()
+        """The members that have refused this node since its last session."""
         self.on_local_address: Callable[[str], None] = lambda address: None
         """A callback that receives this host's IP address after each new connection to the cluster engine.
 
@@ -213,9 +215,11 @@ class EngineConnection:
 
     def _log_unreachable_member(self, member: str, error: Unreachable) -> None:
         is_refused, now = isinstance(error, IdentityRejected), self._clock.monotonic()
-        if is_refused and not self.refusal:
-            self.refusal = self._describe_identity_rejection()
-            log.error("%s", self.refusal)
+        if is_refused and not self.is_connected():
+            self.refusing_members.add(member)
+            if not self.refusal:
+                self.refusal = self._describe_identity_rejection()
+                log.error("%s", self.refusal)
         is_starting = member == self._local_member and now < self._local_member_ready_by and not is_refused
         if not is_starting and self._log_limit.try_acquire(f"{member} {error}", now):
             log.warning("No connection to the cluster engine at %s: %s", member, error)
@@ -228,6 +232,7 @@ class EngineConnection:
     def _activate_session(self, session: EngineSession) -> None:
         self._session = session
         self._no_write_since = None
+        self.refusal, self.refusing_members = "", set()
         if address := session.client.local_address():
             self.on_local_address(address)
         self.connected.set()

@@ -21,6 +21,7 @@ import re
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any
+from zlib import crc32
 
 from msgspec import Meta
 
@@ -40,7 +41,8 @@ FOLDERS = {
 }
 """Maps each shared folder, relative to the home folder, to the kind of change that listeners receive."""
 
-FILES = {"etc/authd.pass": "password"}
+PASSWORD = "etc/authd.pass"
+FILES = {PASSWORD: "password"}
 
 FEED = "etc/vulnerabilities/feed.json"
 """Path of the file that lists the parts of the vulnerability feed."""
@@ -177,7 +179,11 @@ def _choose_sync_step_for_path(
     is_master: bool,
 ) -> Step | None:
     edited_here = local_item != base_item
-    if is_master and edited_here and (base_item is not None or remote_item is None):
+    # An empty password is never valid, and would stop the enrollment on all nodes.
+    is_damaged = (
+        path == PASSWORD and local_item is not None and remote_item is not None and not local_item.size
+    )
+    if is_master and edited_here and not is_damaged and (base_item is not None or remote_item is None):
         return PublishFile(path) if local_item is not None else WithdrawFile(path)
     if remote_item is not None:
         return WriteFile(path, remote_item, edited=base_item is not None and edited_here)
@@ -220,7 +226,7 @@ def decode_manifest_entry(value: bytes) -> SharedItem:
     return decode_record(value, SharedItem)
 
 
-_MARKS = "marks"
+_MARKS, _CHECKSUM = "marks", "checksum"
 
 
 def encode_last_synced_state(synced_files: Tree, manifest_position: TableCopy) -> bytes:
@@ -237,7 +243,7 @@ def encode_last_synced_state(synced_files: Tree, manifest_position: TableCopy) -
             _ORIGIN: [encode_table_id(manifest_position.table).decode(), manifest_position.position],
             _MARKS: [encode(manifest_position.marks).decode(), 0],
         }
-    return json.dumps(rows).encode()
+    return json.dumps({**rows, _CHECKSUM: ["", crc32(json.dumps(rows).encode())]}).encode()
 
 
 def decode_last_synced_state(text: bytes) -> tuple[dict[str, SharedItem], TableCopy]:
@@ -249,6 +255,9 @@ def decode_last_synced_state(text: bytes) -> tuple[dict[str, SharedItem], TableC
     """
     try:
         fields: Any = json.loads(text)
+        # Release 0.4.0 wrote no checksum; 0.6.0 demands it.
+        if _CHECKSUM in fields and fields.pop(_CHECKSUM)[1] != crc32(json.dumps(fields).encode()):
+            return {}, TableCopy()
         tree = {
             path: SharedItem(digest=str(digest), size=int(size))
             for path, (digest, size) in fields.items()
@@ -259,5 +268,5 @@ def decode_last_synced_state(text: bytes) -> tuple[dict[str, SharedItem], TableC
             marks = decode(fields.get(_MARKS, ["[]"])[0].encode(), tuple[Mark, ...])
             return tree, TableCopy(decode_table_id(table.encode()), int(position), marks)
         return tree, TableCopy(TableId(id=str(fields.get(_TABLE, [""])[0])))
-    except (ValueError, TypeError, AttributeError, IndexError, PeerError):
+    except (ValueError, TypeError, AttributeError, LookupError, PeerError):
         return {}, TableCopy()

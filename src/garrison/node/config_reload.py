@@ -9,7 +9,7 @@ from garrison.agent.responses import parse_ar_conf
 from garrison.cluster.rpc.nodes import ReloadOutcome
 from garrison.cluster.settings.service import PushedConfig
 from garrison.config.model import ManagerConfig
-from garrison.config.reader import load_manager_config
+from garrison.config.reader import load_manager_config, load_pushed_version
 from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.core.errors import ConfigError, GarrisonError
 from garrison.node.cluster_data import ClusterData
@@ -55,6 +55,10 @@ class ConfigReload:
         self._outputs = outputs
         self._loaded = context.loaded
         self._own_text = self._read_own_text()
+        self._has_damaged_start = not load_pushed_version(context.home) and any(
+            path.exists() for path in (context.home.pushed_conf, context.home.pushed_own_conf)
+        )
+        """True if the node started with pushed files that are not those of any version, until they are restored."""
         self.pushed = PushedConfig(data.link, context.home, context.clock, self._apply_pushed_config)
 
     @property
@@ -122,6 +126,13 @@ class ConfigReload:
         reloader = self._events.analysis.ruleset_reloader
         former = reloader.error_message
         outcome = await self.reload()
+        was_damaged, self._has_damaged_start = self._has_damaged_start, False
+        if was_damaged and outcome.needs_restart:
+            log.warning(
+                "The pushed configuration was damaged at the start, so the node restarts with the right one"
+            )
+            self._context.restart()
+            return ""
         if reloader.error_message and not former:
             return reloader.error_message
         if outcome.needs_restart:

@@ -33,6 +33,8 @@ class NodeContext:
         self.origin = load_origin(home)  # before the parts, which overwrite the certificates
         self.stop = Stop()
         self.is_ready = False
+        self.rejection = ""
+        """The rejection by the cluster because of which the starting node opens no port."""
         self.requires_token = False
         """True if the configuration that was loaded last demands enrollment tokens. That holds without a restart."""
         self.restart_requested = False

@@ -51,6 +51,9 @@ data.
 REPLAY_TIMEOUT_S = 10.0
 """Maximum time to wait for the replay of the event journal before the ports are opened."""
 
+MAX_REJECTED_S = 15.0
+"""A running node restarts, and so closes its ports, when most members have rejected it for this long."""
+
 EXIT_RESTART = 75
 """Exit status of a node that must be started again."""
 
@@ -197,6 +200,7 @@ async def _run_node_components(node: Node, clock: Clock) -> None:
     stores = _start_data_components(node, data, clock)
     ports = [services.start_critical(node.control, "control")]
     await _wait_for_cluster_data(node, clock)
+    await _wait_while_rejected(node, clock)
     await node.duties.joining.run_join_step()  # a renamed node that is drained keeps its port closed
     await node.backup.import_pending_agents(node.context.stop)
     if not node.context.stop.is_set():
@@ -296,6 +300,7 @@ async def _start_periodic_tasks_and_servers(
             name="groups",
         ),
         "certificates": node.certificates.run,
+        "rejection": partial(_restart_when_rejected, node, clock),
         "garbage collection": partial(collect_periodically, clock),
         "ruleset": node.events.analysis.ruleset_reloader.reload_on_changes,
         "watch": node.duties.agent_watch.run,
@@ -361,6 +366,32 @@ async def _wait_for_cluster_data(node: Node, clock: Clock) -> None:
         if not has_counts and node.events.correlation is not None:
             node.events.correlation.wake()  # it may have heard of the lease before this node held it
         await sleep_or_stop(clock, POLL_INTERVAL_S, node.context.stop)
+
+
+async def _wait_while_rejected(node: Node, clock: Clock) -> None:
+    """Hold back a node whose key or identity is rejected until it has entered the cluster.
+
+    Its cluster runs on without it, so its copies would admit removed agents and users for good.
+    """
+    context, entered = node.context, node.data.presence.entered
+    if entered.is_set() or not (reason := node.status.describe_key_rejection()):
+        return
+    context.rejection = reason
+    log.error("This node opens no port until the cluster accepts it: %s", reason)
+    await wait_for_first(entered.wait(), context.stop.wait())
+    context.rejection = ""
+    await _wait_for_cluster_data(node, clock)
+
+
+async def _restart_when_rejected(node: Node, clock: Clock, stop: Stop) -> None:
+    accepted_at = clock.monotonic()
+    while await sleep_or_stop(clock, SAMPLE_INTERVAL_S, stop):
+        if not (node.status.describe_key_rejection() and node.status.is_rejected_by_majority()):
+            accepted_at = clock.monotonic()
+        elif clock.monotonic() - accepted_at >= MAX_REJECTED_S:
+            log.error("The cluster rejects this node, so it closes its ports and restarts")
+            node.context.restart()
+            return
 
 
 def should_start_without_master(has_local_registry: bool, has_master: bool, waited_s: float) -> bool:

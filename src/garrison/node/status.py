@@ -357,8 +357,18 @@ class NodeStatus:
 
         Return an empty string if the node is not rejected.
         """
-        if doubt := self._describe_membership_problem():
-            return doubt
+        return self._describe_membership_problem() or self.describe_key_rejection() or self._context.rejection
+
+    def is_rejected_by_majority(self) -> bool:
+        """Return True if most members reject this node's key or identity. One member may be the wrong one itself."""
+        engine = self._data.engine
+        others = (
+            engine.list_members_with_foreign_certificate() if engine else self._data.link.refusing_members
+        )
+        return 2 * len(others) > len(self._duties.membership.current_members())
+
+    def describe_key_rejection(self) -> str:
+        """Return the problem and its remedy if members reject this node's key or identity, or an empty string."""
         if (
             self._data.engine is None
             or self._data.lease.get_holder()
@@ -369,11 +379,13 @@ class NodeStatus:
         return f"this node and {', '.join(others)} reject each other: {remedy}"
 
     def startup_error(self) -> str:
-        """Return the cluster membership problem that makes this node's startup fail, or an empty string.
+        """Return the problem with the cluster that makes this node's startup fail, or an empty string.
 
         A node that can see a master always counts as started.
         """
-        return "" if self._data.lease.get_holder() else self._describe_membership_problem()
+        if self._data.lease.get_holder():
+            return ""
+        return self._describe_membership_problem() or self._context.rejection
 
     def _describe_membership_problem(self) -> str:
         """Return a message if this node cannot identify its own entry in `<nodes>`, or an empty string.

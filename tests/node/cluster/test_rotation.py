@@ -25,6 +25,7 @@ from garrison.coordination.session import build_client_tls_context
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import Refused, StoreError
 from tests.support.cluster import KEY, Cluster, cluster
+from tests.support.ports import is_listening
 
 NEW = "fedcba9876543210fedcba9876543210"
 
@@ -101,6 +102,47 @@ def test_old_restricted_worker_certificates_stay_valid_until_the_key_rotation_is
         (nodes["w1"].home / "etc/node.identity").write_bytes(new.read_bytes())
         nodes.start("w1")
         nodes.wait(lambda: engine_of(nodes, "w1") == "connected", what="the new identity is good")
+
+
+@pytest.mark.long
+def test_a_worker_that_missed_the_rotation_serves_nothing_unless_the_engine_is_away(tmp_path: Path) -> None:
+    with cluster(tmp_path, masters=1, workers=1, has_api=True) as nodes:
+        worker, ports = nodes["w1"], (nodes.agent_port, nodes.enroll_port, int(nodes.api_port))
+
+        def list_open_ports() -> list[int]:
+            return [port for port in ports if is_listening(worker.address, port)]
+
+        nodes.change("m1", "add_agent", {"name": "gone"})
+        nodes.wait(lambda: "gone" in (worker.home / "etc/client.keys").read_text())
+        worker.stop()
+        assert nodes.try_garrison("m1", "cluster", "rotate-key", "--key", NEW).returncode == 0
+        nodes.change("m1", "remove_agent", {"id": "001"})
+        nodes["m1"].stop()
+        nodes.start("w1")
+        assert nodes.agent_port in list_open_ports(), "it cannot know of the rotation"
+        nodes.start("m1")
+        nodes.wait(lambda: "opens no port" in worker.log(), within_s=120, what="it restarts, and waits")
+        status = nodes.ask("w1", "status")
+        assert not list_open_ports() and not status["ready"] and "rejects this node" in status["start_fault"]
+        worker.stop()
+        conf = worker.home / "etc/ossec.conf"
+        conf.write_text(conf.read_text().replace(KEY, NEW))
+        nodes.start("w1")
+        assert list_open_ports() == list(ports)
+
+
+@pytest.mark.long
+def test_a_member_with_another_key_opens_no_port_and_the_others_serve_on(tmp_path: Path) -> None:
+    with cluster(tmp_path, masters=3) as nodes:
+        nodes.change("m1", "add_agent", {"name": "known"})
+        nodes.wait(lambda: "known" in (nodes["m3"].home / "etc/client.keys").read_text())
+        nodes["m3"].stop()
+        conf = nodes["m3"].home / "etc/ossec.conf"
+        conf.write_text(conf.read_text().replace(KEY, NEW))
+        nodes["m3"].start()
+        nodes.wait(lambda: "opens no port" in nodes["m3"].log(), within_s=120)
+        listening = [is_listening(node.address, nodes.agent_port) for node in nodes.nodes.values()]
+        assert listening == [True, True, False]
 
 
 def engine_of(nodes: Cluster, name: str) -> str:

@@ -115,8 +115,9 @@ class DrainMarks:
         except FileNotFoundError:
             return
         except (OSError, PeerError) as error:
-            log.warning("%s cannot be read and is ignored: %s", self._local_mark_path, error)
-            return
+            # Only a drained node has this file.
+            log.warning("%s cannot be read, so this node counts as drained: %s", self._local_mark_path, error)
+            mark = DrainMark(at=0.0)
         self._mirror.items[self._link.node_name] = mark
         self._adopt_marks()
 

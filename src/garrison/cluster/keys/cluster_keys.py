@@ -196,7 +196,7 @@ class ClusterKeys:
         if not path.is_file():
             return
         try:
-            lines = path.read_text("ascii").splitlines()
+            lines = path.read_text("ascii").splitlines() or [""]
         except (OSError, UnicodeDecodeError) as error:
             raise StoreError(str(path), "the other key cannot be read") from error
         for age, _, key in (line.strip().partition(" ") for line in lines):
