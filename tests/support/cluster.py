@@ -43,7 +43,7 @@ PASSING = (
     "the node did not answer within",
     "is not the master any more",
     "Error sending request: node",
-    "it has just started, and may lack alerts of its copy",
+    "it has just started, and may lack records of its copy",
     "has not read the security configuration from the cluster yet",
 )
 """Messages of temporary failures: members elect a leader, or a node is busy or has just started."""

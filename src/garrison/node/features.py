@@ -93,6 +93,7 @@ class Features:
             agents=data.registry.agents,
             restricted_agents=self._list_restricted_agents,
             coverage=self.history_copies.plan_coverage,
+            is_live=lambda node: node == context.node_name or data.presence.is_live(node),
         )
         data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies.source, self.alert_search)
         self.incidents = self._make_incidents()

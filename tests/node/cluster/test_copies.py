@@ -6,6 +6,7 @@ import json
 import shutil
 import signal
 import socket
+import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -322,12 +323,20 @@ def test_a_worker_from_a_snapshot_gets_its_alerts_back_and_no_search_is_complete
         nodes, home = site.nodes, site.nodes["w1"].home
         site.raise_alerts("w1", 3, "old")
         site.wait_for_copy("w1", "m1", 3)
-        shutil.copytree(home / "logs/alerts", tmp_path / "snapshot")
+        shutil.copytree(home, tmp_path / "snapshot", True, shutil.ignore_patterns("sockets", ".*"))
+        copied_at = time.time()
+        nodes.wait(
+            lambda: any(
+                item["copy"]["until"] > copied_at
+                for item in site.list_sources("m1")
+                if item["holder"] == "m1"
+            )
+        )
         site.raise_alerts("w1", 20)
         site.wait_for_copy("w1", "m1", 23)
         nodes["w1"].kill()
-        shutil.rmtree(home / "logs/alerts")
-        shutil.copytree(tmp_path / "snapshot", home / "logs/alerts")
+        nodes.wait(lambda: shutil.rmtree(home, ignore_errors=True) or not home.exists())
+        (tmp_path / "snapshot").rename(home)
         nodes.start("w1")
         site.raise_alerts("w1", 30, "new")
 
@@ -339,6 +348,8 @@ def test_a_worker_from_a_snapshot_gets_its_alerts_back_and_no_search_is_complete
 
         nodes.wait(is_whole, 90, "the union of both copies")
         nodes.wait(lambda: "has lost alerts" not in site.show_status("m1"), what="no warning")
+        events = nodes.try_garrison("m1", "search", "visitor", "--events")
+        assert events.returncode == 1 and "no running node has its events from" in events.stderr
         [mirror] = nodes["m1"].home.glob("logs/history/copies/w1-*/mirror/alerts/*/*/*.json")
         mirror.write_bytes(mirror.read_bytes()[:1000])
         site.wait_for_copy("w1", "m1", 33)
@@ -352,3 +363,40 @@ def test_a_worker_from_a_snapshot_gets_its_alerts_back_and_no_search_is_complete
             assert site.search("m1") == (53, False) and "only cut off" in site.last_answer
         finally:
             nodes["w1"].signal(signal.SIGCONT)
+
+
+def test_a_hunt_and_a_rehearsal_read_the_copy_of_a_node_that_is_down(tmp_path: Path) -> None:
+    with HttpReceiver() as webhook, cluster(tmp_path, masters=1, workers=1, start=False) as nodes:
+        site = Site(nodes, webhook)
+        for node in nodes.nodes.values():
+            with (node.home / "etc/ossec.conf").open("a") as file:
+                file.write("<ossec_config><history><seal_after>1s</seal_after></history></ossec_config>")
+        nodes.start()
+        site.raise_alerts("m1", 2, "203.0.113.7 ")
+        site.raise_alerts("w1", 5, "203.0.113.7 ")
+        site.wait_for_search("m1", 7)
+        sent_at = time.time()
+        nodes.wait(
+            lambda: (
+                any(
+                    source["copy"]["node"] == "w1" and source["copy"]["events_until"] > sent_at
+                    for source in site.list_sources("m1")
+                )
+                or site.raise_alerts("w1", 1, "later")
+            ),
+            120,
+            "the sealed events in the copy",
+        )
+        nodes["w1"].stop()
+        nodes.wait(lambda: "w1" not in nodes.ask("m1", "searched_nodes")["live"])
+        (tmp_path / "iocs").write_text("203.0.113.7\n")
+        (tmp_path / "rule.xml").write_text(
+            RULE.replace("100900", "100901").replace(
+                "<program_name>shop</program_name>", "<if_sid>100900</if_sid><match>203.0.113.7</match>"
+            )
+        )
+        hunt = json.loads(nodes.try_garrison("m1", "hunt", str(tmp_path / "iocs"), "--json").stdout)
+        [sighting] = hunt["result"]["sightings"]
+        assert (sighting["events"], hunt["state"]) == (7, "partial")
+        done = nodes.try_garrison("m1", "rehearse", "--rules", str(tmp_path / "rule.xml"), "--json")
+        print(hunt, done, nodes.try_garrison("m1", "rehearse", "--rules", str(tmp_path / "rule.xml")))

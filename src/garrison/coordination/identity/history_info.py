@@ -16,12 +16,14 @@ MAX_COPIES = 100
 """Maximum number of copies on one node. The status names each further history as having only one copy."""
 MAX_ABSORBED = 16
 """Maximum number of former histories that a node names as part of its own."""
+MAX_EVENT_GAPS = 16
 FOREVER = 10**11
 
 HistoryKey = Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_-]{1,80}\Z")]
 """Names the history of one node on one disk. It is also the name of a copy's folder."""
 NodeName = Annotated[str, Meta(pattern=r"\A[^\x00-\x1f\x7f-\x9f]{1,256}\Z")]
 UnixTime = Annotated[int, Meta(ge=0, le=FOREVER)]
+EventGaps = Annotated[tuple[tuple[UnixTime, UnixTime], ...], Meta(max_length=MAX_EVENT_GAPS)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,6 +81,8 @@ class HistoryInfo:
     """The copies from which the node refilled itself, and its history under a former name."""
     absorbed_at: UnixTime = 0
     """A copy that is newer than this time includes the refilled records."""
+    event_gaps: EventGaps = ()
+    """The periods whose events the node has lost, because its disk went back in time."""
 
 
 NO_HISTORY = HistoryInfo()

@@ -106,8 +106,13 @@ def list_unlisted_nodes(planned: Mapping[str, ManifestEntry], cluster: CopyMap) 
 def find_gaps(
     entries: Mapping[str, ManifestEntry], cluster: CopyMap, config: HistoryConfig, at: int
 ) -> list[Gap]:
-    """Return the periods of ended histories that no live node has, unless the retention has passed them."""
-    gaps = []
+    """Return the periods whose records no live node has, unless the retention has passed them."""
+    gaps = [
+        Gap(name, "events", since, until)
+        for name, node in sorted(cluster.nodes.items())
+        for since, until in node.history.event_gaps
+        if until > at - config.events.max_age_s
+    ]
     for key, entry in sorted(entries.items()):
         if cluster.get_fate(key, entry.node) in (Fate.REFILLING, Fate.FORMER, Fate.ABSORBED):
             missing = _subtract_copies(entry, cluster.copies.get(key, {}).values())

@@ -142,7 +142,7 @@ class MirrorClient:
             self._run, self._stored, self._stored_files = run, None, set()
         if self._has_delivered is None:
             self._has_delivered = await asyncio.to_thread(self._store.takeover.exists)
-        request, began = self._build_request(self._has_delivered), self._clock.monotonic()
+        request, began = self._build_request(self._has_delivered, int(asked_at)), self._clock.monotonic()
         tail = await call_node(self._link, self._node, request)
         if tail.frame:
             self._link.transfers.record_response(self._node, len(tail.frame), self._clock.monotonic() - began)
@@ -176,14 +176,16 @@ class MirrorClient:
             self._has_delivered = False
         return not has_files or request.has_delivered or (is_new and tail.is_stopping)
 
-    def _build_request(self, has_delivered: bool) -> ReadTail:
+    def _build_request(self, has_delivered: bool, asked_at: int) -> ReadTail:
         files = self._tail.files if self._tail is not None else ()
         newest = files[0] if files and files[0] in self._stored_files else None
         max_frame_bytes = min(
             max(self._link.transfers.window_bytes(self._node), MIN_FRAME_BYTES), MAX_FRAME_BYTES
         )
         key, holder = self._store.key, self._link.node_name
-        return ReadTail(key, holder, self._stored, has_delivered, newest, max_frame_bytes)
+        return ReadTail(
+            key, holder, self._stored, has_delivered, newest, max_frame_bytes, asked_at, self._copy.info.until
+        )
 
     async def _append_frame(self, tail: Tail, earlier: OpenFile) -> None:
         """Store the new alerts and cursors that came with `tail`, in one thread call. `_copy_files` mends a mismatch."""

@@ -12,7 +12,7 @@ from msgspec import Meta, Struct
 
 from garrison.alerts.rotation import ALERTS_JSON, DayFile
 from garrison.config.outputs.model import MAX_OUTPUTS
-from garrison.coordination.identity.history_info import HistoryKey, NodeName
+from garrison.coordination.identity.history_info import HistoryKey, NodeName, UnixTime
 from garrison.coordination.transfer_window import MAX_CHUNK_BYTES
 from garrison.core.rpc import Acknowledged, ChunkRequest, Count, Request, Via, max_length_constraint, rpc
 from garrison.history.segments import MAX_SEGMENT_BYTES, Kind
@@ -132,6 +132,9 @@ class ReadTail(Request[Tail], frozen=True):
     newest: OpenFile | None = None
     """The newest file, as the holder has it. The response brings its new bytes if they fit into `max_frame_bytes`."""
     max_frame_bytes: Annotated[int, Meta(ge=0, le=MAX_FRAME_BYTES)] = 0
+    asked_at: UnixTime = 0
+    answered_at: UnixTime = 0
+    """The holder's time now, and at the last request whose answer it has stored; see `visit_store`."""
 
 
 @rpc("alert_file_piece", Via.CALL)

@@ -112,6 +112,7 @@ class HistoryCopies:
             copies=() if self._is_restricted else self._holder.list_copies(),
             absorbed=() if self._is_restricted else identity.absorbed,
             absorbed_at=self._absorbed_at,
+            event_gaps=self.source.visits.gaps if config.keeps_events else (),
         )
         self._deps.presence.update_node_info(history=history)
 

@@ -36,6 +36,7 @@ from garrison.history.copies.rpc import (
     SegmentNames,
     Tail,
 )
+from garrison.history.copies.visit_store import VisitStore
 from garrison.history.folder_store import FILE_MODE, SegmentFolder, ensure_history_root
 from garrison.history.keeper import run_history_child_process
 from garrison.history.segments import (
@@ -76,6 +77,7 @@ class HistorySource:
         """The holders that have no cursors to return."""
         self._is_stopping = False
         self._returning = asyncio.Lock()
+        self.visits = VisitStore(logs)
 
     def forget_open_files(self) -> None:
         """Search the open files again at the next request, because the history has changed."""
@@ -113,7 +115,7 @@ class HistorySource:
         self._asked_at, self._stored = self._clock.monotonic(), request.stored
         if not request.has_delivered:
             self._settled_holders.add(request.holder)
-        return await self._build_tail(request.newest, request.max_frame_bytes)
+        return await self._build_tail(request)
 
     @handler
     async def _skip_delivered_alerts(self, request: ReturnOutputs) -> Acknowledged:
@@ -150,7 +152,7 @@ class HistorySource:
             raise Refused(f"the returned alerts cannot be stored: {error}") from error
         return Acknowledged()
 
-    async def _build_tail(self, newest: OpenFile | None = None, max_frame_bytes: int = 0) -> Tail:
+    async def _build_tail(self, request: ReadTail | None = None) -> Tail:
         positions = self._outputs.list_positions()  # first, so that no cursor is beyond the end of its file
         try:
             # One read at a time, so that a hanging disk binds one thread and no call.
@@ -158,7 +160,7 @@ class HistorySource:
                 await asyncio.wait([self._reading], timeout=READ_TIMEOUT_S)
             is_own_read = self._reading is None or self._reading.done()
             if is_own_read:
-                read = asyncio.to_thread(self._read_files_and_frame, newest, max_frame_bytes)
+                read = asyncio.to_thread(self._read_files_and_frame, request)
                 self._reading = start_task(read, name="open files")
             assert self._reading is not None
             async with asyncio.timeout(READ_TIMEOUT_S):
@@ -175,10 +177,14 @@ class HistorySource:
             files[:MAX_OPEN_FILES], positions, self._past, version, has_more, self._is_stopping, frame
         )
 
-    def _read_files_and_frame(
-        self, newest: OpenFile | None, max_frame_bytes: int
-    ) -> tuple[tuple[OpenFile, ...], bytes]:
-        """Return the open files, and the compressed bytes that follow `newest` if they fit into the limit."""
+    def _read_files_and_frame(self, request: ReadTail | None) -> tuple[tuple[OpenFile, ...], bytes]:
+        """Return the open files, and the compressed bytes that follow `request.newest` if they fit into the limit."""
+        if request is None:
+            return self._read_open_files(), b""
+        if request.asked_at:  # a holder of release 0.4.0 sends no time; 0.6.0 removes this condition
+            now = int(self._clock.now().timestamp())
+            self.visits.record(request.holder, request.answered_at, request.asked_at, now)
+        newest, max_frame_bytes = request.newest, request.max_frame_bytes
         files, frame = self._read_open_files(), b""
         max_bytes = min(MAX_APPENDED_BYTES, MAX_COMPRESSION_RATIO * max_frame_bytes)
         if files and newest is not None and 0 < files[0].count_appended_bytes(newest) <= max_bytes:

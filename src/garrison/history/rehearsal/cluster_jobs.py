@@ -2,6 +2,8 @@
 
 Each node knows the others from the header, so any of them can show or stop a job. The node that starts a rehearsal is
 its collector: it fetches the events that need the memory of detection, and its report includes their counts.
+
+The history of a node that is down, and a former history, is read from its copy, as a further part of the job.
 """
 
 from __future__ import annotations
@@ -12,14 +14,26 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from garrison.coordination.dispatcher import Dispatcher, gather_responses, handler
 from garrison.coordination.transfer import Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import GarrisonError, Refused, StoreError
 from garrison.core.log import printable
-from garrison.history.rehearsal.node_jobs import MAX_RUN_S, STOP_TIMEOUT_S, LocalJob, NodeJobs
-from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, SpoolSource, describe_job_task
+from garrison.core.times import format_utc_time
+from garrison.history.rehearsal.node_jobs import MAX_COPIES, MAX_RUN_S, STOP_TIMEOUT_S, LocalJob, NodeJobs
+from garrison.history.rehearsal.orders import (
+    JobCopy,
+    JobHeader,
+    JobKind,
+    JobOrder,
+    JobRequest,
+    SpoolSource,
+    describe_job_task,
+)
+from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.rpc import (
     JOB_CHUNK_BYTES,
     AskJobProgress,
@@ -43,7 +57,9 @@ from garrison.history.rehearsal.status import (
     build_running_status,
     make_failed_progress,
 )
-from garrison.history.search.coverage import Coverage
+from garrison.history.search.coverage import CopySource, Coverage
+from garrison.history.search.messages import AlertFilter
+from garrison.history.segments import Kind
 from garrison.registry.model import Agent
 
 log = logging.getLogger(__name__)
@@ -52,6 +68,17 @@ MAX_SILENCE_S = 30.0
 """Time without a response after which a node counts as failed."""
 POLL_INTERVAL_S = 0.5
 """Time between two questions of a collector about the other nodes' progress."""
+
+
+def _describe_gap(source: CopySource, job_kind: JobKind, period: ReplayPeriod) -> str:
+    """Return why a copy lacks records that the job reads, or an empty text. A former history has its own gaps."""
+    kinds: tuple[Kind, ...] = ("events",) if job_kind == "rehearsal" else ("events", "alerts")
+    for kind in () if source.is_former else kinds:
+        if not source.covers(AlertFilter(kind=kind, since=period.since, until=period.until)):
+            end = source.get_end_time(kind)
+            held = f"its {kind} until {format_utc_time(end)} at most" if end else f"none of its {kind}"
+            return f"it is down, and the copy at {source.holder} has {held}"
+    return ""
 
 
 class ClusterJobs:
@@ -72,8 +99,9 @@ class ClusterJobs:
         agents: Callable[[], Iterable[Agent]],
         restricted_agents: Callable[[str], Iterable[Agent] | None],
         coverage: Callable[[], Coverage] = Coverage,
+        is_live: Callable[[str], bool] = lambda node: True,
     ) -> None:
-        self._coverage = coverage
+        self._coverage, self._is_live = coverage, is_live
         self._local_jobs = local_jobs
         self._dispatcher = dispatcher
         self._clock = clock
@@ -90,6 +118,18 @@ class ClusterJobs:
         """
         job_request = await self._local_jobs.decode_upload(start_request.upload, JobRequest)
         kind, about = describe_job_task(job_request.task)
+        sources = self._choose_copies(job_request.period.since)
+        copies = {
+            name: JobCopy(
+                id=self._entropy.bytes(8).hex(),
+                node=source.copy.node,
+                holder=source.holder,
+                key=source.copy.key,
+                gap=_describe_gap(source, kind, job_request.period),
+            )
+            for name, source in list(sources.items())[:MAX_COPIES]
+        }
+        replaced = {copy.node for name, copy in copies.items() if not sources[name].is_former}
         header = JobHeader(
             id=self._entropy.bytes(8).hex(),
             kind=kind,
@@ -99,7 +139,8 @@ class ClusterJobs:
             max_alerts_per_day=job_request.max_alerts_per_day,
             started_at=self._clock.now().timestamp(),
             started_by=start_request.asked_by,
-            nodes=tuple(self._nodes()),
+            nodes=(*(node for node in self._nodes() if node not in replaced), *copies),
+            copies=copies,
         )
         order = JobOrder(
             header=header,
@@ -110,12 +151,27 @@ class ClusterJobs:
         chunks = await asyncio.to_thread(split_job_input_into_chunks, order)
         job = self._local_jobs.submit_job(order, self if order.has_collector else None)
         log.info("%s started job %s (%s).", printable(start_request.asked_by), header.id, kind)
+
+        async def start_part(name: str) -> None:
+            part = chunks
+            if name in copies:
+                part = await asyncio.to_thread(split_job_input_into_chunks, replace(order, copy=copies[name]))
+            await self._upload_and_start_job_on_node(header.locate(name)[0], part)
+
         async with job.lock:
-            sent = await gather_responses(
-                {node: self._upload_and_start_job_on_node(node, chunks) for node in header.nodes[1:]}
-            )
+            sent = await gather_responses({name: start_part(name) for name in header.nodes[1:]})
             job.nodes |= {node: make_failed_progress(str(error)) for node, error in sent.failures.items()}
         return header
+
+    def _choose_copies(self, since: float) -> dict[str, CopySource]:
+        """Return the copies with records since this time that no running node has, by their name in a job."""
+        chosen: dict[str, CopySource] = {}
+        for source in self._coverage().sources:
+            node = source.copy.node
+            if source.copy.until >= since if source.is_former else not self._is_live(node):
+                name = f"{node} ({'former history' if source.is_former else 'copy'} at {source.holder})"
+                chosen[f"{source.copy.key} at {source.holder}" if name in chosen else name] = source
+        return chosen
 
     def _list_group_agent_ids(self, group: str) -> tuple[str, ...] | None:
         if not group:
@@ -169,8 +225,12 @@ class ClusterJobs:
         """
         last_progress = dict.fromkeys(job.header.nodes, JobProgress(state="waiting")) | job.nodes
         unfinished = [node for node, progress in last_progress.items() if not progress.is_finished]
-        responses, failures = await self._dispatcher.call_nodes_concurrently(
-            unfinished, AskJobProgress(job.header.id, job.stop.is_set())
+        places = {name: job.header.locate(name) for name in unfinished}
+        responses, failures = await gather_responses(
+            {
+                name: self._dispatcher.send_request(node, AskJobProgress(part_id, job.stop.is_set()))
+                for name, (node, part_id) in places.items()
+            }
         )
         now = self._clock.monotonic()
         job.silent_since = {node: job.silent_since.get(node, now) for node in failures}
@@ -214,24 +274,26 @@ class ClusterJobs:
                 except (GarrisonError, OSError) as error:
                     gaps.append(f"not read: the events of {name} that need the memory of detection: {error}")
                 with suppress(GarrisonError):  # the node then deletes the spool with the job
-                    await self._dispatcher.send_request(node, DeleteJobSpool(job.header.id))
+                    holder, part_id = job.header.locate(node)
+                    await self._dispatcher.send_request(holder, DeleteJobSpool(part_id))
         return sources, gaps
 
     async def _fetch_spool(
         self, header: JobHeader, node: str, spool: SpoolSummary, path: Path
     ) -> SpoolSource:
-        agents = self._restricted_agents(node)
+        holder, part_id = header.locate(node)
+        agents = self._restricted_agents(header.copies[node].node if node in header.copies else node)
         own_agents = None if agents is None else tuple(f"[{agent.id}] ({agent.name})" for agent in agents)
         if spool.size_bytes > await asyncio.to_thread(find_spool_room, path.parent, len(header.nodes)):
             raise StoreError(str(path.parent), f"has no room for {spool.size_bytes:,} bytes")
 
         async def fetch_chunk(offset: int, length: int, timeout_s: float) -> Chunk:
-            request = ReadJobSpool(header.id, offset, length=length)
-            return Chunk(await self._dispatcher.send_request(node, request, timeout_s), spool.size_bytes)
+            request = ReadJobSpool(part_id, offset, length=length)
+            return Chunk(await self._dispatcher.send_request(holder, request, timeout_s), spool.size_bytes)
 
         transfer = Transfer(
             name=f"the events of {node}",
-            peer=node,
+            peer=holder,
             move=fetch_chunk,
             max_bytes=spool.size_bytes,
             sha256=spool.sha256,
@@ -244,7 +306,7 @@ class ClusterJobs:
     async def _merge_reports(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
         reports, failures = await gather_responses(
             {
-                node: self._fetch_report(node, header.id, progress)
+                node: self._fetch_report(*header.locate(node), progress)
                 for node, progress in nodes.items()
                 if progress.report_bytes
             }
@@ -256,15 +318,18 @@ class ClusterJobs:
         return await asyncio.to_thread(build_final_status, header, nodes, reports, names)
 
     def _list_unread_histories(self, header: JobHeader) -> list[str]:
-        """Return a note for each history whose events no running node has as its own, because a job reads no copy."""
+        """Return a note for each history of which the job has not read all records."""
         coverage, period = self._coverage(), header.period
-        missing = coverage.list_missing("events", period.since, period.until) + [
+        missing = coverage.list_missing("events", period.since, period.until)
+        missing += [(copy.node, copy.gap) for copy in header.copies.values() if copy.gap]
+        read = {copy.key for copy in header.copies.values()}
+        missing += [
             (
                 source.copy.node,
-                f"its former history is only in a copy at {source.holder}, which garrison search reads",
+                f"a job reads {MAX_COPIES} copies at most, and garrison search reads its former history",
             )
-            for source in coverage.sources
-            if source.is_former and source.copy.until >= period.since
+            for source in self._choose_copies(period.since).values()
+            if source.is_former and source.copy.key not in read
         ]
         return [f"not read: events of {printable(node)}: {reason}" for node, reason in missing]
 

@@ -27,7 +27,7 @@ from msgspec.structs import replace
 from garrison.analysis.compile import compile_skipping_broken_files
 from garrison.analysis.event import Arrival
 from garrison.analysis.source import apply_ruleset_file_changes
-from garrison.core.errors import GarrisonError, PeerError, RuleError
+from garrison.core.errors import GarrisonError, PeerError, Refused, RuleError
 from garrison.core.garbage import gc_disabled, reduce_gc_frequency
 from garrison.core.log import printable
 from garrison.core.process import begin_child, lower_priority_after_cpu_time
@@ -97,6 +97,7 @@ class HistoryJob:
         self._is_stopped = False
         self._node_count = len(process_order.order.header.nodes)
         self._spool: SpoolSummary | None = None
+        self._copy_key = copy.key if (copy := process_order.order.copy) else ""
 
     def stop(self) -> None:
         """Stop the job after the current batch of events."""
@@ -161,7 +162,8 @@ class HistoryJob:
 
         def find_stamp() -> float | None:
             """Call this after the reader has chosen its parts, because a reload may end the stamp at any time."""
-            return find_stamp_time(logs, digest) if replay.may_use_stored_verdicts else None
+            is_usable = replay.may_use_stored_verdicts and not self._copy_key  # the stamp is this node's
+            return find_stamp_time(logs, digest) if is_usable else None
 
         with self._open_history("events", max(0.0, since - replay.warm_up_s), since) as reader:
             stamped_at = find_stamp()
@@ -342,7 +344,11 @@ class HistoryJob:
 
     @contextmanager
     def _open_history(self, record_kind: Kind, since: float, until: float) -> Iterator[HistoryReader]:
-        with HistoryReader(Path(self._process_order.logs), record_kind, since, until) as reader:
+        with HistoryReader(
+            Path(self._process_order.logs), record_kind, since, until, self._copy_key
+        ) as reader:
+            if self._copy_key and not reader.folder.path.parent.is_dir():
+                raise Refused("this node has no such copy")
             yield reader
             self._gaps += [f"not read: {error}" for error in reader.read_errors]
             sealed = sum(segment.damaged for part in reader.parts for segment in part.segments)

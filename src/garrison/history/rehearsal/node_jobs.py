@@ -48,6 +48,8 @@ MAX_RUNNING = 2
 """Jobs that run on one node at the same time."""
 MAX_OPEN = 4
 """Maximum number of unfinished (running or waiting) jobs, and of open uploads."""
+MAX_COPIES = 8
+"""Copies that one job reads."""
 MAX_RETAINED_JOBS = 12
 """Maximum number of jobs whose reports a node retains."""
 JOB_RETENTION_S = 86_400.0
@@ -72,6 +74,8 @@ class LocalJob:
     The module `cluster_jobs` uses `nodes`, `silent_since`, `final` and `lock` to track the job across all nodes.
     """
 
+    id: str
+    """The id of the header, unless this part reads a copy."""
     header: JobHeader
     began: float
     progress: JobProgress = field(default_factory=lambda: JobProgress(state="waiting"))
@@ -129,7 +133,7 @@ class NodeJobs:
                 now = self._clock.monotonic()
                 for job in list(self._jobs.values()):
                     if now - job.began >= JOB_RETENTION_S and job.progress.is_finished:
-                        self._drop_job(job.header.id)
+                        self._drop_job(job.id)
         finally:
             await self._tasks.cancel_all()
             shutil.rmtree(self._folder, ignore_errors=True)
@@ -137,6 +141,16 @@ class NodeJobs:
     def _drop_job(self, job_id: str) -> None:
         del self._jobs[job_id]
         self._tasks.start(self._delete_spools(job_id), name="spools")
+
+    def _make_room(self, *, is_copy: bool) -> None:
+        """Drop the oldest finished job if needed. The parts that read copies have limits of their own."""
+        factor = MAX_COPIES if is_copy else 1
+        jobs = [job for job in self._jobs.values() if (job.id != job.header.id) == is_copy]
+        finished = [job for job in jobs if job.progress.is_finished]
+        if len(jobs) - len(finished) >= MAX_OPEN * factor:
+            raise Refused(f"{MAX_OPEN} jobs are not finished yet: wait, or stop one with garrison jobs", 1000)
+        if len(jobs) >= MAX_RETAINED_JOBS * factor:
+            self._drop_job(finished[0].id)
 
     async def _delete_spools(self, job_id: str) -> None:
         await asyncio.to_thread(shutil.rmtree, self._folder / job_id, ignore_errors=True)
@@ -181,21 +195,18 @@ class NodeJobs:
 
         Raises `Refused` if too many jobs are unfinished.
         """
-        if job_order.header.id in self._jobs:
-            return self._jobs[job_order.header.id]
-        unfinished = [name for name, job in self._jobs.items() if not job.progress.is_finished]
-        if len(unfinished) >= MAX_OPEN:
-            raise Refused(f"{MAX_OPEN} jobs are not finished yet: wait, or stop one with garrison jobs", 1000)
-        if len(self._jobs) >= MAX_RETAINED_JOBS:
-            self._drop_job(next(name for name in self._jobs if name not in unfinished))
-        job = self._jobs[job_order.header.id] = LocalJob(job_order.header, self._clock.monotonic())
-        job.task = self._tasks.start(self._run_job(job, job_order, collector), name=job_order.header.id)
+        job_id = (job_order.copy or job_order.header).id
+        if job_id in self._jobs:
+            return self._jobs[job_id]
+        self._make_room(is_copy=job_order.copy is not None)
+        job = self._jobs[job_id] = LocalJob(job_id, job_order.header, self._clock.monotonic())
+        job.task = self._tasks.start(self._run_job(job, job_order, collector), name=job_id)
         return job
 
     @handler
     async def list_jobs(self, request: ListJobs) -> list[JobHeader]:
         """Return the headers of this node's jobs, newest first."""
-        return [job.header for job in reversed(self._jobs.values())]
+        return [job.header for job in reversed(self._jobs.values()) if job.id == job.header.id]
 
     @handler
     async def get_job_progress(self, request: AskJobProgress) -> JobProgress:
@@ -218,7 +229,7 @@ class NodeJobs:
     @handler
     async def read_spool_chunk(self, request: ReadJobSpool) -> bytes:
         """Return one chunk of this node's spool. Raises `Refused` if there is none."""
-        path = self._folder / self.get_job(request.job).header.id / OWN_SPOOL
+        path = self._folder / self.get_job(request.job).id / OWN_SPOOL
 
         def read_chunk() -> bytes:
             with path.open("rb") as file:
@@ -233,7 +244,7 @@ class NodeJobs:
     @handler
     async def delete_spool(self, request: DeleteJobSpool) -> Acknowledged:
         """Delete this node's spool of a rehearsal."""
-        await self._delete_spools(self.get_job(request.job).header.id)
+        await self._delete_spools(self.get_job(request.job).id)
         return Acknowledged()
 
     async def _run_job(self, job: LocalJob, job_order: JobOrder, collector: SpoolCollector | None) -> None:
@@ -243,7 +254,7 @@ class NodeJobs:
                 job.progress = JobProgress(state="running")
                 order = replace(
                     await asyncio.to_thread(self._prepare, job_order),
-                    spool_path=str(self._folder / job.header.id / OWN_SPOOL),
+                    spool_path=str(self._folder / job.id / OWN_SPOOL),
                 )
                 progress, report = await self._run_job_child_process(job, order, job.stop)
             # The collector waits without a slot. Otherwise, two collectors could wait for each other.
@@ -266,7 +277,7 @@ class NodeJobs:
                 )
 
             if not job.report:
-                await self._delete_spools(job.header.id)
+                await self._delete_spools(job.id)
 
     async def _collect_spools(
         self, job: LocalJob, collector: SpoolCollector, order: ProcessOrder, own: JobProgress, report: bytes

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import Meta, field
 
 from garrison.analysis.source import Source
+from garrison.coordination.identity.history_info import HistoryKey
 from garrison.core.log import printable
 from garrison.core.rpc import max_length_constraint
 from garrison.history.rehearsal.period import JobValue, Moment, ReplayPeriod
@@ -67,10 +68,22 @@ class JobRequest(JobValue, frozen=True, kw_only=True):
     max_alerts_per_day: Annotated[int, Meta(ge=0, le=1 << 48)] | None = None
 
 
+class JobCopy(JobValue, frozen=True, kw_only=True):
+    """The part of a job that reads the copy `key` of `node`. It runs on the `holder` under its own `id`."""
+
+    id: JobId
+    node: str
+    holder: str
+    key: HistoryKey
+    gap: str = ""
+    """The reason why the copy lacks records of the job's period; empty if it has them all."""
+
+
 class JobHeader(JobValue, frozen=True, kw_only=True):
     """The metadata of a job, stored on each of its `nodes`.
 
-    `about` names the changed files, or gives the number of indicators.
+    `about` names the changed files, or gives the number of indicators. Some names in `nodes` may stand for
+    `copies`.
     """
 
     id: JobId
@@ -82,6 +95,12 @@ class JobHeader(JobValue, frozen=True, kw_only=True):
     started_at: Moment
     started_by: str
     nodes: tuple[str, ...]
+    copies: dict[str, JobCopy] = field(default_factory=dict)
+
+    def locate(self, name: str) -> tuple[str, str]:
+        """Return the node that runs the part with this name in `nodes`, and the id that the part has there."""
+        copy = self.copies.get(name)
+        return (copy.holder, copy.id) if copy else (name, self.id)
 
 
 class JobOrder(JobValue, frozen=True, kw_only=True):
@@ -95,6 +114,8 @@ class JobOrder(JobValue, frozen=True, kw_only=True):
     task: JobTask
     agents: tuple[str, ...] | None
     has_collector: bool = False
+    copy: JobCopy | None = None
+    """The copy that is read in place of the node's own history."""
 
 
 class SpoolSource(JobValue, frozen=True, kw_only=True):

@@ -89,9 +89,8 @@ class Coverage(Struct, frozen=True):
             ),
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
             *(
-                (node, "it has just started, and may lack alerts of its copy: try again in some seconds")
+                (node, "it has just started, and may lack records of its copy: try again in some seconds")
                 for node in self.unchecked
-                if kind == "alerts"
             ),
             *(
                 (gap.node, f"no running node has its {gap.describe()}")
