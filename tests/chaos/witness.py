@@ -109,7 +109,10 @@ class Witness:
         hosts = {f"witness{next(self._serial)}-{node.name}": node for node in nodes}
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
             for host, node in hosts.items():
-                sender.sendto(ALERT.format(host=host, number=next(self._serial) % 250 + 1).encode(), str(node.home / "queue/sockets/queue"))
+                sender.sendto(
+                    ALERT.format(host=host, number=next(self._serial) % 250 + 1).encode(),
+                    str(node.home / "queue/sockets/queue"),
+                )
 
         def is_copied(host: str) -> bool:
             pattern = f"logs/history/copies/{hosts[host].name}-*/mirror/alerts/*/*/*.json"

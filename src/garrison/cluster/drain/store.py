@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.coordination.kept_mirror import SAVE_RETRY_S
+from garrison.coordination.kept_mirror import CHECK_INTERVAL_S
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.mirror import Mirror
 from garrison.coordination.records import decode_record, encode_record
@@ -94,7 +94,7 @@ class DrainMarks:
     async def run(self, stop: Stop) -> None:
         """Load this node's drain mark from disk, then watch the bucket of drain marks until `stop` is set."""
         self._load_local_mark()
-        saving = run_periodically(self._clock, SAVE_RETRY_S, self._repeat_failed_save, stop, name=BUCKET)
+        saving = run_periodically(self._clock, CHECK_INTERVAL_S, self._repeat_failed_save, stop, name=BUCKET)
         await run_concurrently(self._mirror.run(stop), saving, name=BUCKET)
 
     async def _repeat_failed_save(self) -> None:
@@ -131,6 +131,7 @@ class DrainMarks:
         except (OSError, StoreError) as error:
             if not self._is_unsaved:
                 log.error(
-                    "This node's drain mark cannot be written yet; a start without the engine needs it: %s", error
+                    "This node's drain mark cannot be written yet; a start without the engine needs it: %s",
+                    error,
                 )
             self._is_unsaved = True

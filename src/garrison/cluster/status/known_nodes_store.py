@@ -8,7 +8,7 @@ from pathlib import Path
 
 from garrison.cluster.status.known_nodes import decode_nodes, find_absent_nodes, find_node_records_to_update
 from garrison.coordination.identity.node_info import NodeInfo, encode_node_info
-from garrison.coordination.kept_mirror import SAVE_RETRY_S
+from garrison.coordination.kept_mirror import CHECK_INTERVAL_S
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.mirror import Mirror
 from garrison.coordination.presence import Presence, decode_node_entry
@@ -97,7 +97,7 @@ class KnownNodes:
     async def run(self, stop: Stop) -> None:
         """Load the cached list of known nodes from disk, then watch its bucket until `stop` is set."""
         self._load_cache()
-        saving = run_periodically(self._clock, SAVE_RETRY_S, self._repeat_failed_save, stop, name=BUCKET)
+        saving = run_periodically(self._clock, CHECK_INTERVAL_S, self._repeat_failed_save, stop, name=BUCKET)
         await run_concurrently(self._mirror.run(stop), saving, name=BUCKET)
 
     async def _repeat_failed_save(self) -> None:
