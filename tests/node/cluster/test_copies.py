@@ -390,7 +390,8 @@ def test_a_hunt_and_a_rehearsal_read_the_copy_of_a_node_that_is_down(tmp_path: P
         nodes["w1"].stop()
         nodes.wait(lambda: "w1" not in nodes.ask("m1", "searched_nodes")["live"])
         (tmp_path / "iocs").write_text("203.0.113.7\n")
-        (tmp_path / "rule.xml").write_text(
+        rules = tmp_path / "zz.xml"
+        rules.write_text(
             RULE.replace("100900", "100901").replace(
                 "<program_name>shop</program_name>", "<if_sid>100900</if_sid><match>203.0.113.7</match>"
             )
@@ -398,5 +399,10 @@ def test_a_hunt_and_a_rehearsal_read_the_copy_of_a_node_that_is_down(tmp_path: P
         hunt = json.loads(nodes.try_garrison("m1", "hunt", str(tmp_path / "iocs"), "--json").stdout)
         [sighting] = hunt["result"]["sightings"]
         assert (sighting["events"], hunt["state"]) == (7, "partial")
-        done = nodes.try_garrison("m1", "rehearse", "--rules", str(tmp_path / "rule.xml"), "--json")
-        print(hunt, done, nodes.try_garrison("m1", "rehearse", "--rules", str(tmp_path / "rule.xml")))
+        done = nodes.try_garrison("m1", "rehearse", "--rules", str(rules), "--json")
+        rehearsal = json.loads(done.stdout)
+        assert rehearsal["job"]["nodes"] == ["m1", "w1 (copy at m1)"] and rehearsal["state"] == "partial"
+        assert sorted((rule["gained"], rule["lost"]) for rule in rehearsal["result"]["rules"]) == [
+            (0, 7),
+            (7, 0),
+        ]
