@@ -17,6 +17,7 @@ from garrison.coordination.table_id import (
 )
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ClusterUnavailable
+from garrison.core.tasks import Stop, start_task
 from garrison.registry.keys_view import RegistryView, decode_local_copy, encode_local_copy
 from garrison.registry.model import agent_key
 from garrison.registry.recovery_store import restore_agents
@@ -185,3 +186,19 @@ async def test_a_copy_that_is_cut_at_a_line_end_is_read_again(tmp_path: Path, is
     async with running(again):
         assert await again.registry.find("003") is not None
         assert again.registry.agents() == one.registry.agents() and not again.registry.data_loss_alarm()
+
+
+@played
+async def test_the_copy_on_disk_has_the_position_of_a_change_that_is_no_agent(tmp_path: Path) -> None:
+    """Else a node that founds a cluster from its disk seems older than a worker with the same agents."""
+    hub = Hub()
+    one = Node(hub, tmp_path, "one")
+    stop = Stop()
+    run = start_task(one.registry.run(stop), name="one")
+    await one.registry.caught_up.wait()
+    await one.registry.local_copy.save()
+    revision = await (await hub.link("one").open_bucket("agents")).put("other", b"{}")
+    await until(lambda: one.registry.sync.position == revision)
+    stop.set()
+    await run
+    assert decode_local_copy(one.home.registry_view.read_bytes())[0].position == revision

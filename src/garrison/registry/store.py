@@ -110,7 +110,8 @@ class Registry(AgentTable):
         finally:
             await self.record_store.close()
             await task_set.cancel_all()
-            if self.local_copy.is_stale.is_set():
+            # A recovery compares positions, and they also grow by entries that are no agents.
+            if self.local_copy.is_stale.is_set() or self.sync.position > self.local_copy.saved_position:
                 await self.local_copy.save()
 
     async def wait_until_loaded(self) -> None:

@@ -40,6 +40,7 @@ class LocalCopyStore:
         self._lock = threading.Lock()
         self._key_file = KeyFileStore(home.client_keys)
         self.is_stale = asyncio.Event()
+        self.saved_position = 0
         self.is_key_file_wrong = False
         """True if `load` found a `client.keys` that differs from the copy."""
         self.preexisting_keys_backup: Path | None = None
@@ -58,6 +59,7 @@ class LocalCopyStore:
             self.preexisting_keys_backup = await asyncio.to_thread(self._key_file.back_up, self._clock.now())
             return None
         view, damaged = keys_view.decode_local_copy(await asyncio.to_thread(path.read_bytes))
+        self.saved_position = view.position
         if damaged:
             log.error("%s is damaged, so this node reads all agents from the cluster again", path)
         if await asyncio.to_thread(self._key_file_matches, view):
@@ -91,8 +93,10 @@ class LocalCopyStore:
     async def save(self) -> None:
         """Write the registry's copy to disk now. A failure is logged, and the copy stays marked as stale."""
         self.is_stale.clear()
+        local_copy = self._build_copy()
         try:
-            await asyncio.to_thread(self._write_registry_and_key_files, self._build_copy())
+            await asyncio.to_thread(self._write_registry_and_key_files, local_copy)
+            self.saved_position = local_copy.position
         except StoreError as error:
             self.is_stale.set()
             log.error("The key file is not up to date: %s", error)
