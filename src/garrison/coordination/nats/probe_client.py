@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Annotated
 
+from cryptography import x509
 from msgspec import Meta
 
 from garrison.coordination.escape import unescape
@@ -37,9 +38,6 @@ STEP_TIMEOUT_S = 2.5
 MAX_GREETING_BYTES = 16 << 10
 PINGS = 2000
 """Pings in one write. Their 12 kB fill packets of every usual size, in both directions."""
-
-_SELF_SIGNED = 18
-"""OpenSSL's X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT."""
 
 _PROBE_PROTOCOL = "garrison-probe"
 """The TLS ALPN protocol of a probe.
@@ -107,10 +105,11 @@ class Prober:
         except TimeoutError:
             is_alive = _answers_small_packet(address, port)
             return replace(probe, reach=Reach.LOSES_LARGE_PACKETS if is_alive else Reach.STALLS)
+        except ssl.SSLCertVerificationError:
+            is_engine = _shows_engine_certificate(address, port)
+            return replace(probe, reach=Reach.OTHER_KEY if is_engine else Reach.OTHER_PROGRAM)
         except OSError as error:
-            return replace(
-                probe, reach=Reach.OTHER_KEY if _is_cluster_key_mismatch(error) else Reach.OTHER_PROGRAM
-            )
+            return replace(probe, reach=Reach.OTHER_KEY if "_ALERT_" in str(error) else Reach.OTHER_PROGRAM)
 
     @contextlib.contextmanager
     def serve_probes(self, address: str, port: int, node_name: str) -> Iterator[bool]:
@@ -153,14 +152,23 @@ def _connect_and_measure_round_trip(address: str, port: int) -> tuple[PortProbe,
     return PortProbe(address=address, port=port, reach=Reach.ANSWERS, round_trip_s=round_trip_s), connection
 
 
-def _is_cluster_key_mismatch(error: OSError) -> bool:
-    """Return True if a TLS error indicates a different cluster key.
-
-    A self-signed certificate is not such a sign. It means that the probe reached an enrollment or API port.
-    """
-    if isinstance(error, ssl.SSLCertVerificationError):
-        return error.verify_code != _SELF_SIGNED
-    return "_ALERT_" in str(error)
+def _shows_engine_certificate(address: str, port: int) -> bool:
+    """Return True if the port's unverified certificate names an engine. That of enrollment or the API does not."""
+    try:
+        pem = ssl.get_server_certificate((address, port), timeout=STEP_TIMEOUT_S)
+        extensions = x509.load_pem_x509_certificate(pem.encode()).extensions
+        return (
+            x509.DNSName(SERVER_NAME) in extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        )
+    except (
+        OSError,
+        ValueError,
+        x509.ExtensionNotFound,
+        x509.DuplicateExtension,
+        x509.InvalidVersion,
+        x509.UnsupportedGeneralNameType,
+    ):
+        return False
 
 
 def _parse_nats_info_greeting(probe: PortProbe, line: bytes) -> PortProbe:
