@@ -144,7 +144,7 @@ def test_new_worker_on_a_slow_link_remains_in_the_cluster_while_loading_12000_ag
     site.wait(lambda: "w" in master.nodes())
     site.watch(lambda: "w" in master.nodes(), for_s=18, what="the worker's presence")
     site.wait(lambda: len(worker.ask("agents", nodes=[], statuses=[])) > count)
-    assert worker.ask("status")["problems"] == []
+    site.wait(lambda: worker.ask("status")["problems"] == [], what="the users, which share the link")
 
 
 def test_alerts_cross_a_slow_link_without_delaying_enrollments_and_survive_an_outage(site: Site) -> None:

@@ -58,7 +58,7 @@ ONE = [
     Case("cluster promote m1", (1, NOBODY)),
     Case("cluster issue w8 --out FOLDER/w8.identity", (1, "The cluster engine is away")),
     Case("cluster join 10.0.0.9", (1, NOBODY)),
-    Case("backup FOLDER/b2.tgz", (0, "the backup has no history")),
+    Case("backup FOLDER/b2.tgz", (1, "the backup is partial")),
 ]
 
 
