@@ -175,3 +175,20 @@ def test_an_only_master_that_cannot_store_says_so_everywhere_and_mends_itself(tm
         nodes.wait(lambda: not Path(f"/proc/{pid}").exists(), what="the restart of the engine")
         nodes.change("m1", "add_agent", {"name": "second"})
         nodes.wait(lambda: has_key(nodes, "m1", "first") and has_key(nodes, "m1", "second"))
+
+
+@pytest.mark.long
+def test_a_restricted_node_returns_after_the_recovery_of_a_lost_engine(tmp_path: Path) -> None:
+    with cluster(tmp_path, masters=1, workers=1) as nodes:
+        identity = str(tmp_path / "r1.identity")
+        nodes.garrison("m1", "cluster", "issue", "r1", "--out", identity)
+        nodes.add("r1", nodes["w1"].address.rpartition(".")[0] + ".120", "worker", "--identity", identity)
+        nodes.start("r1")
+        nodes["m1"].stop()
+        shutil.rmtree(nodes["m1"].home / "queue/engine")
+        nodes.start("m1")
+        nodes.wait(lambda: "lost 1 issued identities" in str(nodes.ask("w1", "status")["alarms"]))
+        nodes.garrison("m1", "cluster", "recover")
+        nodes.change("m1", "add_agent", {"name": "web"})
+        nodes.wait(lambda: has_key(nodes, "r1", "web"), 120, "the restricted node follows again")
+        nodes.wait(lambda: nodes.try_garrison("m1", "cluster", "status").returncode == 0, 120, "no problem")
