@@ -311,11 +311,20 @@ async def open_session(
 
 
 def _to_unreachable_error(error: BaseException) -> Unreachable:
+    if isinstance(error, ssl.SSLError) and _is_out_of_date(error):
+        return Unreachable("a certificate is not valid at this date: check the clocks of both hosts")
     if isinstance(error, ssl.SSLError):
         return IdentityRejected("TLS handshake refused: another cluster key or another cluster name")
     if "Authorization Violation" in str(error):
         return IdentityRejected("it knows no such identity")
     return Unreachable(_describe_connect_error(error))
+
+
+def _is_out_of_date(error: ssl.SSLError) -> bool:
+    """Return True if this host or its peer refuses a certificate for its dates. That says nothing about the key."""
+    not_yet_valid, expired = 9, 10  # OpenSSL's X509_V_ERR_CERT_...
+    is_refused_here = getattr(error, "verify_code", 0) in (not_yet_valid, expired)
+    return is_refused_here or "ALERT_CERTIFICATE_EXPIRED" in str(error)
 
 
 def _describe_connect_error(error: BaseException) -> str:

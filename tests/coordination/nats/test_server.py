@@ -6,13 +6,17 @@ import asyncio
 import os
 import random
 import signal
+from contextlib import AsyncExitStack, nullcontext
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from garrison.coordination.client import EngineLink
+from garrison.coordination.identity import certificates
 from garrison.coordination.identity.certificates import derive_authority
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.lease import Lease
@@ -20,6 +24,7 @@ from garrison.coordination.link import BucketEntry, CaughtUp
 from garrison.coordination.nats.conf import validate_member_list
 from garrison.coordination.nats.server import EngineState
 from garrison.coordination.presence import Presence
+from garrison.coordination.session import Unreachable, build_client_tls_context, open_session
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ConfigError, CoordinationError
@@ -68,6 +73,28 @@ def test_tls_handshake_fails_with_a_different_cluster_key_or_name(
             assert not link.is_connected()
             stop.set()
             await asyncio.wait_for(task, ENDS_WITHIN_S)
+
+    asyncio.run(play())
+
+
+@pytest.mark.parametrize("is_engine_behind", [False, True])
+def test_a_clock_before_the_dates_of_a_certificate_is_no_wrong_key(
+    is_engine_behind: bool, tmp_path: Path
+) -> None:
+    future = patch.object(certificates, "NOT_BEFORE", datetime(2090, 1, 1, tzinfo=UTC))
+
+    async def play() -> None:
+        async with AsyncExitStack() as stack:
+            with nullcontext() if is_engine_behind else future:
+                (member,) = await stack.enter_async_context(engines(tmp_path))
+            authority = derive_authority(KEY, "test")
+            with future if is_engine_behind else nullcontext():
+                leaf = certificates.issue_node_certificate(authority, "x", "worker", [], SystemEntropy())
+            files = certificates.write_identity_files(tmp_path / "x", authority.certificate_pem(), b"", leaf)
+            await until(lambda: member.engine.state() is EngineState.READY)
+            address = f"{member.settings.bind_address}:{member.settings.port}"
+            with pytest.raises(Unreachable, match="check the clocks"):
+                await open_session(address, "x", build_client_tls_context(files), SystemClock())
 
     asyncio.run(play())
 
