@@ -39,6 +39,7 @@ from garrison.history.rehearsal.rpc import (
     StartJob,
     split_job_input_into_chunks,
 )
+from garrison.history.search.coverage import Coverage, Gap
 from garrison.registry.model import Agent
 from tests.history.rehearsal.past import (
     LOCAL,
@@ -57,7 +58,10 @@ SPRAY = RehearsalTask(files={LOCAL: rule_file(SPRAY_RULE)})
 
 
 def on_nodes(
-    folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitable[None]], **settings_of_b: Any
+    folder: Path,
+    work: Callable[[Hub, Dispatcher, Dispatcher], Awaitable[None]],
+    coverage: Callable[[], Coverage] = Coverage,
+    **settings_of_b: Any,
 ) -> None:
     def prepare(name: str, order: JobOrder) -> ProcessOrder:
         return replace(process_order(folder / name, order), **(settings_of_b if name == "b" else {}))
@@ -79,6 +83,7 @@ def on_nodes(
                         nodes=partial(list, names),
                         agents=lambda: [AGENT],
                         restricted_agents=lambda node: None,
+                        coverage=coverage,
                     ),
                 )
                 tasks.create_task(jobs.run(stop))
@@ -246,3 +251,18 @@ def test_a_stop_before_the_replay_of_the_spools_leaves_it_a_short_time(
         assert (status.state, status.events, status.total) == (state, events, 5)
 
     on_nodes(tmp_path, work)
+
+
+def test_a_job_names_the_alerts_that_were_missing_at_its_start(tmp_path: Path) -> None:
+    remember_spray(tmp_path)
+    gaps = [Gap("b", "alerts", int(PERIOD.since), int(PERIOD.until), holder="a")]
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        job = await start(a)
+        gaps.clear()
+        status = await end(a, job)
+        assert status.state == "partial" and "not read: alerts of b: it has lost" in str(
+            status.nodes["a"].notes
+        )
+
+    on_nodes(tmp_path, work, lambda: Coverage(gaps=tuple(gaps)))

@@ -115,6 +115,8 @@ class HistorySource:
         self._asked_at, self._stored = self._clock.monotonic(), request.stored
         if not request.has_delivered:
             self._settled_holders.add(request.holder)
+        now = int(self._clock.now().timestamp())
+        self.visits.record(request.holder, request.answered_at, request.asked_at, now)
         return await self._build_tail(request)
 
     @handler
@@ -181,9 +183,7 @@ class HistorySource:
         """Return the open files, and the compressed bytes that follow `request.newest` if they fit into the limit."""
         if request is None:
             return self._read_open_files(), b""
-        if request.asked_at:  # a holder of release 0.4.0 sends no time; 0.6.0 removes this condition
-            now = int(self._clock.now().timestamp())
-            self.visits.record(request.holder, request.answered_at, request.asked_at, now)
+        self.visits.save()
         newest, max_frame_bytes = request.newest, request.max_frame_bytes
         files, frame = self._read_open_files(), b""
         max_bytes = min(MAX_APPENDED_BYTES, MAX_COMPRESSION_RATIO * max_frame_bytes)

@@ -1,4 +1,4 @@
-"""Finds the periods whose events a node has lost because its disk went back in time. Blocking.
+"""Finds the periods whose events a node has lost because its disk went back in time.
 
     logs/history/visits.json   {"asked_at": {"m1": 1764090000}, "gaps": [[1764080000, 1764083600]]}
 
@@ -22,7 +22,7 @@ from garrison.history.folder_store import ensure_history_root
 log = logging.getLogger(__name__)
 
 
-class _Visits(Struct):
+class _Visits(Struct, frozen=True):
     asked_at: dict[str, UnixTime] = {}
     gaps: EventGaps = ()
 
@@ -40,6 +40,7 @@ class VisitStore:
             log.warning(
                 "logs/history/visits.json is unusable, so searches may not name lost events: %s", error
             )
+        self._saved = self._visits
 
     @property
     def gaps(self) -> EventGaps:
@@ -47,23 +48,34 @@ class VisitStore:
         return self._visits.gaps
 
     def record(self, holder: str, answered_at: int, asked_at: int, now: int) -> None:
-        """Record a request. The holder's clock gives its time and that of its last answer; `now` is this node's."""
-        visits = self._visits
-        known_at = visits.asked_at.get(holder, answered_at)
-        if is_lost := answered_at > known_at:
-            gaps = sorted([*visits.gaps, (max(0, known_at + min(0, now - asked_at)), now)])
-            if len(gaps) > MAX_EVENT_GAPS:
-                gaps[:2] = [(gaps[0][0], max(gaps[0][1], gaps[1][1]))]
-            visits.gaps = tuple(gaps)
+        """Record a request in memory. The holder's clock gives its time and that of its last answer; `now` is this
+        node's. A holder of release 0.4.0 sends 0 for both, and its next request is not compared.
+        """
+        times, gaps = self._visits.asked_at, self._visits.gaps
+        # A holder that came after the snapshot is unknown.
+        known_at = times.get(holder, max(times.values(), default=0))
+        if 0 < known_at < answered_at:
+            periods = sorted([*gaps, (max(0, known_at + min(0, now - asked_at)), now)])
+            if len(periods) > MAX_EVENT_GAPS:
+                periods[:2] = [(periods[0][0], max(periods[0][1], periods[1][1]))]
+            gaps = tuple(periods)
             log.error(
                 "The disk of this node went back by %d s. Its events of that time are lost.",
                 asked_at - known_at,
             )
-        elif visits.asked_at.get(holder) == max(asked_at, answered_at):
-            return
-        others = [item for item in visits.asked_at.items() if item[0] != holder][-MAX_COPIES:]
-        visits.asked_at = dict([*others, (holder, max(asked_at, answered_at))])
-        try:
-            write_atomic(ensure_history_root(self._logs) / "visits.json", encode(visits), durable=is_lost)
-        except (OSError, StoreError) as error:  # a full disk must not stop the copy, and has its own warning
-            log.debug("The holder's request is recorded later: %s", error)
+        others = [item for item in times.items() if item[0] != holder][-MAX_COPIES:]
+        self._visits = _Visits(dict([*others, (holder, max(asked_at, answered_at))]), gaps)
+
+    def save(self) -> None:
+        """Write the recorded requests, if they have changed. Blocking."""
+        visits = self._visits
+        if visits != self._saved:
+            try:
+                path = ensure_history_root(self._logs) / "visits.json"
+                write_atomic(path, encode(visits), durable=visits.gaps != self._saved.gaps)
+                self._saved = visits
+            except (
+                OSError,
+                StoreError,
+            ) as error:  # a full disk must not stop the copy, and has its own warning
+                log.debug("The holder's request is recorded later: %s", error)

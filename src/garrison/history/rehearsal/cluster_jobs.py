@@ -70,14 +70,32 @@ POLL_INTERVAL_S = 0.5
 """Time between two questions of a collector about the other nodes' progress."""
 
 
+def _list_read_kinds(job_kind: JobKind) -> tuple[Kind, ...]:
+    return ("events",) if job_kind == "rehearsal" else ("events", "alerts")
+
+
+def _note_unread(kind: Kind, node: str, reason: str) -> str:
+    return f"not read: {kind} of {printable(node)}: {reason}"
+
+
+def _list_missing(coverage: Coverage, job_kind: JobKind, period: ReplayPeriod) -> list[str]:
+    """Return a note for each history that lacks records which the job reads. One reason makes one note."""
+    notes: dict[tuple[str, str], str] = {}
+    for kind in _list_read_kinds(job_kind):
+        for node, reason in coverage.list_missing(kind, period.since, period.until):
+            notes.setdefault((node, reason), _note_unread(kind, node, reason))
+    return list(notes.values())
+
+
 def _describe_gap(source: CopySource, job_kind: JobKind, period: ReplayPeriod) -> str:
-    """Return why a copy lacks records that the job reads, or an empty text. A former history has its own gaps."""
-    kinds: tuple[Kind, ...] = ("events",) if job_kind == "rehearsal" else ("events", "alerts")
-    for kind in () if source.is_former else kinds:
+    """Return a note if a copy lacks records that the job reads, or an empty text. A former history has its own gaps."""
+    for kind in () if source.is_former else _list_read_kinds(job_kind):
         if not source.covers(AlertFilter(kind=kind, since=period.since, until=period.until)):
             end = source.get_end_time(kind)
             held = f"its {kind} until {format_utc_time(end)} at most" if end else f"none of its {kind}"
-            return f"it is down, and the copy at {source.holder} has {held}"
+            return _note_unread(
+                kind, source.copy.node, f"it is down, and the copy at {source.holder} has {held}"
+            )
     return ""
 
 
@@ -119,13 +137,19 @@ class ClusterJobs:
         job_request = await self._local_jobs.decode_upload(start_request.upload, JobRequest)
         kind, about = describe_job_task(job_request.task)
         sources = self._choose_copies(job_request.period.since)
+        gaps = _list_missing(self._coverage(), kind, job_request.period)
+        for number, source in enumerate(sources.values()):
+            if number >= MAX_COPIES:
+                reason = f"a job reads {MAX_COPIES} copies at most, and garrison search reads this one"
+                gaps.append(_note_unread("events", source.copy.node, reason))
+            elif gap := _describe_gap(source, kind, job_request.period):
+                gaps.append(gap)
         copies = {
             name: JobCopy(
                 id=self._entropy.bytes(8).hex(),
                 node=source.copy.node,
                 holder=source.holder,
                 key=source.copy.key,
-                gap=_describe_gap(source, kind, job_request.period),
             )
             for name, source in list(sources.items())[:MAX_COPIES]
         }
@@ -141,6 +165,7 @@ class ClusterJobs:
             started_by=start_request.asked_by,
             nodes=(*(node for node in self._nodes() if node not in replaced), *copies),
             copies=copies,
+            gaps=tuple(gaps),
         )
         order = JobOrder(
             header=header,
@@ -312,26 +337,11 @@ class ClusterJobs:
             }
         )
         nodes = nodes | {node: make_failed_progress(str(error)) for node, error in failures.items()}
-        if notes := self._list_unread_histories(header):
+        missing = _list_missing(self._coverage(), header.kind, header.period)
+        if notes := list(dict.fromkeys([*header.gaps, *missing])):
             nodes[header.nodes[0]] = add_gaps(nodes[header.nodes[0]], notes)
         names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
         return await asyncio.to_thread(build_final_status, header, nodes, reports, names)
-
-    def _list_unread_histories(self, header: JobHeader) -> list[str]:
-        """Return a note for each history of which the job has not read all records."""
-        coverage, period = self._coverage(), header.period
-        missing = coverage.list_missing("events", period.since, period.until)
-        missing += [(copy.node, copy.gap) for copy in header.copies.values() if copy.gap]
-        read = {copy.key for copy in header.copies.values()}
-        missing += [
-            (
-                source.copy.node,
-                f"a job reads {MAX_COPIES} copies at most, and garrison search reads its former history",
-            )
-            for source in self._choose_copies(period.since).values()
-            if source.is_former and source.copy.key not in read
-        ]
-        return [f"not read: events of {printable(node)}: {reason}" for node, reason in missing]
 
     async def _fetch_report(self, node: str, job_id: str, progress: JobProgress) -> bytes:
         size = progress.report_bytes

@@ -75,8 +75,6 @@ class JobCopy(JobValue, frozen=True, kw_only=True):
     node: str
     holder: str
     key: HistoryKey
-    gap: str = ""
-    """The reason why the copy lacks records of the job's period; empty if it has them all."""
 
 
 class JobHeader(JobValue, frozen=True, kw_only=True):
@@ -96,6 +94,8 @@ class JobHeader(JobValue, frozen=True, kw_only=True):
     started_by: str
     nodes: tuple[str, ...]
     copies: dict[str, JobCopy] = field(default_factory=dict)
+    gaps: tuple[str, ...] = ()
+    """A note for each history that lacked records of the period at the start. They may return too late for the job."""
 
     def locate(self, name: str) -> tuple[str, str]:
         """Return the node that runs the part with this name in `nodes`, and the id that the part has there."""
