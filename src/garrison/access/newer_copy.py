@@ -76,6 +76,11 @@ def drop_deleted_accounts(newer: Security, stored: Security) -> Security:
     )
 
 
+def end_sessions_of_both(newer: Security, stored: Security) -> Security:
+    """Return `newer` with a generation that neither branch had, so that no session returns that one of them revoked."""
+    return replace(newer, generation=max(newer.generation, stored.generation) + 1)
+
+
 def _user_digest(security: Security, user: User) -> str:
     parts = [user.name, user.password, user.allow_run_as, security.token_validity_digest(user, user.roles)]
     return hashlib.blake2b(json.dumps(parts).encode(), digest_size=16).hexdigest()

@@ -50,6 +50,7 @@ from garrison.access.newer_copy import (
     decode_newer_copy_marker,
     drop_deleted_accounts,
     encode_newer_copy_marker,
+    end_sessions_of_both,
 )
 from garrison.access.token import KeyPair, new_key_pair
 from garrison.cluster.recovery.stores import NEWER_USERS_KEY
@@ -541,8 +542,13 @@ class SecurityStore:
         bucket, entry = await self._open_bucket(), await (await self._open_bucket()).get(KEYS)
         if self._current is None or self._keys is None:
             raise ClusterUnavailable("this node has no users to restore")
-        if self.copy.fork is not None and (stored := await bucket.get(DOCUMENT)) is not None:
-            self._current = (drop_deleted_accounts(self._current[0], decode_security(stored.value)), 0)
+        fork = self.copy.fork
+        if fork is not None and (stored := await bucket.get(DOCUMENT)) and stored.revision > fork.after:
+            changed = decode_security(stored.value)
+            self._current = (
+                end_sessions_of_both(drop_deleted_accounts(self._current[0], changed), changed),
+                0,
+            )
         table = TableId()
         if entry is not None:
             await self._record_replaced_token_key(bucket, _token_key_digest(entry.value))

@@ -117,6 +117,7 @@ class Features:
                 entropy=context.entropy,
                 is_on=is_on,
                 saved_changes=data.incident_work,
+                list_live_nodes=data.presence.list_live_nodes,
                 restored=context.home.restored_incidents,
                 offered=context.home.offered_incidents,
                 map_cluster=self.history_copies.map_known_cluster,

@@ -105,7 +105,8 @@ class NodeStatus:
             has_newer_settings=self._config_reload.pushed.is_lost_by_engine(),
         )
         self._data.presence.update_node_info(
-            history_since=int(min(filter(None, self._features.history.since.values()), default=0))
+            history_since=int(min(filter(None, self._features.history.since.values()), default=0)),
+            kept_work=self._data.incident_work.count_lost(),
         )
         deleted = self._features.history.deleted_until
         self._data.presence.update_node_info(

@@ -105,6 +105,7 @@ class Lab:
         self.saved_changes[name] = follow_saved_changes(link, self.clock, None)
         service = self.services[name] = IncidentService(
             IncidentDependencies(
+                list_live_nodes=tuple,
                 link=link,
                 dispatcher=dispatcher,
                 lease=lease,

@@ -87,6 +87,9 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
             nodes.change("m1", "add_agent", {"name": f"new{number}"})
         log_in(nodes).delete("/security/users", user_ids="101")
         log_in(nodes).post("/security/users", json={"username": "dora", "password": PASSWORD})
+        revoked = log_in(nodes)
+        revoked.get("/security/users/me")
+        log_in(nodes).put("/security/user/revoke")
         nodes.change("m1", "config_push", {"text": "<alerts><log_alert_level>1</log_alert_level></alerts>"})
         nodes.start("w1")
         nodes.wait(lambda: not has_key(nodes, "m1", "gone"), what="the master removes the agent again")
@@ -99,6 +102,7 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         status = nodes.try_garrison("m1", "cluster", "status")
         assert status.returncode == 2 and "older agents" in status.stdout, status.stdout
         assert "older shared files" in status.stdout
+        nodes.wait(lambda: "and w1 keeps them" in str(nodes.ask("m1", "incidents", {})["gaps"]))
         done = nodes.garrison("m1", "cluster", "recover")
         assert done.returncode == 0, done.stdout + done.stderr
         assert "1 changes of incidents restored" in done.stdout and "users 'dora'" in done.stderr
@@ -121,6 +125,7 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
                 False,
                 True,
             ]
+        assert revoked.answer("GET", "/security/users/me").status_code == 401
 
 
 @pytest.mark.long

@@ -76,6 +76,8 @@ class NodeInfo:
     """The number of agents that the node still retains locally although the cluster engine lost them."""
     has_newer_data: bool = False
     """True while the cluster engine has older agents, shared files or pushed configuration than the node."""
+    kept_work: Count = 0
+    """The number of analysts' changes of incidents that the node keeps although the cluster engine lost them."""
     protocol: int = 1
     """The node's `version.NODE_PROTOCOL`."""
     left_at: _Time = 0.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from garrison.access.past_rights import PastRights
 from garrison.coordination.dispatcher import Dispatcher, handler
 from garrison.coordination.identity.copy_map import CopyMap
+from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.kept_mirror import KeptMirror
 from garrison.coordination.lease import Lease
 from garrison.coordination.link import ClusterLink
@@ -93,6 +94,7 @@ class IncidentDependencies:
     """Returns the name of the agent with this id if it connected to this node last."""
     list_memberships: Callable[[str], Past]
     """Returns the former and present groups of an agent id, in any thread."""
+    list_live_nodes: Callable[[], Sequence[NodeInfo]]
 
 
 class IncidentService:
@@ -282,8 +284,13 @@ class IncidentService:
 
     def _list_gaps(self, request: IncidentRequest[Any]) -> list[str]:
         problems, notices = self.describe_state()
-        alarm = self._deps.saved_changes.data_loss_alarm()
-        gaps = [*filter(None, [alarm]), *problems, *self._client.list_unread_nodes(), *notices][:MAX_GAPS]
+        lost = [
+            f"the cluster engine lost {node.kept_work} changes of incidents, and {node.name} keeps them: "
+            "run garrison cluster recover"
+            for node in self._deps.list_live_nodes()
+            if node.kept_work and not self._deps.is_restricted(node.name)
+        ]
+        gaps = [*lost[:1], *problems, *self._client.list_unread_nodes(), *notices][:MAX_GAPS]
         if gaps and request.restriction is not None:
             return ["some alerts may be missing from the incidents: ask an administrator"]
         return gaps
