@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from copy import deepcopy
 from datetime import timedelta
 
 import pytest
@@ -109,6 +110,24 @@ async def test_late_status_report_from_the_previous_node_of_an_agent_is_ignored(
         entry = await bucket.get("001")
         assert entry is not None and decode_status(entry.value).session == "s2", "nor in the engine"
         assert pair.b.get("001").state == "pending"  # type: ignore[union-attr]
+
+
+@played
+async def test_a_node_repeats_its_report_when_the_engine_goes_back_to_an_older_session() -> None:
+    async with status_tables() as pair:
+        pair.a.record_startup("001", "s1", "v4.14.7")
+        await on(pair, "a")
+        snapshot = deepcopy(pair.hub.tables)
+        pair.b.record_startup("001", "s2", "v4.14.7")
+        await on(pair, "b")
+        pair.hub.go_back(snapshot)
+
+        async def is_repeated() -> bool:
+            await pair.advance(0.5)
+            return decode_status(pair.hub.tables["status"].entries["001"].value).session == "s2"
+
+        await until(is_repeated)
+        await on(pair, "b")
 
 
 @played

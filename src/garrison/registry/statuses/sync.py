@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import islice
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
@@ -191,13 +192,13 @@ class StatusSync:
             if isinstance(change, CaughtUp):
                 self._mark_pre_restart_sessions_lost()
             elif isinstance(change, BucketEntry):
-                self._apply_status_bucket_entry(change)
+                await self._apply_status_bucket_entry(bucket, change)
             elif change.key not in self._table.unwritten:
                 self._table.delete_agent_status(change.key)
             else:
                 self._table.revisions.pop(change.key, None)
 
-    def _apply_status_bucket_entry(self, entry: BucketEntry) -> None:
+    async def _apply_status_bucket_entry(self, bucket: Bucket, entry: BucketEntry) -> None:
         table = self._table
         try:
             status, silent_s = statuses.decode_status_and_silence_duration(entry.value)
@@ -210,6 +211,7 @@ class StatusSync:
         table.revisions[status.id] = max(entry.revision, table.revisions.get(status.id, 0))
         before = table.by_id.get(status.id)
         if before is not None and statuses.is_newer_session(before, status):
+            await self._settle_older_entry(bucket, before)
             return
         waiting = table.unwritten.get(status.id)
         if waiting is not None:
@@ -217,6 +219,22 @@ class StatusSync:
                 return  # this node's report is written next
             del table.unwritten[status.id]
         table.apply_cluster_status(status, silent_s)
+
+    async def _settle_older_entry(self, bucket: Bucket, known: AgentStatus) -> None:
+        """Handle an entry of an earlier session than `known`. It is late, or the bucket went back in time.
+
+        This node repeats its own report. In place of another node's report, it takes the one that is stored now.
+        """
+        table = self._table
+        if known.node == table.node_name:
+            table.unwritten.setdefault(known.id, known)
+            table.has_unwritten.set()
+        elif (entry := await bucket.get(known.id)) is not None and table.by_id.get(known.id) is known:
+            with suppress(PeerError):  # the watch logs a damaged entry
+                stored, silent_s = statuses.decode_status_and_silence_duration(entry.value)
+                if stored.id == known.id and statuses.is_newer_session(known, stored):
+                    table.revisions[known.id] = entry.revision
+                    table.apply_cluster_status(stored, silent_s)
 
     def _mark_pre_restart_sessions_lost(self) -> None:
         """Mark the agent sessions that began before this node's restart as lost.
