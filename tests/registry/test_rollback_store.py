@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from copy import deepcopy
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -87,6 +89,49 @@ async def test_a_removal_holds_although_the_agent_changed_its_groups_after_the_f
         await master.registry.change_groups(agent.id, lambda groups: ("web",))
         async with scene.alarmed_worker():
             assert not scene.is_registered(agent.id)
+
+
+@pytest.mark.parametrize("purge", [False, True])
+@played
+async def test_a_node_that_missed_the_removal_of_a_lost_agent_learns_it_from_another_node(
+    tmp_path: Path, purge: bool
+) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        await worker.registry.enroll(order("web01"))
+        scene.take_snapshot()
+        removed, kept = [await worker.registry.enroll(order(name)) for name in ("web02", "web03")]
+        await worker.clock.advance(1)
+        await worker.registry.change_groups(kept.id, lambda groups: ("web",))
+        absent = Node(scene.hub, tmp_path, "absent")
+        async with running(absent):
+            assert absent.registry.agent(removed.id)
+        await worker.registry.remove(removed.id, purge=purge)
+    async with scene.older_master(), scene.alarmed_worker(), running(absent := Node(scene.hub, tmp_path, "absent")):
+        assert [agent.name for agent in absent.registry.agents()] == ["web01", "web03"]
+
+
+@played
+async def test_a_restricted_node_with_an_alarm_learns_of_a_later_removal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scene = Scene(tmp_path)
+    async with scene.worker() as worker:
+        agent = await worker.registry.enroll(order("web01"))
+        scene.take_snapshot()
+        await worker.registry.enroll(order("web02"))
+    async with scene.older_master() as master:
+        node = Node(scene.hub, tmp_path, "worker")
+        monkeypatch.setattr(await node.registry.sync.get_bucket(), "read_end", partial(asyncio.sleep, 0))
+        async with running(node):
+            assert "older agents" in node.registry.data_loss_alarm()
+            await master.registry.remove(agent.id, purge=False)
+
+            async def is_removed() -> bool:
+                await node.clock.advance(10)
+                return node.registry.agent(agent.id) is None
+
+            await until(is_removed)
 
 
 @played

@@ -21,6 +21,7 @@ import msgspec
 from garrison.coordination.link import (
     TIMELINE_KEY,
     UNWATCHED_PREFIX,
+    Bucket,
     BucketEntry,
     BucketWrite,
     ClusterLink,
@@ -45,6 +46,22 @@ DELETED_KEY = UNWATCHED_PREFIX + "deleted"
 """Lists the keys whose deletion the bucket lost. A node that missed such a deletion must not restore the entry."""
 
 CHECK_INTERVAL_S = 5.0
+
+
+async def exchange_deletions(bucket: Bucket, own_keys: Sequence[str]) -> set[str]:
+    """Add `own_keys`, oldest first, to the list DELETED_KEY, and return that list. Raises `CoordinationError`."""
+    own_keys = own_keys[-MAX_DELETED_KEYS:]
+    while True:  # it is repeated only after another node's write
+        entry, keys = await bucket.get(DELETED_KEY), []
+        with suppress(PeerError):
+            keys = decode(entry.value, list[str]) if entry else []
+        if set(keys).issuperset(own_keys):
+            return set(keys)
+        keys = list(dict.fromkeys([*keys, *own_keys]))[-MAX_DELETED_KEYS:]
+        with suppress(Conflict):
+            revision = entry.revision if entry else 0
+            await bucket.write([BucketWrite(key=DELETED_KEY, value=encode(keys), revision=revision)])
+            return set(keys)
 
 
 class _Copy(msgspec.Struct):
@@ -185,24 +202,8 @@ class KeptMirror(Mirror[T], Generic[T]):
 
     async def _exchange_deletions(self, own_keys: Sequence[str] = ()) -> None:
         """Add to the deletions that the bucket lost, and give up the lost entries that any node has named there."""
-        bucket = await self.open_bucket()
-        while True:  # it is repeated only after another node's write
-            entry, keys = await bucket.get(DELETED_KEY), []
-            with suppress(PeerError):
-                keys = decode(entry.value, list[str]) if entry else []
-            if set(keys).issuperset(own_keys):
-                break
-            keys = list(dict.fromkeys([*keys, *own_keys]))[-MAX_DELETED_KEYS:]
-            with suppress(Conflict):
-                await bucket.write(
-                    [
-                        BucketWrite(
-                            key=DELETED_KEY, value=encode(keys), revision=entry.revision if entry else 0
-                        )
-                    ]
-                )
-                break
-        for key in self._copy.lost.keys() & set(keys):
+        keys = await exchange_deletions(await self.open_bucket(), own_keys)
+        for key in self._copy.lost.keys() & keys:
             self._remember_deletion(key, 0)
 
     async def _check_and_save(self) -> None:

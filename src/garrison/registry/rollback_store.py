@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 
-from garrison.coordination.link import Bucket
+from garrison.coordination.kept_mirror import exchange_deletions
+from garrison.coordination.link import Bucket, BucketEntry
+from garrison.core.agent_scope import END_MS
 from garrison.core.errors import Conflict, PeerError
+from garrison.core.rpc import encode
 from garrison.registry import memberships, model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.memberships import Past
@@ -41,6 +45,12 @@ async def hold_revocations(
             with suppress(PeerError):  # the watch logs a damaged entry
                 if own and own.id not in stored and _has_ended(own, memberships.decode_past(entry.value)):
                     table.delete(own.id)
+    may_write = await bucket.read_end() is not None  # a restricted node only reads
+    lost = [own for own in table.snapshot() if own.id not in stored or stored[own.id].key != own.key]
+    ended = await exchange_deletions(bucket, _name_lost_removals(table, lost, entries) if may_write else ())
+    for own in lost:
+        if not own.removed and f"{own.id}@{int(own.added_at * 1000)}" in ended:
+            table.apply_local_write(replace(own, removed=True, revision=own.revision + 1))
     revived = []
     for agent in stored.values():
         own = table.get_including_removed(agent.id)
@@ -53,7 +63,7 @@ async def hold_revocations(
     plan = await asyncio.to_thread(
         plan_update_after_restore, table.snapshot(), stored.values(), known_until, common_until
     )
-    if await bucket.read_end() is None:  # a restricted node only reads
+    if not may_write:
         return bool(revived or plan.add or plan.change or plan.outdated)
     revived = [agent for agent in revived if await _was_added_until(bucket, agent, common_until)]
     for agent in revived:
@@ -64,6 +74,23 @@ async def hold_revocations(
             )
     has_older_tokens = await _hold_token_changes(tokens, changes, known_until)
     return bool(revived or has_older_tokens or plan.add or plan.change or plan.outdated)
+
+
+def _name_lost_removals(
+    table: AgentTable, lost: Iterable[Agent], entries: Iterable[BucketEntry]
+) -> list[str]:
+    """Return the removed agents that the bucket lacks, oldest first, for the nodes that have missed their removal.
+
+    Their ids may be in use again, so each name also has the time at which the agent was added.
+    """
+    ended = [(int(own.added_at * 1000), own.id) for own in lost if own.removed]
+    values = {entry.key: entry.value for entry in entries}
+    for agent_id, past in table.pasts.items():  # a purged agent began with one of these memberships
+        if encode(past) != values.get(memberships.past_key(agent_id)):
+            heir = table.get_including_removed(agent_id)
+            heir_ms = int(heir.added_at * 1000) if heir else END_MS
+            ended += [(membership.since_ms, agent_id) for membership in past if membership.since_ms < heir_ms]
+    return [f"{agent_id}@{at_ms}" for at_ms, agent_id in sorted(ended)]
 
 
 async def _was_added_until(bucket: Bucket, agent: Agent, revision: int) -> bool:

@@ -51,6 +51,9 @@ MAX_COMPARED_RECORDS = 16
 RECOVERY_CHECK_INTERVAL_S = 2.0
 """Seconds between checks for a recovery, after the cluster engine lost its agents."""
 
+BLIND_COMPARISON_INTERVAL_S = 30.0
+"""Seconds between a restricted node's comparisons with a table that went back. It cannot read the table's end."""
+
 
 class RegistrySync:
     """Watches the NATS key-value bucket `agents`, and applies its changes to this node's table of agents."""
@@ -74,6 +77,7 @@ class RegistrySync:
         """The mark from which the engine's table lacks changes of this node; None if it has them all."""
         self._compared_end: BucketEnd | None = None
         """The end of a table that went back, when it was last compared."""
+        self._compared_at = 0.0
         self._tokens = TokenChanges()
         self._agents = table
         self._link = link
@@ -253,8 +257,12 @@ class RegistrySync:
             return await self._is_continuation_of_local_table(table, bucket)
         if not table.is_continuation_of(origin):
             end = await bucket.read_end()
-            if origin.fork == self._fork and end == self._compared_end:
+            is_due = (
+                end is None and self._clock.monotonic() >= self._compared_at + BLIND_COMPARISON_INTERVAL_S
+            )
+            if origin.fork == self._fork and end == self._compared_end and not is_due:
                 return False
+            self._compared_at = self._clock.monotonic()
             has_differences = await self._hold_revocations(
                 bucket, table.locate_difference(origin), self._tokens
             )
