@@ -5,7 +5,7 @@ PYTEST := $(PYTHON) -m pytest --dist loadgroup --no-loadscope-reorder
 QUICK_TESTS := access agent alerts analysis cluster config core correlation ingest pipeline query registry ruleset sigma wire
 KEEP ?=
 VERBOSE ?=
-# Number of simulated clusters; each takes about 0.2 CPU-seconds.
+# Number of simulated clusters; each takes about 0.2 CPU-seconds, and each fifth one 1.5.
 SIMULATIONS ?= 2000
 # The minutes of `make soak`, and those from one of its faults to the next.
 MINUTES ?= 120

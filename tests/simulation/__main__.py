@@ -26,8 +26,10 @@ def main() -> int:
         "--jobs", type=int, default=os.cpu_count() or 1, help="how many at a time (one a core)"
     )
     words.add_argument("--kinds", help="only these faults, separated by commas: see faults.py")
+    words.add_argument("--aftermaths", help="only worlds with these faults: see aftermath_world.py")
     given = words.parse_args()
-    fixed = {"kinds": tuple(given.kinds.split(","))} if given.kinds else {}
+    named = {"kinds": given.kinds, "aftermaths": given.aftermaths}
+    fixed = {name: tuple(text.split(",")) for name, text in named.items() if text}
     quiet()
     if given.seed is not None:
         return _tell(given.seed, given.log, fixed)

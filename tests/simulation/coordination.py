@@ -9,6 +9,7 @@ may be carried out long after its writer gave up. Requests of one node arrive in
     network.max_delay_s = 1.5             the longest delay in each direction
 
 Watches deliver late and in order. After a split they deliver all entries again, as the real link does.
+Each start of a member is a new process, whose mark a node adds to a bucket before it uses that (see `timeline`).
 """
 
 from __future__ import annotations
@@ -18,8 +19,10 @@ import hashlib
 import random
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from copy import deepcopy
 from typing import Any, TypeVar
 
+from garrison.coordination import timeline
 from garrison.coordination.link import (
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
@@ -37,7 +40,6 @@ from garrison.coordination.link import (
 )
 from garrison.coordination.session import OPERATION_TIMEOUT_S
 from garrison.coordination.transfer import Transfers
-from garrison.core.clock import SystemClock
 from garrison.core.errors import (
     ClusterUnavailable,
     CoordinationError,
@@ -47,6 +49,7 @@ from garrison.core.errors import (
     WrongRevision,
 )
 from garrison.core.tasks import Stop
+from tests.simulation.clocks import SimClock
 from tests.simulation.loop import Owner, SimLoop
 from tests.support.memory_coordination import (
     _check_size,
@@ -59,6 +62,7 @@ from tests.support.memory_coordination import (
 )
 
 T = TypeVar("T")
+EngineData = tuple[dict[str, _Table], dict[str, bytes]]
 STALE_READS_FOR_S = 8.0
 """Time for which a disconnected leader still answers reads with old data."""
 
@@ -113,6 +117,9 @@ class SimHub:
         self.stale: dict[str, dict[str, BucketEntry]] = {}
         self.stale_until = -1.0
         self.on_write: Callable[[str, str, str, bytes | None], None] = lambda node, table, key, value: None
+        self.starts = dict.fromkeys(self.members, 0)
+        self._were_up = set(self.up)
+        self.rollbacks = 0
 
     # -- reachability ---------------------------------------------------------------------------------------------
 
@@ -124,6 +131,9 @@ class SimHub:
 
     def changed(self) -> None:
         """Apply a change of the network or the members. A node restarts its watches when it regains the majority."""
+        for member in self.up - self._were_up:
+            self.starts[member] += 1
+        self._were_up = set(self.up)
         leader_alone = self.leader not in self.up or not self.has_majority(self.leader)
         if leader_alone:
             if self.leader in self.up:
@@ -136,10 +146,34 @@ class SimHub:
         for link in self.links.values():
             link.look()
 
+    def find_process(self, node: str) -> str:
+        """Return the id of the engine process that the node uses; empty without one."""
+        members = self.members_of(node)
+        member = node if node in members else next(iter(members), "")
+        return member and f"{member}-{self.starts[member]}"
+
     # -- tables ---------------------------------------------------------------------------------------------------
 
     def table(self, name: str, ttl_s: float | None) -> _Table:
         return self.tables.setdefault(name, _Table(ttl_s))
+
+    def copy_data(self) -> EngineData:
+        """Return all that the members have on their disks."""
+        return deepcopy(self.tables), dict(self.contents)
+
+    def go_back(self, data: EngineData) -> None:
+        """Replace the data by an earlier copy. All members must be down, so no request and no watch goes on."""
+        assert not self.up
+        self.rollbacks += 1
+        tables, self.contents = data
+        self.stale_until = -1.0
+        for name, table in self.tables.items():
+            vars(table).update(vars(tables.get(name) or _Table(table.ttl_s)))
+            for key, deadline in table.deadlines.items():
+                self.loop.call_at(deadline, self._expire, name, key, context=self.owner.context)
+        for link in self.links.values():
+            for watch in link._watches:
+                watch.is_new = True
 
     def written(self, name: str, key: str, deadline: float | None = None) -> None:
         if deadline is not None:
@@ -169,7 +203,7 @@ class SimLink:
     """The link of one node process; see `garrison.coordination.link.ClusterLink`."""
 
     def __init__(self, hub: SimHub, node_name: str, owner: Owner) -> None:
-        self.transfers = Transfers(SystemClock())  # no simulated part starts a transfer
+        self.transfers = Transfers(SimClock(hub.loop))
         self.node_name = node_name
         self.hub = hub
         self.owner = owner
@@ -198,7 +232,8 @@ class SimLink:
         answer: asyncio.Future[T] = hub.loop.create_future()
         if not hub.network.is_lost():
             self._last_arrival = max(self._last_arrival, hub.loop.time() + hub.network.delay_s())
-            hub.loop.call_at(self._last_arrival, self._arrive, work, stale, answer, context=hub.owner.context)
+            request = (work, stale, answer, hub.rollbacks)
+            hub.loop.call_at(self._last_arrival, self._arrive, *request, context=hub.owner.context)
         timer = hub.loop.call_later(OPERATION_TIMEOUT_S, _give_up, answer)
         try:
             return await answer
@@ -206,9 +241,15 @@ class SimLink:
             timer.cancel()
 
     def _arrive(
-        self, work: Callable[[], T], stale: Callable[[], tuple[bool, Any]] | None, answer: asyncio.Future[T]
+        self,
+        work: Callable[[], T],
+        stale: Callable[[], tuple[bool, Any]] | None,
+        answer: asyncio.Future[T],
+        rollbacks: int,
     ) -> None:
         hub = self.hub
+        if rollbacks != hub.rollbacks:
+            return
         result: Any = None
         error: CoordinationError | None = None
         if hub.has_majority(self.node_name):
@@ -351,10 +392,24 @@ class SimLink:
 class SimBucket:
     """See `garrison.coordination.link.Bucket`."""
 
-    def __init__(self, link: SimLink, name: str, ttl_s: float | None) -> None:
+    def __init__(self, link: SimLink, name: str, ttl_s: float | None, *, is_marked: bool = True) -> None:
         self._link = link
         self._name = name
         self._table = link.hub.table(name, ttl_s)
+        self._needs_marks = is_marked and name in timeline.BUCKETS
+        self._marked_process, self._marking = "", asyncio.Lock()
+
+    async def _mark_process(self) -> None:
+        link = self._link
+        while self._needs_marks and link.hub.find_process(link.node_name) not in ("", self._marked_process):
+            async with self._marking:
+                if (process := link.hub.find_process(link.node_name)) not in ("", self._marked_process):
+                    await timeline.mark_start(SimBucket(link, self._name, None, is_marked=False), process)
+                    self._marked_process = process
+
+    async def _submit(self, work: Callable[[], T], stale: Callable[[], tuple[bool, Any]] | None = None) -> T:
+        await self._mark_process()
+        return await self._link.submit(work, stale)
 
     def _check(self, key: str, value: bytes = b"") -> None:
         if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
@@ -382,7 +437,7 @@ class SimBucket:
         return self._table.revision
 
     async def get(self, key: str) -> BucketEntry | None:
-        return await self._link.submit(
+        return await self._submit(
             lambda: self._table.entries.get(key),
             lambda: self._link.hub.stale_entry(self._link.node_name, self._name, key),
         )
@@ -395,11 +450,11 @@ class SimBucket:
                 raise KeyTaken(key)
             return self._write(key, value)
 
-        return await self._link.submit(work)
+        return await self._submit(work)
 
     async def put(self, key: str, value: bytes) -> int:
         self._check(key, value)
-        return await self._link.submit(lambda: self._write(key, value))
+        return await self._submit(lambda: self._write(key, value))
 
     async def update(self, key: str, value: bytes, revision: int) -> int:
         self._check(key, value)
@@ -408,7 +463,7 @@ class SimBucket:
             self._demand(key, revision)
             return self._write(key, value)
 
-        return await self._link.submit(work)
+        return await self._submit(work)
 
     def _demand(self, key: str, revision: int) -> None:
         present = self._table.entries.get(key)
@@ -421,7 +476,7 @@ class SimBucket:
                 self._demand(key, revision)
             self._delete(key)
 
-        await self._link.submit(work)
+        await self._submit(work)
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
         for write in writes:
@@ -434,13 +489,13 @@ class SimBucket:
                 for write in writes
             ]
 
-        return await self._link.submit(work)
+        return await self._submit(work)
 
     async def list_entries(self) -> list[BucketEntry]:
-        return await self._link.submit(lambda: _listed(self._table))
+        return await self._submit(lambda: _listed(self._table))
 
     async def read_end(self) -> BucketEnd:
-        return await self._link.submit(lambda: BucketEnd(self._table.revision, self._table.revision))
+        return await self._submit(lambda: BucketEnd(self._table.revision, self._table.revision))
 
     async def watch(
         self, stop: Stop, after: int = 0, known_keys: Iterable[str] = (), on_connect: Begins | None = None
@@ -455,14 +510,18 @@ class SimBucket:
                         watch.news.clear()
                         await _first(watch.news, stop)
                         continue
-                    if on_connect is not None:
-                        try:
-                            if not await on_connect():
-                                return
-                        except ClusterUnavailable:
-                            continue
+                    rollbacks = self._link.hub.rollbacks
+                    try:
+                        await self._mark_process()
+                        if on_connect is not None and not await on_connect():
+                            return
+                    except ClusterUnavailable:
+                        continue
                     watch.is_new = False
                     await asyncio.sleep(self._link.hub.network.delay_s())
+                    if rollbacks != self._link.hub.rollbacks:
+                        watch.is_new = True
+                        continue
                     present = sorted(_watched(self._table), key=lambda entry: entry.revision)
                     position = watch.visible = len(self._table.log)
                     gone = delivered - {entry.key for entry in present}
@@ -505,10 +564,12 @@ class _Watch:
 
     def expect(self, position: int) -> None:
         hub = self._link.hub
-        hub.loop.call_later(hub.network.delay_s(), self._see, position, context=self._link.owner.context)
+        hub.loop.call_later(
+            hub.network.delay_s(), self._see, position, hub.rollbacks, context=self._link.owner.context
+        )
 
-    def _see(self, position: int) -> None:
-        if position > self.visible and self._link.is_writable():
+    def _see(self, position: int, rollbacks: int) -> None:
+        if position > self.visible and self._link.is_writable() and rollbacks == self._link.hub.rollbacks:
             self.visible = position
             self.news.set()
 

@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from garrison.cluster.admission.enrollment import find_enrollment_block_reason
 from garrison.cluster.admission.plan import AdmissionLimits
 from garrison.cluster.admission.service import Admission
 from garrison.cluster.agent_commands import AgentCommands
@@ -97,11 +98,16 @@ class SimNode:
         self.stop = Stop()
         self.is_ready = False
         self.link = SimLink(hub, name, self.owner)
-        self.restricted_nodes = restricted_nodes = RestrictedNodeStore(self.link, clock, lambda nodes: None)
-        entropy = SeededEntropy(seed)
+        self.restricted_nodes = restricted_nodes = RestrictedNodeStore(
+            self.link, clock, lambda nodes: None, self.home.identities
+        )
+        self.entropy = entropy = SeededEntropy(seed)
         instance = f"{name}-{life}"
         self.status_table = AgentStatusTable(self.link, name, clock)
-        self.registry = node_classes.registry(self.link, self.home, clock, entropy, self.status_table.get)
+        self.registry = node_classes.registry(
+            self.link, self.home, clock, entropy, self.status_table.get,
+            enrollment_block_reason=lambda: find_enrollment_block_reason(self.presence, restricted_nodes, self.registry),
+        )  # fmt: skip
         self.lease = node_classes.lease(self.link, clock, instance, is_candidate=kind == "master")
         self.shared = SharedFiles(
             self.link,
@@ -170,20 +176,23 @@ class SimNode:
             BalanceCommands(self.deps, self.balancer),
         )
         self.coordinator.subscribe_to_agent_changes()
+        self.data_parts: list[Any] = [
+            self.status_table, self.registry, self.lease, self.presence, self.shared, self.drains, self.coordinator,
+        ]  # fmt: skip
+        self.duties: list[Any] = [
+            self.watch,
+            self.load,
+            self.draining,
+            self.balancer,
+            self.admission,
+            self.agents,
+        ]
 
     async def run(self) -> None:
         """Start, run and stop the parts in the order of `node.service`."""
         middle, above = TaskSet("middle"), TaskSet("above")
         stop_middle, stop_above = Stop(), Stop()
-        for part in (
-            self.status_table,
-            self.registry,
-            self.lease,
-            self.presence,
-            self.shared,
-            self.drains,
-            self.coordinator,
-        ):
+        for part in self.data_parts:
             middle.start(part.run(stop_middle), name=type(part).__name__)
         deadline = self.clock.monotonic() + 45.0
         events = (self.registry.caught_up, self.shared.settled, self.drains.settled)
@@ -198,7 +207,7 @@ class SimNode:
                 break
             await self.clock.sleep(0.1)
         if not self.stop.is_set():
-            for duty in (self.watch, self.load, self.draining, self.balancer, self.admission, self.agents):
+            for duty in self.duties:
                 above.start(duty.run(stop_above), name=type(duty).__name__)
             self.is_ready = True
         await self.stop.wait()

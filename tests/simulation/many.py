@@ -15,7 +15,7 @@ from tests.simulation.world import simulate
 RUNS = int(os.environ.get("GARRISON_SIMULATION_RUNS", "80"))
 """How many worlds the tests run; `make chaos` takes more."""
 
-CHUNK = 25
+CHUNK = 10
 
 
 def quiet() -> None:

@@ -161,6 +161,51 @@ def test_simulation_detects_injected_bug_of_ordering_agent_statuses_by_wall_cloc
     assert "boards say" in found(NodeClasses(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
 
 
+ROLLBACK: dict[str, Any] = {"aftermaths": ("rollback",), "members": 1, "workers": 1, "faults": 0}
+
+
+async def do_nothing(*given: object, **named: object) -> list[object]:
+    return []
+
+
+async def only_alarm(*given: object) -> bool:
+    return True
+
+
+@pytest.mark.parametrize(
+    ("place", "fault", "said", "first"),
+    [
+        ("coordination.table_id.find_fork", lambda *given, **named: None, "admits", 1),
+        ("registry.store.hold_revocations", only_alarm, "admits agent", 1),
+        ("registry.rollback_store._hold_token_changes", do_nothing, "admits token", 2),
+        ("access.store.SecurityStore.is_confirmed", lambda store, user: True, "admits user", 4),
+        ("coordination.kept_mirror.KeptMirror._explain_differences", do_nothing, "admits identity", 3),
+    ],
+    ids=["unnoticed", "agent", "token", "user", "identity"],
+)
+def test_simulation_detects_injected_bug_of_forgetting_a_revocation_after_a_rollback(
+    monkeypatch: pytest.MonkeyPatch, place: str, fault: object, said: str, first: int
+) -> None:
+    monkeypatch.setattr(f"garrison.{place}", fault)
+    assert said in found(NodeClasses(), first=first, **ROLLBACK)
+
+
+@pytest.mark.parametrize(
+    ("place", "fault", "first"),
+    [
+        ("search.coverage.Coverage.list_missing", lambda *given: [], 7),
+        ("copies.copy_store.CopyStore._move_to_diverged", lambda store, path: path.unlink(), 1),
+    ],
+    ids=["unnamed", "deleted"],
+)
+def test_simulation_detects_injected_bug_of_hiding_the_alerts_that_a_snapshot_lost(
+    monkeypatch: pytest.MonkeyPatch, place: str, fault: object, first: int
+) -> None:
+    monkeypatch.setattr(f"garrison.history.{place}", fault)
+    said = found(NodeClasses(), first=first, **{**ROLLBACK, "aftermaths": ("snapshot",)})
+    assert "is complete, and lacks alert" in said
+
+
 def test_simulation_reports_no_invariant_violation_when_no_bug_is_injected() -> None:
     for seed in range(1, 9):
         simulate(seed, node_classes=NodeClasses(), kinds=("split", "freeze", "slow"), clones=1)

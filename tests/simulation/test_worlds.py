@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.simulation.aftermath_world import AFTERMATHS, AftermathWorld
 from tests.simulation.host import NodeClasses
 from tests.simulation.many import RUNS, run_some
 from tests.simulation.world import simulate
@@ -44,9 +45,17 @@ def test_invariants_hold_after_a_crash_at_any_step_of_an_operation(work: int) ->
     assert not wrong, "\n".join(wrong)
 
 
-def test_the_same_seed_gives_the_same_simulation() -> None:
+@pytest.mark.long
+@pytest.mark.parametrize("fault", AFTERMATHS)
+def test_a_simulated_cluster_recovers_and_gives_complete_answers_after(fault: str) -> None:
+    world = simulate(1, aftermaths=(fault,), faults=0)
+    assert isinstance(world, AftermathWorld) and world.complete_answers and world.revoked
+
+
+@pytest.mark.parametrize("seed", [11, pytest.param(10, marks=pytest.mark.long)])
+def test_the_same_seed_gives_the_same_simulation(seed: int) -> None:
     told: list[list[str]] = [[], []]
-    worlds = [simulate(11, say=lines.append) for lines in told]
+    worlds = [simulate(seed, say=lines.append) for lines in told]
     assert told[0] == told[1] and worlds[0].loop.steps == worlds[1].loop.steps
 
 

@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from garrison.config.model import (
     BalanceConfig,
@@ -71,6 +71,8 @@ class Plan:
     tools: int = 30
     faults: int = 6
     kinds: tuple[str, ...] = tuple(FAULTS)
+    aftermaths: tuple[str, ...] = ()
+    """The faults that leave something behind; see `aftermath_world`."""
     balances: bool = True
     trouble_s: float = TROUBLE_S
     crash: tuple[int, int] | None = None
@@ -110,6 +112,7 @@ class World:
     root: Path
     node_classes: NodeClasses = field(default_factory=NodeClasses)
     say: Callable[[str], None] = lambda text: None
+    node_type: ClassVar[type[SimNode]] = SimNode
 
     def __post_init__(self) -> None:
         self.random = random.Random(self.seed)
@@ -184,7 +187,7 @@ class World:
             global_=GlobalConfig(agents_disconnection_time_s=30),
             remotes=(RemoteConfig(connection_overtake_time_s=15),),
         )
-        node = SimNode(
+        node = self.node_type(
             self.hub, name, host.kind, host.lives, host.root, host.clock, config, self.node_classes,
             self.seed * 1000 + host.lives * 10 + int(name[1:]),
         )  # fmt: skip
@@ -446,14 +449,21 @@ def simulate(
     say: Callable[[str], None] | None = None,
     **fixed: Any,
 ) -> World:
-    """One run; `Violation` names the seed and the plan."""
-    plan = Plan.drawn(random.Random(seed), **fixed)
+    """One run; `Violation` names the seed and the plan. Without a fixed plan, each fifth seed tests an aftermath."""
+    from tests.simulation.aftermath_world import AftermathWorld, draw_aftermath_plan
+
+    is_aftermath = "aftermaths" in fixed or (not fixed and seed % 5 == 0)
+    kind, draw = (AftermathWorld, draw_aftermath_plan) if is_aftermath else (World, Plan.drawn)
+    plan = draw(random.Random(seed), **fixed)
     with tempfile.TemporaryDirectory(prefix="sim", dir=find_memory_folder()) as folder:
-        world = World(seed, plan, Path(folder), node_classes or NodeClasses(), say or (lambda text: None))
+        world = kind(seed, plan, Path(folder), node_classes or NodeClasses(), say or (lambda text: None))
         try:
             world.run()
         except (Violation, Stuck) as error:
-            again = f"python -m tests.simulation --seed {seed}"
+            named = (
+                f" --{name} {','.join(fixed[name])}" for name in ("kinds", "aftermaths") if name in fixed
+            )
+            again = f"python -m tests.simulation --seed {seed}{''.join(named)}"
             raise Violation(f"seed {seed}: {error} (at {world.now():.3f} s; repeat with: {again})") from error
     return world
 

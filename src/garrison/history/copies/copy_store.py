@@ -59,7 +59,7 @@ def require_free_space(logs: Path, size_bytes: int) -> None:
 def load_copies(logs: Path) -> list[CopyInfo]:
     """Return the states of all copies below `logs`. A folder without a readable state is left out."""
     copies = []
-    for key in {folder.owner for folder in list_segment_folders(logs)} - {""}:
+    for key in sorted({folder.owner for folder in list_segment_folders(logs)} - {""}):
         with suppress(OSError, PeerError):
             copy = decode((CopyStore(logs, key).path / "copy.json").read_bytes(), CopyInfo)
             copies += [copy] if copy.key == key else []

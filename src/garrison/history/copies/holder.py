@@ -282,7 +282,7 @@ class CopyHolder:
 
     async def _run_duties(self, work: dict[tuple[str, Duty], Work]) -> None:
         await self._stop_duties([name for name in self._running if name not in work])
-        for name in work.keys() - self._running.keys():
+        for name in sorted(work.keys() - self._running.keys()):
             stop, label = Stop(), f"copy {name[1]}"
             job = run_with_restart_on_error(self._clock, work[name], stop, name=label)
             self._running[name] = _RunningDuty(stop, start_task(job, name=label))
