@@ -65,6 +65,7 @@ from garrison.coordination.table_id import (
     new_id_for_table_restored_from_copy,
     renew_table_id,
 )
+from garrison.coordination.timeline import decode_marks
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import (
@@ -221,9 +222,7 @@ class SecurityStore:
             bucket = await self._open_bucket()
             if not await self._verify_cached_users_not_lost(bucket):
                 return False
-            for name in (KEYS, DOCUMENT):
-                if (entry := await bucket.get(name)) is not None:
-                    self._apply_bucket_entry_to_local_copy(entry)
+            await self._read_keys_and_document(bucket)
         except CoordinationError:
             return False
         return True
@@ -266,7 +265,7 @@ class SecurityStore:
                 before = decode_security(entry.value)
                 if (writes or refused) and before.change == change_id:
                     writes.update({} if writes else refused)
-                    self._apply_bucket_entry_to_local_copy(entry)
+                    await self._adopt_entry(bucket, entry)
                     return outcome  # type: ignore[return-value]
                 after, outcome = transform(before)
                 if after == before and after.format == before.format:
@@ -280,9 +279,7 @@ class SecurityStore:
                     if not is_repeated:  # else the first attempt may have won
                         refused = {entry.revision: writes.pop(entry.revision)}
                     continue
-                self._apply_bucket_entry_to_local_copy(
-                    BucketEntry(key=DOCUMENT, value=text, revision=revision)
-                )
+                await self._adopt_entry(bucket, BucketEntry(key=DOCUMENT, value=text, revision=revision))
                 with suppress(CoordinationError):  # the watches bring the change too
                     await self._link.publish(CHANGED_SUBJECT, revision.to_bytes(8))
                 return outcome
@@ -416,7 +413,7 @@ class SecurityStore:
                     NEWER_USERS_KEY,
                 ) and not await self._verify_cached_users_not_lost(await self._open_bucket()):
                     break
-                self._apply_bucket_entry_to_local_copy(change)
+                await self._adopt_entry(await self._open_bucket(), change)
             elif not isinstance(change, CaughtUp):
                 log.error("The engine's security data was deleted; this node keeps its copy")
 
@@ -476,13 +473,27 @@ class SecurityStore:
             self._table = table
             if fork is not None and self._current is not None:  # the revisions after it are read again
                 self._current, self.copy = (self._current[0], 0), replace(self.copy, position=fork.after)
+            if self.copy.marks != before.marks and set(marks) < set(self.copy.marks):
+                marks = self.copy.marks  # a concurrent read was later
             if marks != self.copy.marks:
                 self._copy_is_stale.set()
             self.copy = replace(self.copy, marks=marks, fork=None)
         else:
             self.copy = replace(self.copy, fork=fork)
+            await self._drop_accounts_deleted_after_fork(bucket)
         await self._sync_newer_copy_marker(bucket, table, is_local_newer=is_newer)
         return is_ours
+
+    async def _drop_accounts_deleted_after_fork(self, bucket: Bucket) -> None:
+        if (
+            self.copy.fork is not None
+            and (stored := await bucket.get(DOCUMENT))
+            and self._current is not None
+        ):
+            kept = drop_deleted_accounts(self._current[0], decode_security(stored.value))
+            if kept != self._current[0]:
+                self._copy_is_stale.set()
+            self._current = (kept, 0)
 
     async def _sync_newer_copy_marker(self, bucket: Bucket, table: TableId, *, is_local_newer: bool) -> None:
         """Read the bucket's marker which announces that some node has newer API users than NATS JetStream.
@@ -504,6 +515,8 @@ class SecurityStore:
                 await bucket.write([write])
         if marker is not None and self._newer is None and not is_local_newer:
             log.critical("%s. Until then, users that differ there cannot log in.", _OUTDATED)
+        if marker is None and self._newer is not None and not self._is_lost:
+            await self._read_keys_and_document(bucket)  # else the outdated users would count for a moment
         self._newer = marker
 
     async def _local_copy_equals_bucket_document(self, bucket: Bucket) -> bool:
@@ -595,6 +608,26 @@ class SecurityStore:
             self._bucket = await self._link.open_bucket(BUCKET)
         return self._bucket
 
+    async def _read_keys_and_document(self, bucket: Bucket) -> None:
+        for name in (KEYS, DOCUMENT):
+            if (entry := await bucket.get(name)) is not None:
+                await self._adopt_entry(bucket, entry)
+
+    async def _adopt_entry(self, bucket: Bucket, entry: BucketEntry) -> None:
+        """Apply an entry, and a new document together with the marks before it. A missed one would look like a fork."""
+        known = marks = self.copy.marks
+        if entry.key != DOCUMENT or (self._current is not None and self._current[1] >= entry.revision):
+            self._apply_bucket_entry_to_local_copy(entry)
+            return
+        with suppress(CoordinationError):  # the document counts also without them
+            if (read := decode_marks(await bucket.get(TIMELINE_KEY))) and read[-1] not in known:
+                stored = await bucket.get(DOCUMENT)
+                if stored is not None and stored.revision >= entry.revision:  # else it is a fork
+                    marks = read
+        self._apply_bucket_entry_to_local_copy(entry)
+        if self.copy.position == entry.revision:
+            self.copy = replace(self.copy, marks=marks)
+
     def _apply_bucket_entry_to_local_copy(self, entry: BucketEntry) -> None:
         try:
             if entry.key == KEYS:
@@ -651,9 +684,7 @@ class SecurityStore:
                 await self._create_bucket_entry_if_absent(bucket, DOCUMENT, encode_security(self._current[0]))
             else:
                 await self._create_initial_users(bucket)
-        for name in (KEYS, DOCUMENT):
-            if (entry := await bucket.get(name)) is not None:
-                self._apply_bucket_entry_to_local_copy(entry)
+        await self._read_keys_and_document(bucket)
 
     async def _create_bucket_entry_if_absent(self, bucket: Bucket, key: str, value: bytes) -> bool:
         try:
