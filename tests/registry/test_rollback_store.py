@@ -107,7 +107,11 @@ async def test_a_node_that_missed_the_removal_of_a_lost_agent_learns_it_from_ano
         async with running(absent):
             assert absent.registry.agent(removed.id)
         await worker.registry.remove(removed.id, purge=purge)
-    async with scene.older_master(), scene.alarmed_worker(), running(absent := Node(scene.hub, tmp_path, "absent")):
+    async with (
+        scene.older_master(),
+        scene.alarmed_worker(),
+        running(absent := Node(scene.hub, tmp_path, "absent")),
+    ):
         assert [agent.name for agent in absent.registry.agents()] == ["web01", "web03"]
 
 

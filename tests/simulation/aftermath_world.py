@@ -346,6 +346,8 @@ class AftermathWorld(World):
 
         def change(security: Security) -> tuple[Security, str]:
             users = [user for user in security.users.values() if user.name.startswith("user")]
+            if security.find_user(DELETED + name):  # the answer to the first try was lost
+                return security, f"{name} has come and gone"
             if len(users) < 3 or chance >= 0.5:
                 return add_user(security, name, name)[0], f"{name} is added"
             user = users[int(2 * chance * len(users))]

@@ -89,7 +89,7 @@ class ForgetfulRegistry(Registry):
 
 
 def test_simulation_detects_injected_bug_of_changing_groups_from_a_stale_cache() -> None:
-    said = found(NodeClasses(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=6)
+    said = found(NodeClasses(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=3)
     assert "was put into" in said or "was taken out of" in said
 
 
@@ -131,7 +131,9 @@ class KeepingCoordinator(AgentCoordinator):
 
 
 def test_simulation_detects_injected_bug_of_keeping_duplicate_sessions_after_a_partition() -> None:
-    assert "serve it" in found(NodeClasses(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"))
+    assert "serve it" in found(
+        NodeClasses(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"), first=2
+    )
 
 
 def test_simulation_detects_injected_bug_of_draining_all_agents_at_once() -> None:
@@ -158,7 +160,7 @@ def test_simulation_detects_injected_bug_of_ordering_agent_statuses_by_wall_cloc
         return old is None or (new.since, new.session) > (old.since, old.session)
 
     monkeypatch.setattr(status, "is_newer_session", by_time)
-    assert "boards say" in found(NodeClasses(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
+    assert "boards say" in found(NodeClasses(), kinds=("clock", "kill", "host", "split"), clones=0, first=35)
 
 
 ROLLBACK: dict[str, Any] = {"aftermaths": ("rollback",), "members": 1, "workers": 1, "faults": 0}

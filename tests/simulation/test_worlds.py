@@ -61,12 +61,12 @@ def test_the_same_seed_gives_the_same_simulation(seed: int) -> None:
 
 def test_simulation_failure_message_includes_the_seed_to_reproduce_it() -> None:
     told, _ = run_some(
-        4,
+        6,
         1,
         {"node_classes": NodeClasses(patches={"garrison.registry.view_store:MIN_WRITE_INTERVAL_S": 1e9})},
     )
     assert (
         len(told) == 1
         and "client.keys differs" in told[0]
-        and "python -m tests.simulation --seed 4" in told[0]
+        and "python -m tests.simulation --seed 6" in told[0]
     )
