@@ -181,7 +181,7 @@ async def only_alarm(*given: object) -> bool:
         ("registry.store.hold_revocations", only_alarm, "admits agent", 1),
         ("registry.rollback_store._hold_token_changes", do_nothing, "admits token", 2),
         ("access.store.SecurityStore.is_confirmed", lambda store, user: True, "admits user", 4),
-        ("coordination.kept_mirror.KeptMirror._explain_differences", do_nothing, "admits identity", 3),
+        ("coordination.kept_mirror.KeptMirror._explain_differences", do_nothing, "admits identity", 1),
     ],
     ids=["unnoticed", "agent", "token", "user", "identity"],
 )
@@ -195,7 +195,7 @@ def test_simulation_detects_injected_bug_of_forgetting_a_revocation_after_a_roll
 @pytest.mark.parametrize(
     ("place", "fault", "first"),
     [
-        ("search.coverage.Coverage.list_missing", lambda *given: [], 7),
+        ("search.coverage.Coverage.list_missing", lambda *given: [], 1),
         ("copies.copy_store.CopyStore._move_to_diverged", lambda store, path: path.unlink(), 1),
     ],
     ids=["unnamed", "deleted"],
@@ -211,3 +211,10 @@ def test_simulation_detects_injected_bug_of_hiding_the_alerts_that_a_snapshot_lo
 def test_simulation_reports_no_invariant_violation_when_no_bug_is_injected() -> None:
     for seed in range(1, 9):
         simulate(seed, node_classes=NodeClasses(), kinds=("split", "freeze", "slow"), clones=1)
+
+
+@pytest.mark.parametrize(
+    ("fault", "seed"), [("rollback", 1), ("rollback", 2), ("rollback", 4), ("snapshot", 1)]
+)
+def test_the_aftermaths_that_show_injected_bugs_end_well_without_them(fault: str, seed: int) -> None:
+    simulate(seed, **{**ROLLBACK, "aftermaths": (fault,)})
