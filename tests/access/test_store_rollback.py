@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from garrison.access.change import add_user, delete_security_entities
+from garrison.access.local_copy_store import LocalSecurityFiles
 from garrison.access.store import BUCKET, DOCUMENT, SecurityStore
 from garrison.coordination.link import BucketEntry
 from garrison.coordination.timeline import mark_start
@@ -102,3 +103,15 @@ async def test_users_that_either_side_of_a_fork_deleted_never_log_in(
             await worker.restore_local_users_to_cluster()
             await until(lambda: master.copy.position == hub.tables[BUCKET].entries[DOCUMENT].revision)
             assert admitted and not any(admitted)
+
+
+@played
+async def test_a_copy_with_a_changed_mark_counts_as_damaged(tmp_path: Path) -> None:
+    hub = Hub()
+    await start_member(hub, "first")
+    async with running(hub, tmp_path, "main") as master:
+        await add(master, "ann")
+    path = next(tmp_path.rglob("security.json"))
+    assert LocalSecurityFiles(path.parent).load() is not None
+    path.write_text(path.read_text().replace(master.copy.marks[0].id, "0" * 32))
+    assert LocalSecurityFiles(path.parent).load() is None

@@ -70,3 +70,10 @@ def test_simulation_failure_message_includes_the_seed_to_reproduce_it() -> None:
         and "client.keys differs" in told[0]
         and "python -m tests.simulation --seed 6" in told[0]
     )
+
+
+@pytest.mark.long
+def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm() -> None:
+    told: list[str] = []
+    simulate(595, say=told.append)
+    assert "queue/identities.json is given another id" in told

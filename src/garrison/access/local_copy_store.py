@@ -13,6 +13,7 @@ import threading
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+from zlib import crc32
 
 from garrison.access.model import Security, decode_security, encode_security
 from garrison.access.token import KeyPair
@@ -48,6 +49,7 @@ class LocalSecurityFiles:
                     "marks": encode(origin.marks).decode(),
                     "document": encode_security(security).decode(),
                 }
+                values["checksum"] = crc32(json.dumps(values).encode())
                 self._write_private_file("security.json", json.dumps(values).encode())
             if token_keys is not None:
                 self._write_private_file("private_key.pem", token_keys.private_pem())
@@ -63,6 +65,9 @@ class LocalSecurityFiles:
             if not document.is_file() or not keys.is_file():
                 return None
             values: Any = json.loads(document.read_bytes())
+            # A changed mark would look like a fork. A file of release 0.4.0 has no checksum.
+            if values.pop("checksum", None) not in (None, crc32(json.dumps(values).encode())):
+                raise ValueError("its checksum is wrong")
             marks = decode(values.get("marks", "[]").encode(), tuple[Mark, ...])
             copy = TableCopy(decode_table_id(values["table"].encode()), int(values["revision"]), marks)
             return decode_security(values["document"].encode()), KeyPair(keys.read_bytes()), copy

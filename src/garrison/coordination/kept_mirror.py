@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Generic, TypeVar
+from zlib import crc32
 
 import msgspec
 
@@ -73,6 +74,13 @@ class _Copy(msgspec.Struct):
     deleted: dict[str, int] = {}
     """The revision of each deletion, oldest first; 0 if it is unknown."""
     lost: dict[str, BucketEntry] = {}
+    checksum: int = 0
+    """The CRC-32 of the file with 0 in this place. Else a changed mark would look like a fork."""
+
+    def encode(self) -> bytes:
+        """Return the file's text, with the right checksum."""
+        checksum = crc32(msgspec.json.encode(msgspec.structs.replace(self, checksum=0)))
+        return msgspec.json.encode(msgspec.structs.replace(self, checksum=checksum))
 
 
 class KeptMirror(Mirror[T], Generic[T]):
@@ -216,13 +224,16 @@ class KeptMirror(Mirror[T], Generic[T]):
         try:
             if self._path is not None and self._path.exists():
                 self._saved = self._path.read_bytes()
-                self._copy = msgspec.json.decode(self._saved, type=_Copy)
+                copy = msgspec.json.decode(self._saved, type=_Copy)
+                if crc32(self._saved.rpartition(b":")[0] + b":0}") != copy.checksum:
+                    raise ValueError("its checksum is wrong")
+                self._copy = copy
         except (OSError, ValueError) as error:
             log.warning("%s is unusable, and is read again from the cluster engine: %s", self._path, error)
 
     async def _save(self) -> None:
         async with self._save_lock:
-            if self._path is not None and (text := msgspec.json.encode(self._copy)) != self._saved:
+            if self._path is not None and (text := self._copy.encode()) != self._saved:
                 try:
                     await asyncio.to_thread(write_atomic, self._path, text, 0o600)
                     self._saved = text
