@@ -75,6 +75,7 @@ class ClusterData:
             WRITE_BATCH_DELAY_S,
             lambda: find_enrollment_block_reason(self.presence, self.restricted_nodes, self.registry),
         )
+        self.status_table.is_removed = self.registry.is_removed
         self.lease = self._make_master_lease()
         self.dispatcher = Dispatcher(link, self.lease, clock)
         quiet_s = float(config.internal.remoted_shared_reload_s)

@@ -38,6 +38,10 @@ class AgentTable:
         agent = self._agents.get(agent_id)
         return None if agent is None or agent.removed else agent
 
+    def is_removed(self, agent_id: str) -> bool:
+        """Return True if the agent was removed or purged; False if it is present or was never known."""
+        return agent_id in self._removed or (agent_id in self.pasts and agent_id not in self._agents)
+
     def by_name(self, name: str) -> Agent | None:
         """Return the agent with this name, or None if it is unknown or removed."""
         identity = self._names.get(name)

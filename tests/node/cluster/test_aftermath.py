@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import resource
 import shutil
@@ -13,10 +14,12 @@ import pytest
 
 from garrison.config.home import Home
 from garrison.core.errors import GarrisonError
+from garrison.registry.model import Agent
 from tests.incidents.live.test_cluster import fail_logins, wait_for_incident
 from tests.network.hosts import Disk
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
+from tests.support.peers.stock_agent import StockAgent
 
 
 def has_key(nodes: Cluster, node: str, agent: str) -> bool:
@@ -197,3 +200,26 @@ def test_a_restricted_node_returns_after_the_recovery_of_a_lost_engine(tmp_path:
         nodes.change("m1", "add_agent", {"name": "web"})
         nodes.wait(lambda: has_key(nodes, "r1", "web"), 120, "the restricted node follows again")
         nodes.wait(lambda: nodes.try_garrison("m1", "cluster", "status").returncode == 0, 120, "no problem")
+
+
+@pytest.mark.long
+def test_removed_agents_do_not_count_as_lost_after_a_restart(tmp_path: Path) -> None:
+    async def visit(agent: Agent) -> None:
+        peer = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+        assert b"agent ack" in await peer.hello()
+        peer.close()
+
+    def count_lost() -> int:
+        return int(nodes.ask("m1", "cluster_status")["view"]["losses"]["lost"])
+
+    with cluster(tmp_path) as nodes:
+        for number, name in enumerate(("kept", "removed", "purged"), 1):
+            agent = Agent(id=f"00{number}", name=name, ip="any", key=name * 10)
+            nodes.change("m1", "add_agent", {"name": name, "id": agent.id, "key": agent.key})
+            asyncio.run(visit(agent))
+        nodes.wait(lambda: count_lost() == 3)
+        nodes.change("m1", "remove_agent", {"id": "002"})
+        nodes.change("m1", "remove_agent", {"id": "003", "purge": True})
+        nodes["m1"].stop()
+        nodes.start("m1")
+        assert nodes.wait(count_lost) == 1

@@ -34,6 +34,8 @@ class StatusTable:
         end an agent's session on this node.
         """
         self._is_restricted = is_restricted
+        self.is_removed: Callable[[str], bool] = lambda agent_id: False
+        """Tells the removed agents. The cluster engine keeps their statuses, so each new read brings those back."""
         self._clock = clock
         self._statuses: dict[str, AgentStatus] = {}
         self._listeners: list[Listener] = []
@@ -86,15 +88,15 @@ class StatusTable:
         return self._statuses
 
     def list_statuses(self) -> list[AgentStatus]:
-        """Return all agent statuses, unsorted.
+        """Return the statuses of all agents that are not removed, unsorted.
 
         `last_keepalive` is the time of the last keepalive that changed something.
         """
-        return list(self._statuses.values())
+        return [status for status in self._statuses.values() if not self.is_removed(status.id)]
 
     def count_active_agents_on_node(self, node: str) -> int:
         """Return the number of active agents that are connected to `node`."""
-        return sum(status.state == "active" and status.node == node for status in self._statuses.values())
+        return sum(status.state == "active" and status.node == node for status in self.list_statuses())
 
     def seconds_since_last_message(self, agent_id: str) -> float:
         """Return the seconds since the last message of a connected agent; 0 for any other agent."""
@@ -112,7 +114,8 @@ class StatusTable:
             for identity, silent_s in self.last_seen.list_silent_agents(threshold_s, now.heard)
         ]
         moving = [(status, now.at - status.disconnected_at) for status in self._sent_away.values()]
-        return silent + [(status, silent_s) for status, silent_s in moving if silent_s > threshold_s]
+        silent += [(status, silent_s) for status, silent_s in moving if silent_s > threshold_s]
+        return [(status, silent_s) for status, silent_s in silent if not self.is_removed(status.id)]
 
     def with_last_keepalive(self, status: AgentStatus) -> AgentStatus:
         """Return the status with the time of the agent's latest keepalive, even if that keepalive changed nothing
