@@ -1,15 +1,18 @@
-"""A search says when the retention has deleted records of its period."""
+"""A search says when the retention has deleted records of its period, and when a node starts during it."""
 
 from __future__ import annotations
 
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.search.cluster_client import ClusterSearch, list_retention_deletions
-from garrison.history.search.messages import AlertFilter
+from garrison.history.search.coverage import Coverage
+from garrison.history.search.messages import AlertFilter, FindAlerts, FoundAlerts
 from garrison.history.upkeep_store import delete_obsolete_files
 from tests.history.search.test_export_client import OneHistory
 from tests.history.search.written import NOON
@@ -45,3 +48,20 @@ def test_search_warns_about_alerts_deleted_by_retention_and_query_syntax_in_a_te
             )
             == count
         )
+
+
+@pytest.mark.parametrize(("later_run", "is_partial"), [("first", False), ("second", True)])
+def test_a_search_is_partial_if_a_node_has_restarted_before_it_answered(
+    tmp_path: Path, later_run: str, is_partial: bool
+) -> None:
+    async def read_coverage() -> Coverage:
+        return Coverage(runs={"m1": later_run})
+
+    write_alerts(tmp_path, NOON)
+    search = ClusterSearch(
+        OneHistory(tmp_path), ["m1"], {}, coverage=Coverage(runs={"m1": "first"}), read_coverage=read_coverage
+    )
+    asyncio.run(
+        search.search_all_nodes(FindAlerts(filter=AlertFilter(since=0, until=NOON + 1), want=1), FoundAlerts)
+    )
+    assert ["it has just started" in error for error in search.list_errors()] == [True] * is_partial

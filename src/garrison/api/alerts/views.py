@@ -21,6 +21,7 @@ from garrison.api.ports import Api
 from garrison.core.times import format_iso_time
 from garrison.history.search import export_client, merge
 from garrison.history.search.cluster_client import ClusterSearch, describe_down_node, list_retention_deletions
+from garrison.history.search.coverage import Coverage
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
@@ -49,6 +50,10 @@ def build_cluster_alert_search(call: Call, api: Api) -> ClusterSearch:
         for node in api.cluster.list_offline_nodes()
     }
     live = api.cluster.list_live_nodes()
+
+    async def read_coverage() -> Coverage:
+        return api.alerts.get_coverage()
+
     return ClusterSearch(
         api.alerts,
         [node.name for node in live],
@@ -56,6 +61,7 @@ def build_cluster_alert_search(call: Call, api: Api) -> ClusterSearch:
         call.values.get("node", ""),
         list_retention_deletions(live),
         api.alerts.get_coverage(),
+        read_coverage,
     )
 
 

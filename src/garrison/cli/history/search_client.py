@@ -32,6 +32,7 @@ from garrison.core.log import printable
 from garrison.core.rpc import validate_and_convert
 from garrison.core.times import format_iso_time
 from garrison.history.search.cluster_client import ClusterSearch
+from garrison.history.search.coverage import Coverage
 from garrison.history.search.export_client import FORMATS, export_matches
 from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.merge import find_empty_fields, merge_top_value_counts
@@ -64,6 +65,9 @@ class _ControlSocketSearchClient:
     def __init__(self, home: Path) -> None:
         self._home = home
         self.logs = home / "logs"
+
+    async def read_coverage(self) -> Coverage:
+        return (await asyncio.to_thread(call_control_socket, self._home, ListSearchedNodes())).coverage
 
     async def search_node(self, node: str, request: SearchRequest) -> SearchResult:
         control_request = build_search_node_request(node, request)
@@ -162,9 +166,9 @@ async def _search_through_control_socket(
 
     The result has the API's format.
     """
-    nodes = call_control_socket(home, ListSearchedNodes())
+    nodes, client = call_control_socket(home, ListSearchedNodes()), _ControlSocketSearchClient(home)
     search = ClusterSearch(
-        _ControlSocketSearchClient(home), nodes.live, nodes.missing, node, nodes.deletions, nodes.coverage
+        client, nodes.live, nodes.missing, node, nodes.deletions, nodes.coverage, client.read_coverage
     )
     if options.export:
         async with aclosing(

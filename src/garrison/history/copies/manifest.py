@@ -160,6 +160,13 @@ def plan_coverage(cluster: CopyMap, gaps: Iterable[Gap], *, is_cut_off: bool, at
         for holder, copy in copies.items()
         if copy.lost_until
     ]
+    instances = {name: node.instance for name, node in cluster.live.items()}
     return Coverage(
-        tuple(sources), (*gaps, *losses), tuple(sorted(refilling)), tuple(sorted(unchecked)), offsets, at
+        tuple(sources),
+        (*gaps, *losses),
+        tuple(sorted(refilling)),
+        tuple(sorted(unchecked)),
+        offsets,
+        at,
+        instances,
     )

@@ -5,7 +5,7 @@ A copy of its history stands in for an unavailable node.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
@@ -117,6 +117,7 @@ class ClusterSearch:
     """Searches the alert or event history of all cluster nodes, or only of `node` if it is set.
 
     `live` lists the running nodes. `missing` maps each node that is down to an error message.
+    `read_coverage` returns the present coverage, because a node may return from a snapshot while a search waits for it.
 
     After a search, `outcomes` holds each node's match count and errors.
     """
@@ -129,6 +130,7 @@ class ClusterSearch:
         node: str = "",
         deletions: Iterable[Deletion] = (),
         coverage: Coverage = NO_COPIES,
+        read_coverage: Callable[[], Awaitable[Coverage]] | None = None,
     ) -> None:
         known = {*live, *missing, *(gap.node for gap in coverage.gaps)}
         if node and node not in known.union(source.copy.node for source in coverage.sources):
@@ -138,7 +140,7 @@ class ClusterSearch:
         self._target_nodes = [name for name in live if node in ("", name)]
         self._missing = {name: text for name, text in missing.items() if node in ("", name)}
         self._deletions = [deletion for deletion in deletions if node in ("", deletion.node)]
-        self._coverage, self._node = coverage, node
+        self._coverage, self._read_coverage, self._node = coverage, read_coverage, node
         self._sources: dict[str, CopySource] = {}
         """The copies by the name under which their records appear: that of their node, or else their key."""
         for source in coverage.sources:
@@ -215,7 +217,10 @@ class ClusterSearch:
         if failures and not replies:
             raise next(iter(failures.values()))
         faults = {node: [message] for node, message in errors.items()}
-        for node, reason in self._coverage.list_missing(period.kind, period.since, period.until):
+        reasons = self._coverage.list_missing(period.kind, period.since, period.until)
+        if self._read_coverage is not None:
+            reasons += (await self._read_coverage()).list_started_nodes(self._coverage)
+        for node, reason in dict.fromkeys(reasons):
             if self._node in ("", node):
                 faults.setdefault(node, []).append(reason)
         self.outcomes = {node: NodeOutcome(fault="; ".join(texts)) for node, texts in faults.items()}

@@ -11,6 +11,7 @@ from garrison.history.segments import Kind
 
 MAX_CLOCK_OFFSET_S = 30.0
 """A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
+_JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
 
 
 class Gap(Struct, frozen=True):
@@ -72,6 +73,12 @@ class Coverage(Struct, frozen=True):
     offsets_s: dict[str, float] = {}
     """How far the clock of each node with another time is ahead of `at`, the time of the asked node."""
     at: float = 0.0
+    runs: dict[str, str] = {}
+    """The `instance` of each live node. The other members say nothing about a later one."""
+
+    def list_started_nodes(self, earlier: Coverage) -> list[tuple[str, str]]:
+        """Return each node that has started since `earlier`, with the reason why it may lack records."""
+        return [(node, _JUST_STARTED) for node, run in self.runs.items() if earlier.runs.get(node) != run]
 
     def list_missing(self, kind: Kind, since: float, until: float) -> list[tuple[str, str]]:
         """Return each node of which no answer has all records of this period, with the reason."""
@@ -88,10 +95,7 @@ class Coverage(Struct, frozen=True):
                 if reaches_present and (self.at + offset_s > until or (offset_s < 0 < since))
             ),
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
-            *(
-                (node, "it has just started, and may lack records of its copy: try again in some seconds")
-                for node in self.unchecked
-            ),
+            *((node, _JUST_STARTED) for node in self.unchecked),
             *(
                 (gap.node, f"no running node has its {gap.describe()}")
                 for gap in self.gaps
