@@ -202,6 +202,32 @@ def test_losing_one_of_three_members_loses_no_acknowledged_write(tmp_path: Path)
     asyncio.run(play())
 
 
+@pytest.mark.long
+def test_a_member_whose_files_changed_during_a_stop_copies_the_tables_again(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with engines(tmp_path, 3) as members, linked(members[1], "two", members[1:]) as link:
+            member, folder = members[0], members[0].settings.folder
+            block = folder / "data/jetstream/NODES/streams/KV_agents/msgs/1.blk"
+
+            async def restart(content: bytes = b"first") -> None:
+                await until(lambda: block.exists() and b"first" in block.read_bytes(), what="the replica")
+                await member.end()
+                block.write_bytes(block.read_bytes().replace(b"first", content))
+                member.begin()
+                await until(lambda: member.engine.state() is EngineState.READY)
+
+            await until(lambda: made(link))
+            bucket = await link.open_bucket("agents")
+            await until(lambda: put(bucket, "first"))
+            await restart()
+            assert not (folder / "data.damaged").exists()
+            await restart(b"wrong")
+            assert (folder / "data.damaged").exists()
+            await until(lambda: block.exists() and b"first" in block.read_bytes(), what="a new replica")
+
+    asyncio.run(play())
+
+
 async def listed(bucket: Any) -> set[str]:
     try:
         return {entry.key for entry in await bucket.list_entries()}

@@ -2,7 +2,7 @@
 
     queue/engine/engine.conf   written at every start
     queue/engine/engine.pid    written by the engine; identifies a stale engine of this installation
-    queue/engine/data/         its data
+    queue/engine/data/         its data; a member of three moves it to `data.damaged` if it changed during a stop
     queue/engine/probe         a test write, which shows a full or read-only disk
     queue/engine/tls/          its certificate, see `identity.certificates`
     queue/engine/issued.json   the valid identities of restricted nodes, see `identity.restricted_nodes`
@@ -32,6 +32,7 @@ from garrison.coordination.identity.restricted_nodes import (
     decode_identity_list,
     encode_identity_list,
 )
+from garrison.coordination.nats.checksum_store import find_damaged_file, save_checksums
 from garrison.coordination.nats.conf import EngineSettings, format_host_port, render_engine_conf
 from garrison.coordination.nats.log import DISK_REMEDY, EngineEvent, LogEvent, parse_log_line
 from garrison.coordination.nats.program import ServerProgram, find_nats_server_executable
@@ -176,6 +177,11 @@ class NatsServer:
         self._prepare_folders_and_config()
         log.info("The cluster engine is %s", self._program)
         await terminate_stale_server(self.settings, self._clock)
+        if self.settings.is_clustered and (
+            damaged := await asyncio.to_thread(find_damaged_file, self.settings)
+        ):
+            reason = f"{damaged} is damaged, so this member copies all tables from the others"
+            archive_engine_data(self.settings.folder, "damaged", reason)
         quitting = start_task(self._set_quit_event_when_stopped(stop), name="engine.quit")
         checks = run_periodically(self._clock, PROBE_INTERVAL_S, self._check_disk, self._quit, name="disk")
         checking = start_task(checks, name="engine.disk")
@@ -196,6 +202,8 @@ class NatsServer:
         if not stop.is_set():
             archive_engine_data(self.settings.folder, "left")
             await stop.wait()
+        elif self.settings.is_clustered and self.starts:
+            await asyncio.to_thread(save_checksums, self.settings)
 
     async def _set_quit_event_when_stopped(self, stop: Stop) -> None:
         await stop.wait()
@@ -397,7 +405,7 @@ class NatsServer:
             self._process = None
 
 
-def archive_engine_data(folder: Path, suffix: str) -> None:
+def archive_engine_data(folder: Path, suffix: str, reason: str = "The members changed") -> None:
     """Rename the engine's `data` folder to `data.<suffix>`.
 
     If that folder already exists, it is first renamed with a numeric suffix. Raises `StoreError` on failure.
@@ -413,7 +421,7 @@ def archive_engine_data(folder: Path, suffix: str) -> None:
         data.rename(archive_path)
     except OSError as error:
         raise StoreError(str(data), error.strerror or str(error)) from error
-    log.warning("The members changed: the engine's former data (%s) is kept in %s", suffix, archive_path)
+    log.warning("%s: the engine's former data (%s) is kept in %s", reason, suffix, archive_path)
 
 
 def _read_layout(folder: Path) -> str:
