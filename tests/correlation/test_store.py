@@ -58,3 +58,10 @@ def test_a_damaged_file_raises_once_and_is_replaced(tmp_path: Path, store: Check
     with pytest.raises(StoreError):
         store.read_heads(["001"])
     assert store.append([row(1, 1)], NOW) == 1 and store.replaced == 1
+
+
+def test_the_store_maps_no_file_whose_read_only_disk_would_end_the_node(
+    tmp_path: Path, store: CheckpointStore
+) -> None:
+    store.append([row(1, 1)], NOW)
+    assert str(tmp_path) not in Path("/proc/self/maps").read_text()

@@ -6,6 +6,8 @@ import hashlib
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source, SourceFile
@@ -115,3 +117,14 @@ async def test_a_list_that_appears_changes_or_goes_is_reported(tmp_path: Path) -
     for lists in ({"etc/lists/bad": b"a:"}, {"etc/lists/bad": b"a:"}, {"etc/lists/bad": b""}, {}):
         await audit.review_ruleset(program, replace(source, lists=lists), "files")
     assert take_changes(lab) == [("lists changed", "etc/lists/bad")] * 3
+
+
+@played
+async def test_a_saved_inventory_that_is_no_text_is_named_and_does_not_stop_the_start(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    await start(tmp_path, AuditLab(), PARENT, masters=[True])
+    path = tmp_path / "audited.json"
+    path.write_bytes(path.read_bytes().replace(PATH.encode(), b"\xcb\xcb"))
+    await start(tmp_path, AuditLab(), PARENT, masters=[True])
+    assert f"are not reported: {path}" in caplog.text

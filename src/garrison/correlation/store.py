@@ -36,7 +36,9 @@ _COPY, _OWN, _RESTRICTED = range(3)
 
 Number = Annotated[int, Meta(ge=0, le=1 << 60)]
 
+# The exclusive mode maps no file into memory. A write to such a map ends the process once its disk is read-only.
 _SCHEMA = f"""
+PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
 PRAGMA max_page_count = {MAX_STORE_BYTES // 4096};

@@ -100,5 +100,5 @@ def decode_alert_sums(content: bytes | None) -> AlertSums | None:
         return (
             msgspec.msgpack.decode(content, type=AlertSums) if content and sys.byteorder == "little" else None
         )
-    except msgspec.DecodeError:
+    except ValueError:
         return None

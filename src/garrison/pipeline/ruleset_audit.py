@@ -246,7 +246,7 @@ class RulesetAudit:
             return msgspec.json.decode(self._path.read_bytes(), type=Inventory)
         except FileNotFoundError:
             return None
-        except (OSError, msgspec.MsgspecError) as error:
+        except (OSError, ValueError) as error:
             log.warning(
                 "Changes of the ruleset since the last start are not reported: %s: %s", self._path, error
             )

@@ -285,6 +285,8 @@ class ApiService:
 
     async def run(self, stop: Stop) -> None:
         """Serve the HTTP API, and the web console if enabled, until `stop` is set."""
+        # First, so that a damaged certificate ends the start without a wait for the other tasks.
+        context = await asyncio.to_thread(self._open_tls_context)
         self._task_set.start(
             run_with_restart_on_error(self._clock, self.store.run, stop, name="security"), name="security"
         )
@@ -303,7 +305,6 @@ class ApiService:
             name="format",
         )
         try:
-            context = await asyncio.to_thread(self._open_tls_context)
             if self._console is not None:
                 self._task_set.start(self._console.run(context, stop), name="console")
             await self.server.port.run(context, stop)

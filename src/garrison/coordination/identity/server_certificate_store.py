@@ -84,7 +84,9 @@ class ServerCertificates:
                 except OSError as error:
                     reason = self._errors.get(port.certificate) or error.strerror or error
                     found = f"the TLS settings of {port.name} do not work: {reason}"
-                    expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
+                    expected = (
+                        f"a certificate with its key in {port.key} (PEM), known ciphers, a readable CA file"
+                    )
                     raise ConfigError(
                         [Diagnostic(path=str(port.certificate), line=0, found=found, expected=expected)]
                     ) from error
