@@ -8,12 +8,13 @@ import signal
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from garrison.cluster.recovery.stores import SETTINGS, STORES, DataStore
 from garrison.core.times import DAY_S
 from tests.chaos.faults import FaultRecord, kill_node, pick_master, pick_worker
-from tests.chaos.recovery import WELL_WITHIN_S, wait_for_recovery
+from tests.chaos.recovery import WELL_WITHIN_S
 from tests.chaos.stage import GARRISON, Machine, Stage, end_engine
 from tests.chaos.witness import Witness
 from tests.network.hosts import end, must
@@ -102,27 +103,25 @@ def list_store_files(home: Path, store: DataStore) -> list[Path]:
 
 
 def damage_each_store(damage: Damage, stage: Stage, course: FaultRecord, witness: Witness) -> None:
-    """Restart a worker once for each store, with its files damaged.
+    """Restart a worker with damaged files in each of its stores.
 
     A node may refuse to start if it names a damaged file. The operator then puts that file back.
     """
     node = pick_worker(stage, course)
-    for store in STORES:
-        if not list_store_files(node.home, store):
-            continue
-        _stop(node)
-        former = _damage_files(damage, list_store_files(node.home, store))
-        course.notes.append(f"{store.name}: {len(former)} files")
-        while not _try_start(stage, node):
-            named = [path for path in former if path.name in node.said(600)]
-            assert named, f"{store.name}: {node.name} ends, and names no damaged file:\n{node.said()}"
-            for path in named:
-                path.write_bytes(former.pop(path))
-                course.steps.append(f"put back {path.relative_to(node.home)}")
-        wait_for_recovery(stage, witness, course)
-        if store is SETTINGS:  # a change that leaves them valid cannot be told from an edit
-            for path, content in former.items():
-                path.write_bytes(content)
+    _stop(node)
+    files = {store: list_store_files(node.home, store) for store in STORES}
+    former = _damage_files(damage, chain(*files.values()))
+    course.notes.append(f"{len(former)} files in {sum(map(bool, files.values()))} stores of {node.name}")
+    while not _try_start(stage, node):
+        named = [path for path in former if path.name in node.said().splitlines()[-1]]
+        assert named, f"{node.name} ends, and names no damaged file:\n{node.said()}"
+        for path in named:
+            path.write_bytes(former.pop(path))
+            course.steps.append(f"put back {path.relative_to(node.home)}")
+    for path in (
+        former.keys() & files[SETTINGS]
+    ):  # a change that leaves them valid cannot be told from an edit
+        path.write_bytes(former[path])
 
 
 def _try_start(stage: Stage, node: Machine) -> bool:

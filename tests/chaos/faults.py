@@ -256,6 +256,9 @@ def read_only_disk(stage: Stage, course: FaultRecord) -> None:
     stage.had_full_disk = True
     try:
         run("chattr", "-R", "-f", "+i", str(home))  # it reports the sockets as failures
+        run(
+            "chattr", "-i", str(home / "terminal.log")
+        )  # it stands for the journal, and shows why a node ended
         time.sleep(12)
         _expect_named_disk(stage, course)
     finally:

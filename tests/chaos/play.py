@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -21,19 +22,22 @@ from tests.network.hosts import Loopback, Namespaces, why_no_namespaces
 
 ARRIVED_WITHIN_S = 120.0
 QUIET_S = 3.0
+FAULTS_PER_CLUSTER = 8
+"""The load adds agents and groups without an end, so later faults would measure a much larger cluster."""
 
 FULL_ONLY_MASTER = "a full disk of the only master"
 PAIR_NAMES = (FULL_ONLY_MASTER, *PAIR_FAULTS)
-NAMES = (*FAULTS, *DATA_FAULTS, *PAIR_NAMES)
+NAMES = (*DATA_FAULTS, *FAULTS, *PAIR_NAMES)
 
 
 @dataclass
 class Verdict:
     """The result of a run. `wrong` is empty when all checks passed."""
 
-    courses: list[FaultRecord]
-    table: str = ""
-    lines: Lines = field(default_factory=Lines)
+    courses: list[FaultRecord] = field(default_factory=list)
+    outages: list[list[str]] = field(default_factory=list)
+    lines: Counter[str] = field(default_factory=Counter)
+    """The number of lines by their outcome."""
     enrolled: int = 0
     groups: int = 0
     assigned: int = 0
@@ -45,18 +49,16 @@ class Verdict:
 
     def text(self) -> str:
         """Return the printed report."""
-        lines = self.lines
         return "\n".join(
             [
-                self.table,
+                report.as_text(self.outages),
                 "",
                 report.as_text(report.recovery_rows(self.courses), report.RECOVERY_HEAD),
                 "",
                 f"searches checked {self.searches}, revocations probed {self.probes}",
                 f"enrollments acknowledged {self.enrolled}, groups {self.groups}, assignments {self.assigned}, "
                 f"calls of the API {self.called}",
-                f"lines sent {lines.sent}, seen {lines.seen}, doubled {lines.doubled}, "
-                f"lost with a killed node {len(lines.lost_with_killed)}, lost otherwise {len(lines.lost)}",
+                "lines " + ", ".join(f"{outcome} {count}" for outcome, count in self.lines.items()),
                 *self.notes,
                 *(f"WRONG: {text}" for text in self.wrong[:40]),
                 "all is well" if not self.wrong else f"{len(self.wrong)} things are wrong",
@@ -76,6 +78,7 @@ def play(
     """Cause the named faults in order, each with its proof of recovery, and check the outcome.
 
     Three members carry a steady load. The faults in PAIR_NAMES follow, on an only master with one worker.
+    After a proof that fails, a new cluster gets the next fault.
     """
     why = "as asked" if on_loopback else why_no_namespaces()
     if why is not None:
@@ -93,24 +96,43 @@ def play(
                         file.write("access:\n  max_request_per_minute: 0\n")
                 stage.start()
                 say(f"the cluster is up: {', '.join(stage.nodes)}")
-                yield stage, witness
-                verdict.wrong += witness.wrong
-                verdict.searches += witness.searches
-                verdict.probes += witness.probes
+                try:
+                    yield stage, witness
+                finally:
+                    verdict.wrong += witness.wrong
+                    verdict.searches += witness.searches
+                    verdict.probes += witness.probes
 
-    verdict = Verdict([])
-    if of_three := [name for name in names if name not in PAIR_NAMES]:
+    def take(batch: list[str]) -> Iterator[str]:
+        for name in batch:
+            waiting.remove(name)
+            begun.append(name)
+            yield name
+
+    def play_cluster(batch: list[str]) -> None:
+        if batch[0] in PAIR_NAMES:
+            with staged(("m1",), ("w1",)) as (stage, witness):
+                verdict.courses += _cause_and_prove(stage, witness, take(batch), say, loses_another=False)
+            return
         with staged(NODES, ()) as (stage, witness):
             traffic = Traffic(stage)
             try:
                 traffic.start()
-                courses = _cause_and_prove(stage, witness, of_three, say, loses_another=loses_another)
-                verdict = _judge(stage, traffic, courses, say)
+                courses = _cause_and_prove(stage, witness, take(batch), say, loses_another=loses_another)
+                _judge(verdict, stage, traffic, courses, say)
             finally:
                 traffic.stop()
-    if of_pair := [name for name in names if name in PAIR_NAMES]:
-        with staged(("m1",), ("w1",)) as (stage, witness):
-            verdict.courses += _cause_and_prove(stage, witness, of_pair, say, loses_another=False)
+
+    verdict, waiting, begun = Verdict(), list(names), list[str]()
+    while waiting:
+        batch = [name for name in waiting if (name in PAIR_NAMES) == (waiting[0] in PAIR_NAMES)]
+        try:
+            play_cluster(batch[:FAULTS_PER_CLUSTER])
+        except AssertionError as error:
+            if batch[0] in waiting:  # no fault has begun
+                raise
+            say(f"    WRONG: {error}")
+            verdict.wrong.append(f"{begun[-1]}: {str(error).splitlines()[0]}")
     courses = verdict.courses
     notes = [f"{course.name}: skipped: {course.skipped}" for course in courses if course.skipped]
     notes += [f"{course.name}: {note}" for course in courses for note in course.notes]
@@ -120,7 +142,7 @@ def play(
 
 
 def _cause_and_prove(
-    stage: Stage, witness: Witness, names: Sequence[str], say: Callable[[str], None], *, loses_another: bool
+    stage: Stage, witness: Witness, names: Iterable[str], say: Callable[[str], None], *, loses_another: bool
 ) -> list[FaultRecord]:
     first, courses = stage.nodes[stage.members[0]], []
     for _ in range(2):  # the second grant revokes the first
@@ -172,17 +194,26 @@ def cause_fault(
     return course
 
 
-def _judge(stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Callable[[str], None]) -> Verdict:
+def _judge(
+    verdict: Verdict, stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Callable[[str], None]
+) -> None:
+    """Add the outcome of one cluster's load to the verdict."""
     traffic.stop_lines()
     say("waiting until every line has arrived")
     lines = _wait_for_lines(stage, traffic, courses)
     traffic.stop()
     enrolled = traffic.enrolled()
-    verdict = Verdict(courses, lines=lines, enrolled=len(enrolled), groups=len(traffic.groups))
-    verdict.called = sum(told["ok"] for told in traffic.calls)
-    verdict.assigned = len(traffic.assigned)
+    verdict.courses += courses
+    verdict.lines.update(sent=lines.sent, seen=lines.seen, doubled=lines.doubled)
+    verdict.lines.update(
+        {"lost with a killed node": len(lines.lost_with_killed), "lost otherwise": len(lines.lost)}
+    )
+    verdict.enrolled += len(enrolled)
+    verdict.groups += len(traffic.groups)
+    verdict.called += sum(told["ok"] for told in traffic.calls)
+    verdict.assigned += len(traffic.assigned)
     verdict.notes += report.failed_attempts(courses, traffic.enrollments, traffic.refused, traffic.calls)
-    table = report.rows(
+    verdict.outages += report.rows(
         courses,
         traffic.claims,
         [told["ended"] for told in enrolled],
@@ -194,12 +225,10 @@ def _judge(stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Call
             for kind in ("read", "write")
         },
     )
-    verdict.table = report.as_text(table)
     verdict.wrong += [f"agent {agent}: line {number} is lost" for agent, number in lines.lost]
     verdict.wrong += report.two_masters(traffic.claims)
     verdict.wrong += traffic.failures
     verdict.wrong += _lost(stage, traffic)
-    return verdict
 
 
 def _wait_for_lines(stage: Stage, traffic: Traffic, courses: list[FaultRecord]) -> Lines:

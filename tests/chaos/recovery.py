@@ -14,6 +14,8 @@ from tests.chaos.stage import ClusterUnhealthy, Stage
 from tests.chaos.witness import Witness
 
 WELL_WITHIN_S = 120.0
+POLL_S = 0.5
+"""A check asks each node many things, so a shorter pause would slow the recovery."""
 OPERATOR_AFTER_S = 5.0
 """The operator follows an advice that has stood for this long, and each advice only once."""
 
@@ -50,7 +52,7 @@ def wait_for_recovery(stage: Stage, witness: Witness, course: FaultRecord) -> fl
         return not unwell
 
     try:
-        stage.until(is_whole, WELL_WITHIN_S, f"all well after: {course.name}")
+        stage.until(is_whole, WELL_WITHIN_S, f"all well after: {course.name}", POLL_S)
     except ClusterUnhealthy as error:
         raise ClusterUnhealthy(f"{'; '.join(unwell)}: {error}") from None
     witness.excused = ""

@@ -19,7 +19,7 @@ from typing import Any
 
 from garrison.cluster.control.client import send_raw_command
 from garrison.core.errors import GarrisonError
-from tests.network.hosts import Disk, Loopback, Namespaces, end, must
+from tests.network.hosts import Disk, Loopback, Namespaces, end
 from tests.network.site import Host, Site
 from tests.support.forked import run_garrison
 from tests.support.ports import free_ports
@@ -124,8 +124,8 @@ class Stage:
         self._mount_disk(self.folder / self.members[-1] / self.disk_folder)
         for name, address in addresses.items():
             home, kind = self.folder / name, "master" if name in self.members else "worker"
-            must(
-                *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", kind,
+            _init(
+                "manager", "--home", str(home), "--node-name", name, "--node-type", kind,
                 "--bind", address, "--nodes", members, "--key", KEY, "--no-password", "--logall",
                 "--port", str(self.port), "--engine-port", str(self.engine_port),
                 "--agent-port", str(self.agent_port), "--enroll-port", str(self.enroll_port),
@@ -149,8 +149,8 @@ class Stage:
         servers = [node.address for node in self.nodes.values()]
         turned = [servers[(number + place) % len(servers)] for place in range(len(servers))]
         managers = [word for server in turned for word in ("--manager", f"{server}:{self.agent_port}")]
-        must(
-            *GARRISON, "init", "agent", "--home", str(home), "--name", name, "--log", str(self.lines(name)),
+        _init(
+            "agent", "--home", str(home), "--name", name, "--log", str(self.lines(name)),
             "--local-ip", address, "--enroll-port", str(self.enroll_port),
             "--max-retries", "2", "--retry-interval", "1", "--notify-time", "5", *managers,
         )  # fmt: skip
@@ -318,7 +318,7 @@ class Stage:
         told += [f"agent {name} is not active" for name in self.agents if name not in active]
         return told
 
-    def until(self, condition: Callable[[], Any], within_s: float, what: str) -> Any:
+    def until(self, condition: Callable[[], Any], within_s: float, what: str, pause_s: float = 0.1) -> Any:
         """Return the first true value of `condition`; raises `ClusterUnhealthy` after the timeout."""
         deadline = time.monotonic() + within_s
         while not (value := condition()):
@@ -326,7 +326,7 @@ class Stage:
                 machines = (*self.nodes.values(), *self.agents.values())
                 words = "\n".join(f"--- {machine.name}\n{machine.said()}" for machine in machines)
                 raise ClusterUnhealthy(f"not within {within_s:g} s: {what}\n{words}")
-            time.sleep(0.1)
+            time.sleep(pause_s)
         return value
 
     def until_well(self, within_s: float, what: str) -> None:
@@ -372,6 +372,11 @@ class Stage:
         self.hosts.close()
         if self.disk is not None:
             self.disk.close()
+
+
+def _init(*words: str) -> None:
+    done = run_garrison(["init", *words])
+    assert done.returncode == 0, done.stderr
 
 
 def end_engine(node: Machine) -> None:

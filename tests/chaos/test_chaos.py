@@ -21,7 +21,7 @@ def test_chaos_run_loses_no_acknowledged_change_and_has_no_unexplained_log_loss(
     verdict = play(SHORT, folder=tmp_path, say=told.append, loses_another=False)
     print("\n".join(told), verdict.text(), sep="\n")
     assert not verdict.wrong, verdict.text()
-    assert verdict.enrolled > 20 and verdict.groups > 20 and verdict.lines.seen > 1000
+    assert verdict.enrolled > 20 and verdict.groups > 20 and verdict.lines["seen"] > 1000
     assert verdict.called > 20 and verdict.searches > 5 and verdict.probes > 5
     for course in verdict.courses:
         assert course.skipped or course.well > course.ended > course.began

@@ -18,6 +18,7 @@ from typing import Any, TypeVar
 import httpx2
 
 from garrison.core.errors import GarrisonError
+from garrison.core.unix_path import short_socket_path
 from garrison.registry.model import Agent
 from tests.chaos.stage import WITNESS, Machine, Stage
 from tests.support.api.client import first_password
@@ -26,7 +27,9 @@ from tests.support.peers.stock_agent import StockAgent
 T = TypeVar("T")
 
 PASSWORD = "A-long-Passw0rd!"
-WITHIN_S, PROBE_WITHIN_S, PAUSE_S = 120.0, 2.0, 1.0
+WITHIN_S, PAUSE_S = 120.0, 1.0
+ANSWER_WITHIN_S, PROBE_WITHIN_S = 15.0, 2.0
+"""A proof waits for an answer. A probe during a fault soon goes on to the next node."""
 ALERT = "1:/var/log/auth.log:Mar  2 08:00:00 {host} sshd[7]: Invalid user {host} from 203.0.113.{number}"
 """Each has its own user and address, so that no rule counts several of them."""
 
@@ -69,8 +72,10 @@ class Witness:
             return
 
         def revoke() -> bool:
-            self._stage.try_ask(node.name, "remove_agent", 15.0, id=former.agent.id)
-            self._stage.try_ask(node.name, "revoke_enrollment_token", 15.0, id=former.enrollment_token_id)
+            self._stage.try_ask(node.name, "remove_agent", ANSWER_WITHIN_S, id=former.agent.id)
+            self._stage.try_ask(
+                node.name, "revoke_enrollment_token", ANSWER_WITHIN_S, id=former.enrollment_token_id
+            )
             self._administer(node, "DELETE", f"/security/users?user_ids={former.user_id}")
             return all(self._refuses(other, former) for other in self._stage.list_running())
 
@@ -84,7 +89,7 @@ class Witness:
             return self._stage.until(lambda: attempt(name()), WITHIN_S, f"{what} at {node.name}")  # type: ignore[no-any-return]
 
         def ask(command: str, **given: Any) -> Any:
-            return self._stage.try_ask(node.name, command, 15.0, **given)
+            return self._stage.try_ask(node.name, command, ANSWER_WITHIN_S, **given)
 
         def add_agent(name: str) -> Agent | None:
             added = ask("add_agent", name=name)
@@ -109,10 +114,8 @@ class Witness:
         hosts = {f"witness{next(self._serial)}-{node.name}": node for node in nodes}
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
             for host, node in hosts.items():
-                sender.sendto(
-                    ALERT.format(host=host, number=next(self._serial) % 250 + 1).encode(),
-                    str(node.home / "queue/sockets/queue"),
-                )
+                with short_socket_path(node.home / "queue/sockets/queue") as path:
+                    sender.sendto(ALERT.format(host=host, number=next(self._serial) % 250 + 1).encode(), path)
 
         def is_copied(host: str) -> bool:
             pattern = f"logs/history/copies/{hosts[host].name}-*/mirror/alerts/*/*/*.json"
@@ -191,9 +194,9 @@ class Witness:
         for grant in self._revoked[-1:]:
             self.probes += 1
             admitted = {
-                "agent": probes_agents and self._admits_agent(node, grant.agent),
-                "user": self._ask_as_user(node, grant) == 200,
-                "enrollment token": self._lists_token(node, grant),
+                "agent": probes_agents and self._admits_agent(node, grant.agent, PROBE_WITHIN_S),
+                "user": self._ask_as_user(node, grant, PROBE_WITHIN_S) == 200,
+                "enrollment token": self._lists_token(node, grant, PROBE_WITHIN_S),
             }
             if not was_excused and self.excused != node.name:
                 self.wrong += [f"{node.name} admits a revoked {kind}" for kind in admitted if admitted[kind]]
@@ -209,20 +212,20 @@ class Witness:
 
     def _search(self, node: Machine) -> tuple[set[str], bool]:
         """Return the hosts of the planted alerts that a search finds, and whether it is complete."""
-        words = ("search", "witness", "--by", "host.hostname", "--limit", "500", "--json")
+        words = ("search", "witness", "--by", "data.srcuser", "--limit", "500", "--json")
         done = self._stage.run(node.name, *words)
         self._last_search = done.stderr or done.stdout
         if done.returncode > 1 or not done.stdout:
             return set(), False
         return {group["values"][0] for group in json.loads(done.stdout)["groups"]}, done.returncode == 0
 
-    def _lists_token(self, node: Machine, grant: Grant) -> bool | None:
-        tokens = self._stage.try_ask(node.name, "enrollment_tokens", PROBE_WITHIN_S)
+    def _lists_token(self, node: Machine, grant: Grant, within_s: float = ANSWER_WITHIN_S) -> bool | None:
+        tokens = self._stage.try_ask(node.name, "enrollment_tokens", within_s)
         return None if tokens is None else any(token["id"] == grant.enrollment_token_id for token in tokens)
 
-    def _admits_agent(self, node: Machine, agent: Agent) -> bool | None:
+    def _admits_agent(self, node: Machine, agent: Agent, within_s: float = ANSWER_WITHIN_S) -> bool | None:
         async def greet() -> bool:
-            async with asyncio.timeout(PROBE_WITHIN_S):
+            async with asyncio.timeout(within_s):
                 peer = await StockAgent(agent).connect(self._stage.agent_port, node.address)
                 try:
                     return b"agent ack" in await peer.hello()
@@ -235,20 +238,24 @@ class Witness:
         except (OSError, GarrisonError):
             return None
 
-    def _ask_as_user(self, node: Machine, grant: Grant) -> int | None:
+    def _ask_as_user(self, node: Machine, grant: Grant, within_s: float = ANSWER_WITHIN_S) -> int | None:
         headers = {"Authorization": f"Bearer {grant.token}"}
-        answer = self._call(node, "GET", "/security/users/me", PROBE_WITHIN_S, headers=headers)
+        answer = self._call(node, "GET", "/security/users/me", within_s, headers=headers)
         return None if answer is None else answer.status_code
 
     def _log_in(self, node: Machine, user: str, password: str) -> str | None:
-        answer = self._call(node, "POST", "/security/user/authenticate?raw=true", 15.0, auth=(user, password))
+        answer = self._call(
+            node, "POST", "/security/user/authenticate?raw=true", ANSWER_WITHIN_S, auth=(user, password)
+        )
         return answer.text if answer is not None and answer.status_code == 200 else None
 
     def _administer(self, node: Machine, method: str, path: str, **more: Any) -> Any:
         self._password = self._password or max(first_password(one.home) for one in self._stage.nodes.values())
         if (token := self._log_in(node, "wazuh", self._password)) is None:
             return None
-        answer = self._call(node, method, path, 15.0, headers={"Authorization": f"Bearer {token}"}, **more)
+        answer = self._call(
+            node, method, path, ANSWER_WITHIN_S, headers={"Authorization": f"Bearer {token}"}, **more
+        )
         return answer.json()["data"] if answer is not None and answer.status_code == 200 else None
 
     def _call(
