@@ -357,9 +357,10 @@ def test_alert_search_warns_about_unknown_fields_and_corrupt_lines_and_truncates
             assert await hints(q="rule.level>=3 OR data.color=red") == [f"{absent} 'data.color'"]
             assert await hints("/count", by="rule.id,data.color") == [f"{absent} 'data.color'"]
             path.write_bytes(lines_of([alert(NOON, log=b"x" * 200)]) + b"no alert\n")
-            assert await hints() == [
-                "node01: 1 lines in the files of this period are damaged and were not searched"
-            ]
+            damaged = (await node.call("GET", ALERTS, period))["data"]
+            assert not damaged["is_complete"] and "1 lines in the files of this period are damaged" in str(
+                damaged
+            )
             counted = await node.call("GET", f"{ALERTS}/count", period | {"by": "full_log"})
             assert counted["data"]["groups"][0]["values"] == ["x" * 159 + "…"]
             refusal = await node.call("GET", ALERTS, {"q": "rule.level=>3"}, status=400)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import re
 import socket
 import threading
 from collections.abc import Callable, Iterator
@@ -211,13 +212,21 @@ class Witness:
     # -- asking nodes; None stands for no answer ----------------------------------------------------------------------
 
     def _search(self, node: Machine) -> tuple[set[str], bool]:
-        """Return the hosts of the planted alerts that a search finds, and whether it is complete."""
+        """Return the hosts of the planted alerts that a search finds, and whether it is complete.
+
+        A damaged line makes its period partial for good. That alone counts as complete, so that the checks go on.
+        """
         words = ("search", "witness", "--by", "data.srcuser", "--limit", "500", "--json")
         done = self._stage.run(node.name, *words)
         self._last_search = done.stderr or done.stdout
         if done.returncode > 1 or not done.stdout:
             return set(), False
-        return {group["values"][0] for group in json.loads(done.stdout)["groups"]}, done.returncode == 0
+        answer = json.loads(done.stdout)
+        faults = [outcome["fault"] for outcome in answer["nodes"].values() if outcome["fault"]]
+        is_only_damaged = bool(faults) and all(
+            re.fullmatch(r"\d+ lines [^;]* damaged [^;]*", text) for text in faults
+        )
+        return {group["values"][0] for group in answer["groups"]}, done.returncode == 0 or is_only_damaged
 
     def _lists_token(self, node: Machine, grant: Grant, within_s: float = ANSWER_WITHIN_S) -> bool | None:
         tokens = self._stage.try_ask(node.name, "enrollment_tokens", within_s)

@@ -231,7 +231,7 @@ class AftermathWorld(World):
         if not isinstance(outcome, tuple):
             return f"the search fails: {outcome}"
         found, errors = outcome
-        if any("damaged lines" in error for error in errors):
+        if any("are damaged" in error for error in errors):  # such a period stays partial
             return ""
         if lacking := sorted(self.alerts.keys() - self.destroyed - found):
             return f"no fault has destroyed the alerts {lacking}, and a search lacks them ({errors})"

@@ -196,8 +196,7 @@ class HistoryNode(SimNode):
         search = ClusterSearch(self, live, missing, coverage=self.copies.plan_coverage())
         request = FindAlerts(filter=AlertFilter(since=0, until=MAX_MS / 1000), want=1000)
         replies = (await search.search_all_nodes(request, FoundAlerts)).values()
-        damaged = [f"{node}: damaged lines" for node, outcome in search.outcomes.items() if outcome.damaged]
-        return {int(hit.id) for reply in replies for hit in reply.hits}, search.list_errors() + damaged
+        return {int(hit.id) for reply in replies for hit in reply.hits}, search.list_errors()
 
     async def search_node(self, node: str, request: SearchRequest) -> FoundAlerts:
         owner = request.filter.owner.encode()

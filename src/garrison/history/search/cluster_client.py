@@ -250,8 +250,7 @@ class ClusterSearch:
     ) -> list[str]:
         """Return hints that help the user understand a search result.
 
-        They name queried or grouped fields that no record has, and records that were skipped because they are deleted
-        or damaged.
+        They name queried or grouped fields that no record has, and records that were skipped because they are deleted.
 
         Call it after `search_all_nodes` or `fetch_page`. Pass the displayed records as `records`, because their fields
         are known to exist and need no extra search.
@@ -282,15 +281,7 @@ class ClusterSearch:
             for deletion in self._deletions
             if deletion.kind == alert_filter.kind and alert_filter.since <= deletion.until
         ]
-        return (
-            hints
-            + self._copy_hints
-            + [
-                f"{node}: {outcome.damaged} lines in the files of this period are damaged and were not searched"
-                for node, outcome in self.outcomes.items()
-                if outcome.damaged
-            ]
-        )
+        return hints + self._copy_hints
 
     async def fetch_page(
         self, alert_filter: AlertFilter, offset: int, limit: int, sort: str = ""
@@ -352,6 +343,8 @@ def _build_request_for_full_records(hits: list[Hit], alert_filter: AlertFilter) 
 
 def _list_reply_errors(reply: SearchResult, alert_filter: AlertFilter) -> list[str]:
     errors = [f"a file cannot be read: {reason}" for reason in reply.faults]
+    if reply.damaged:
+        errors.append(f"{reply.damaged} lines in the files of this period are damaged and were not searched")
     if reply.reached > alert_filter.since:
         limit = "memory" if reply.lacks_memory else "time"
         errors.append(
