@@ -15,7 +15,8 @@ from garrison.config.home import Home
 from garrison.config.model import AuthConfig, ManagerConfig
 from garrison.config.parse import parse_manager_config
 from garrison.config.sections.checks import is_ip_address
-from garrison.core.errors import ConfigError
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import ConfigError, StoreError
 
 NAMES = {"own": ("127.0.1.1",), "a.example.org": ("192.0.2.1",), "public.example.org": ("203.0.113.1",)}
 Place = Callable[..., Placement]
@@ -139,3 +140,12 @@ def test_a_former_nats_member_missing_from_the_nodes_list_gets_a_warning_with_th
     (engine / "data").mkdir(parents=True)
     (engine / "layout").write_text("replicated")
     assert "correct line 3 of" in place(members, node_type="worker").membership_problem
+
+
+@pytest.mark.parametrize("content", [b"", b"0123", b"\xff" * 32])
+def test_a_damaged_key_of_a_single_node_is_named(tmp_path: Path, content: bytes) -> None:
+    home, config = Home(tmp_path), parse_manager_config("<ossec_config/>", "ossec.conf").config
+    placement_load.resolve_placement(config, home, SystemEntropy())
+    (home.engine / "lone.key").write_bytes(content)
+    with pytest.raises(StoreError, match=r"lone\.key"):
+        placement_load.resolve_placement(config, home, SystemEntropy())

@@ -9,6 +9,7 @@ Source: docs/decisions/042-the-own-entry.md.
 
 from __future__ import annotations
 
+import re
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -35,7 +36,8 @@ from garrison.coordination.identity.certificates import (
 from garrison.coordination.nats.probe_client import Prober, Reach
 from garrison.coordination.nats.server import has_replicated_data
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ConfigError, Diagnostic, PeerError
+from garrison.core.errors import ConfigError, Diagnostic, PeerError, StoreError
+from garrison.core.files import write_atomic
 from garrison.core.listener import wildcard_address
 
 
@@ -324,6 +326,8 @@ def _load_or_create_standalone_key(home: Home, entropy: Entropy) -> str:
     path = home.engine / "lone.key"
     if not path.is_file():
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        path.touch(0o600)
-        path.write_text(entropy.bytes(16).hex())
-    return path.read_text().strip()
+        write_atomic(path, entropy.bytes(16).hex().encode(), 0o600)
+    key = path.read_text("ascii", "replace").strip()
+    if not re.fullmatch("[0-9a-f]{32}", key):
+        raise StoreError(str(path), "the key is damaged: put the file back, or delete it to get a new key")
+    return key
