@@ -234,6 +234,7 @@ class NodeStatus:
             alarms=alarms,
             notices=[
                 *self._duties.joining.list_former_data_warnings(),
+                *(self._data.engine.list_notices() if self._data.engine is not None else ()),
                 *copy_notices,
                 *incident_notices,
                 *analysis.ruleset_reloader.notices,

@@ -345,3 +345,34 @@ def test_node_presence_tracking_lists_live_nodes_and_rejects_a_duplicate_node_na
         await asyncio.gather(*tasks)
 
     asyncio.run(play())
+
+
+@pytest.mark.long
+def test_an_only_member_sets_damaged_files_aside_and_names_the_backup(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with engines(tmp_path) as (member,), linked(member, "one") as link:
+            bucket = await link.open_bucket("agents")
+            await until(lambda: put(bucket, "first"))
+            await member.end()
+            for block in member.settings.folder.glob("data/jetstream/NODES/streams/KV_agents/msgs/*.blk"):
+                block.write_bytes(block.read_bytes().replace(b"first", b"wrong"))
+            member.begin()
+            assert "garrison restore" in str(await until(member.engine.list_notices))
+
+    asyncio.run(play())
+
+
+def test_a_write_error_in_a_damaged_file_is_not_blamed_on_a_full_disk(tmp_path: Path) -> None:
+    recorded = (  # by nats-server 2.15.1
+        "[7533] 2026/12/29 00:19:42.533489 [ERR] JetStream stream 'NODES > KV_identities' critical write error: "
+        "malformed or corrupt message in 2.blk: invalid checksum\n"
+    )
+
+    async def play() -> None:
+        async with engines(tmp_path) as (member,):
+            await until(lambda: member.engine.state() is EngineState.READY)
+            with member.settings.log_path.open("a") as file:
+                file.write(recorded)
+            assert "move queue/engine/data away" in await until(member.engine.describe_disk_problem)
+
+    asyncio.run(play())

@@ -2,7 +2,7 @@
 
     queue/engine/engine.conf   written at every start
     queue/engine/engine.pid    written by the engine; identifies a stale engine of this installation
-    queue/engine/data/         its data; a member of three moves it to `data.damaged` if it changed during a stop
+    queue/engine/data/         its data; it moves to `data.damaged` if it changed during a stop
     queue/engine/probe         a test write, which shows a full or read-only disk
     queue/engine/tls/          its certificate, see `identity.certificates`
     queue/engine/issued.json   the valid identities of restricted nodes, see `identity.restricted_nodes`
@@ -111,6 +111,8 @@ class NatsServer:
         self.ask_if_storing_stopped: Callable[[], Awaitable[bool]] | None = None
         """Asks the running engine. The node sets it, because its link is built later."""
         self._probe_error = self._write_error = ""
+        self._is_corrupt = False
+        """True once the engine has refused to write to a damaged file. No restart mends that."""
         self._failed_start = 0
         """The value of `starts` at the last write error. That process stores nothing more."""
         self._quit = Stop()
@@ -177,11 +179,10 @@ class NatsServer:
         self._prepare_folders_and_config()
         log.info("The cluster engine is %s", self._program)
         await terminate_stale_server(self.settings, self._clock)
-        if self.settings.is_clustered and (
-            damaged := await asyncio.to_thread(find_damaged_file, self.settings)
-        ):
-            reason = f"{damaged} is damaged, so this member copies all tables from the others"
-            archive_engine_data(self.settings.folder, "damaged", reason)
+        if damaged := await asyncio.to_thread(find_damaged_file, self.settings):
+            archive_engine_data(
+                self.settings.folder, "damaged", f"{damaged} is damaged, so this member starts empty"
+            )
         quitting = start_task(self._set_quit_event_when_stopped(stop), name="engine.quit")
         checks = run_periodically(self._clock, PROBE_INTERVAL_S, self._check_disk, self._quit, name="disk")
         checking = start_task(checks, name="engine.disk")
@@ -202,7 +203,7 @@ class NatsServer:
         if not stop.is_set():
             archive_engine_data(self.settings.folder, "left")
             await stop.wait()
-        elif self.settings.is_clustered and self.starts:
+        elif self.starts and not self._is_corrupt:
             await asyncio.to_thread(save_checksums, self.settings)
 
     async def _set_quit_event_when_stopped(self, stop: Stop) -> None:
@@ -295,7 +296,7 @@ class NatsServer:
             self._note_write_error(error.reason)
             return
         self._probe_error = ""
-        if self._state is not EngineState.READY or self._restart_at is not None:
+        if self._state is not EngineState.READY or self._restart_at is not None or self._is_corrupt:
             return
         start = self.starts
         if self._failed_start != start:
@@ -314,9 +315,23 @@ class NatsServer:
 
     def describe_disk_problem(self) -> str:
         """Return "problem: remedy" from a failed write until a new engine process works, else an empty string."""
+        if self._is_corrupt:
+            return (
+                "the files of its engine are damaged: stop the node, move queue/engine/data away, and start it; "
+                "the status then names the next step"
+            )
         if not self._write_error:
             return ""
         return f"its engine cannot write to its disk ({self._write_error.replace(':', ',')}): {DISK_REMEDY}"
+
+    def list_notices(self) -> list[str]:
+        """Return "problem: remedy" while the folder exists to which damaged data was moved."""
+        if not (self.settings.folder / "data.damaged").exists():
+            return []
+        restore = "" if self.settings.is_clustered else "run garrison restore with the last backup, "
+        return [
+            f"its engine started empty after damage: {restore}check the disk, and delete queue/engine/data.damaged"
+        ]
 
     def _is_restart_due(self) -> bool:
         return self._restart_at is not None and self._clock.monotonic() >= self._restart_at
@@ -372,6 +387,7 @@ class NatsServer:
             return
         if event.kind is EngineEvent.DISK:
             self._note_write_error("see logs/engine.log")
+            self._is_corrupt |= "malformed or corrupt" in event.detail
         if event.kind is EngineEvent.FOREIGN_KEY and (member := self._find_member_by_address(event.peer)):
             self._foreign_seen_at[member] = self._clock.monotonic()
         if not self._log_limit.try_acquire(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
