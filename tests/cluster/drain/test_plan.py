@@ -272,7 +272,7 @@ def test_a_node_marked_as_drained_moves_all_its_agents_and_stays_drained_after_a
     play(scene())
 
 
-def test_corrupt_drain_marker_in_nats_or_on_disk_is_ignored(
+def test_a_damaged_drain_mark_does_not_end_the_drain(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -284,8 +284,8 @@ def test_corrupt_drain_marker_in_nats_or_on_disk_is_ignored(
         async with following(One(hub, "w1", tmp_path, clock, Agents("001"))) as node:
             await until(node.marks.settled.is_set)
             assert (
-                node.set_draining == []
-                and "cannot be read and is ignored" in caplog.text
+                node.set_draining == [True]
+                and "so this node counts as drained" in caplog.text
                 and "The entry w1 of drains" in caplog.text
             )
 
