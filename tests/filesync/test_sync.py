@@ -53,8 +53,10 @@ class Node:
         (self.root / path).write_text(text)
 
     def read(self, path: str) -> str | None:
-        file = self.root / path
-        return file.read_text() if file.is_file() else None
+        try:
+            return (self.root / path).read_text()
+        except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+            return None
 
 
 @asynccontextmanager
