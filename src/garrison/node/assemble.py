@@ -214,7 +214,7 @@ class Node:
                 duties.current_placement,
                 data.cluster_keys.credentials.files,
                 self.certificates.list_problems,
-                self.status.describe_disk_fault,
+                lambda: [self.status.describe_disk_fault(), *self.status.list_alarms()],
             ),
             MemberCommands(deps, duties.membership),
             self.recovery,

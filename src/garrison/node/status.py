@@ -202,7 +202,7 @@ class NodeStatus:
         counts = self._events.analysis.sum_counts()
         failed, dropped_responses = counts.pop("failed"), counts.pop("dropped_responses")
         alarms, processes, intake = (
-            self._critical_problems(),
+            self.list_alarms(),
             self._child_process_statuses(),
             self._make_intake_report(),
         )
@@ -290,7 +290,7 @@ class NodeStatus:
             del running["wazuh-authd"]
         return running
 
-    def _critical_problems(self) -> list[str]:
+    def list_alarms(self) -> list[str]:
         """Return the critical problems: cases in which the cluster engine has lost data that this node still has."""
         if self._duties.joining.is_seeding_new_cluster():
             return []

@@ -105,6 +105,8 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         status = nodes.try_garrison("m1", "cluster", "status")
         assert status.returncode == 2 and "older agents" in status.stdout, status.stdout
         assert "older shared files" in status.stdout
+        doctor = nodes.try_garrison("m1", "cluster", "doctor")
+        assert doctor.returncode == 2 and "older agents" in doctor.stdout, doctor.stdout
         nodes.wait(lambda: "and w1 keeps them" in str(nodes.ask("m1", "incidents", {})["gaps"]))
         done = nodes.garrison("m1", "cluster", "recover")
         assert done.returncode == 0, done.stdout + done.stderr

@@ -13,6 +13,7 @@ from garrison.cluster.network.survey_client import add_agent_port_probes, probe_
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.certificates import IdentityFiles
 from garrison.coordination.nats.probe_client import Prober
+from garrison.core.log import printable
 
 
 class NetworkCommands:
@@ -27,13 +28,13 @@ class NetworkCommands:
         placement: Callable[[], Placement],
         files: IdentityFiles,
         warnings: Callable[[], list[str]],
-        disk_fault: Callable[[], str],
+        faults: Callable[[], list[str]],
     ) -> None:
         self._deps = deps
         self._placement = placement
         self._files = files
         self._warnings = warnings
-        self._disk_fault = disk_fault
+        self._faults = faults
         self._lock = asyncio.Lock()
 
     @handler
@@ -49,5 +50,5 @@ class NetworkCommands:
 
         async with self._lock:
             survey = await asyncio.to_thread(run_probes)
-        faults = [*survey.faults, *filter(None, [self._disk_fault()])]
+        faults = [*survey.faults, *(printable(text, 900) for text in self._faults() if text)]
         return replace(survey, faults=faults, warnings=self._warnings())

@@ -336,7 +336,7 @@ class HistoryCopies:
             )
             (problems if is_urgent else notices).append(
                 f"no running node has {gap.node}'s {gap.describe()}: "
-                "start the holder of their copy if it is down; searches of this period are partial"
+                "start the holder of their copy if it is down, else they are lost; searches of this period are partial"
             )
         if len(gaps) > MAX_SHOWN_GAPS:
             notices.append(
