@@ -6,7 +6,7 @@ import asyncio
 import os
 import random
 import signal
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import AsyncExitStack, nullcontext, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -207,10 +207,16 @@ def test_a_member_whose_files_changed_during_a_stop_copies_the_tables_again(tmp_
     async def play() -> None:
         async with engines(tmp_path, 3) as members, linked(members[1], "two", members[1:]) as link:
             member, folder = members[0], members[0].settings.folder
-            block = folder / "data/jetstream/NODES/streams/KV_agents/msgs/1.blk"
+
+            def find_block() -> Path | None:
+                for block in folder.glob("data/jetstream/NODES/streams/KV_agents/msgs/*.blk"):
+                    with suppress(FileNotFoundError):  # a replica that catches up replaces its first block
+                        if b"first" in block.read_bytes():
+                            return block
+                return None
 
             async def restart(content: bytes = b"first") -> None:
-                await until(lambda: block.exists() and b"first" in block.read_bytes(), what="the replica")
+                block = await until(find_block, what="the replica")
                 await member.end()
                 block.write_bytes(block.read_bytes().replace(b"first", content))
                 member.begin()
@@ -223,7 +229,7 @@ def test_a_member_whose_files_changed_during_a_stop_copies_the_tables_again(tmp_
             assert not (folder / "data.damaged").exists()
             await restart(b"wrong")
             assert (folder / "data.damaged").exists()
-            await until(lambda: block.exists() and b"first" in block.read_bytes(), what="a new replica")
+            await until(find_block, what="a new replica")
 
     asyncio.run(play())
 
