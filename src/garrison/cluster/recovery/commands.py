@@ -18,7 +18,16 @@ from garrison.cluster.recovery.plan import (
     has_data_lost_by_engine,
     rebuild_pushed_config_from_copies,
 )
-from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
+from garrison.cluster.recovery.stores import (
+    AGENTS,
+    FILES,
+    IDENTITIES,
+    NEWER_USERS_KEY,
+    PUSHED,
+    STORES,
+    USERS,
+    DataStore,
+)
 from garrison.cluster.rpc.recovery import (
     AcceptRemovals,
     ExportUsers,
@@ -52,6 +61,9 @@ from garrison.filesync.manifest import COMPLETE
 from garrison.registry.membership_store import restore_pasts
 from garrison.registry.recovery_store import plan_recovery_from_bucket, restore_agents
 from garrison.registry.sync import TABLE_KEY
+
+RELOAD_TIMEOUT_S = 3.0
+"""Time for which the restore of entries is repeated, while the engine reloads its identities."""
 
 LOAD_TIMEOUT_S = 60.0
 """Time for all nodes to load the restored data."""
@@ -162,14 +174,16 @@ class RecoveryCommands:
 
     async def _recover_all_data_stores(self, recovery: _Recovery) -> None:
         for store in STORES:
-            if store in self.steps:
+            if store in self.steps and store is not IDENTITIES:
                 await self.steps[store](recovery)
-        if not recovery.asked.is_tried:  # last, because this makes the nodes discard their local copies
+        if not recovery.asked.is_tried:  # late, because this makes the nodes discard their local copies
             for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
                 if lost := find_copies_of_lost_tables(store, recovery.snapshots):
                     await supersede_table_copies(
                         await self._deps.link.open_bucket(store.buckets[0]), key, lost, self._entropy
                     )
+        # Each restored identity makes the engine reload, and it answers no request for a moment.
+        await self._coordinate_entry_recovery(IDENTITIES, recovery)
 
     async def seed_engine_from_local_data(self) -> bool:
         """Fill a new, empty NATS JetStream cluster with this node's local agents, shared files, API users and pushed
@@ -352,12 +366,16 @@ class RecoveryCommands:
 
     @handler
     async def _settle_lost_entries(self, request: SettleLostEntries) -> Acknowledged:
-        try:
-            if (mirror := self._mirrors.get(request.store)) is not None:
-                await mirror.settle_loss(is_accepted=request.is_loss_accepted)
-        except CoordinationError as error:
-            raise self._wrap_error_for_remote_caller(error) from error
-        return Acknowledged()
+        deadline = self._clock.monotonic() + RELOAD_TIMEOUT_S
+        while True:
+            try:
+                if (mirror := self._mirrors.get(request.store)) is not None:
+                    await mirror.settle_loss(is_accepted=request.is_loss_accepted)
+                return Acknowledged()
+            except CoordinationError as error:
+                if self._clock.monotonic() >= deadline:
+                    raise self._wrap_error_for_remote_caller(error) from error
+            await self._clock.sleep(POLL_INTERVAL_S)
 
     @handler
     async def _restore_users_from_local_copy(self, request: RestoreUsers) -> Acknowledged:
