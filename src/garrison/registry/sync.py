@@ -329,8 +329,8 @@ class RegistrySync:
 
         Return False if the engine has lost those agents.
 
-        A local copy from an early release has no table id. In that case, it is enough that one agent has the same key
-        in the engine.
+        A damaged copy has no table id. In that case, it is enough that one agent has the same key in the engine, or
+        the same name and time of enrollment.
         """
         agents = self._agents.snapshot()
         if self._table.id and table.is_continuation_of(self.get_table_origin()):
@@ -342,7 +342,10 @@ class RegistrySync:
             return False
         for agent in nlargest(MAX_COMPARED_RECORDS, agents, key=lambda agent: agent.revision):
             entry = await bucket.get(model.agent_key(agent.id))
-            if entry is not None and model.decode_agent(entry.value).key == agent.key:
+            stored = model.decode_agent(entry.value) if entry is not None else None
+            if stored and (
+                stored.key == agent.key or (stored.name, stored.added_at) == (agent.name, agent.added_at)
+            ):
                 return True
         return False
 
