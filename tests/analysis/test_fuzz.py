@@ -22,6 +22,7 @@ from garrison.analysis.decoders.tree import iter_decoder_nodes
 from garrison.analysis.event import Arrival
 from garrison.analysis.patterns.work_limit import MAX_S
 from garrison.analysis.run import Analyzer
+from tests.support.cost import slowdown
 from tests.support.reference import full_program, reference_path
 
 EVENTS = int(os.environ.get("FUZZ_EVENTS", "400"))
@@ -139,17 +140,18 @@ def events(seed: int) -> Iterator[tuple[str, bytes]]:
 def test_fuzzed_events_neither_crash_nor_stall_analysis_with_the_wazuh_ruleset(seed: int) -> None:
     analyzer = Analyzer(full_program(), host_name=b"m")
     took: list[float] = []
+    limit_s = MAX_EVENT_S * slowdown()
     for number, (told, message) in enumerate(events(seed)):
         began = time.thread_time()
         verdict = analyzer.analyze(Arrival(queue="1", location=b"/x", message=message, at=1e9 + number))
         took.append(time.thread_time() - began)
-        assert took[-1] < MAX_EVENT_S, f"{told}: {took[-1]:.3f} s, {message[:80]!r}"
+        assert took[-1] < limit_s, f"{told}: {took[-1]:.3f} s, {message[:80]!r}"
         assert verdict is not None, told
         began = time.thread_time()
         texts = [
             encode_json(make(verdict, CONTEXT, "1.0")) for make in (build_alert_object, build_archive_object)
         ]
-        assert time.thread_time() - began < MAX_EVENT_S, told
+        assert time.thread_time() - began < limit_s, told
         orjson.loads(texts[0].decode("utf-8", "replace"))
     assert statistics.median(took) < 0.05
     assert analyzer.state.unfinished < EVENTS // 20

@@ -90,7 +90,7 @@ def test_xml_bombs_are_processed_within_a_second(text: str) -> None:
         with contextlib.suppress(ConfigError):
             decode_xml(text, "x")
 
-    assert cost_s(read, 1.0) < 1.0  # some 50 ms on an idle machine; quadratic ones take minutes
+    assert cost_s(read, 1.0) < 1.0  # quadratic ones take minutes
 
 
 PIECES = st.sampled_from(

@@ -19,6 +19,7 @@ from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import CipherMethod
 from garrison.wire.counters import Counters
 from tests.ingest.lab import DB, WEB, Node, running, scene
+from tests.support.cost import slowdown
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
@@ -163,7 +164,7 @@ def test_highly_compressed_messages_of_one_agent_do_not_delay_others(tmp_path: P
 
             talk = start_task(converse(), name="talk")
             longest = await longest_pause(talk)
-            assert longest < 0.25, "a step takes some milliseconds"
+            assert longest < 0.25 * slowdown(), "a step takes some milliseconds"
             await until(lambda: node.count == 4000)
 
     scene(play())

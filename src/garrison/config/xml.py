@@ -118,8 +118,8 @@ def decode_xml(text: str, path: str) -> XmlElement:
     """
     if len(text) > MAX_BYTES:
         raise _make_config_error(path, 0, "the file is too large", f"at most {MAX_BYTES} bytes are allowed")
-    text = _BARE_AMPERSAND.sub("&amp;", _strip_comments(_strip_xml_declaration(text), path))
-    text = _TEXT_BRACKET.sub(r"\1&lt;", text)
+    text = _TEXT_BRACKET.sub(r"\1&lt;", _strip_comments(_strip_xml_declaration(text), path))
+    text = _BARE_AMPERSAND.sub("&amp;", text)
     parser = expat.ParserCreate("utf-8")
     builder = _ElementTreeBuilder(parser)
     parser.buffer_text = True
