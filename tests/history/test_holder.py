@@ -133,6 +133,7 @@ async def test_status_names_a_single_copy_when_the_holder_repeats_its_last_annou
         list_absent_nodes=list,
         is_restricted=lambda name: False,
         knows_nodes=lambda: True,
+        lacks_node_list=lambda: False,
         is_master=lambda: False,
         probe_node=double,
     )

@@ -111,6 +111,7 @@ class HistoryNode(SimNode):
             link=self.link, presence=self.presence, clock=clock, entropy=self.entropy, outputs=NoOutputs(),
             list_absent_nodes=self.known_nodes.list_absent, is_restricted=lambda node: False,
             knows_nodes=lambda: self.known_nodes.is_caught_up, is_master=self.lease.is_held,
+            lacks_node_list=lambda: self.known_nodes.is_unknown,
             probe_node=lambda node: self.probe(node),
         )  # type: ignore[arg-type]  # fmt: skip
         self.copies = HistoryCopies(self.logs, HistoryConfig(), deps)

@@ -77,3 +77,17 @@ def test_a_changed_mark_in_the_copy_of_the_identities_raises_no_alarm() -> None:
     told: list[str] = []
     simulate(595, say=told.append)
     assert "queue/identities.json is given another id" in told
+
+
+@pytest.mark.long
+def test_a_recovery_keeps_the_files_that_the_newest_node_could_not_write() -> None:
+    told: list[str] = []
+    simulate(690, say=told.append)
+    assert {"fault: w5 has a disk with EROFS", "fault: ['m1', 'm2', 'm3'] go back"} <= set(told)
+
+
+@pytest.mark.long
+def test_a_search_is_partial_at_a_node_that_has_lost_its_list_of_nodes_and_the_engine() -> None:
+    told: list[str] = []
+    simulate(895, say=told.append)
+    assert {"queue/known_nodes.json is cut at a line end", "fault: m1 has a disk with EROFS"} <= set(told)

@@ -272,6 +272,8 @@ class SharedFiles:
         local_files = _file_map_after_sync_steps(
             local_files, done
         )  # a file that was deleted just now is no part of the base
+        if any(isinstance(step, WriteFile | DeleteFile) and step.path in undone for step in steps):
+            position = 0  # or a recovery would take the unwritten files for deleted ones
         if (
             self.planner.update_last_synced_state(
                 local_files, self.manifest.files, table if is_all_attempted else None, position

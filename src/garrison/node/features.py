@@ -147,6 +147,7 @@ class Features:
             knows_nodes=lambda: data.known_nodes.is_caught_up and data.restricted_nodes.is_caught_up,
             is_master=data.lease.is_held,
             probe_node=self._probe_node,
+            lacks_node_list=lambda: data.known_nodes.is_unknown,
         )
         return HistoryCopies(context.home.logs, context.config.history, deps)
 

@@ -43,13 +43,18 @@ class KnownNodes:
         self._clock = clock
         self._cache_path = cache_path
         self._is_master = is_master
-        self._is_unsaved = False
+        self._is_unsaved = self._has_cache = False
         self._mirror = Mirror(link, clock, BUCKET, decode_node_entry, self._save_cache)
 
     @property
     def is_caught_up(self) -> bool:
         """True once the list was read from the cluster engine."""
         return self._mirror.caught_up.is_set()
+
+    @property
+    def is_unknown(self) -> bool:
+        """True while neither the cluster engine nor the local file has given the list."""
+        return not (self._has_cache or self.is_caught_up)
 
     def get_all(self) -> Mapping[str, NodeInfo]:
         """Return all known nodes, running or not, keyed by name."""
@@ -107,6 +112,7 @@ class KnownNodes:
     def _load_cache(self) -> None:
         try:
             self._mirror.items = decode_nodes(self._cache_path.read_bytes())
+            self._has_cache = True
         except FileNotFoundError:
             return
         except (OSError, PeerError) as error:

@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import msgspec
+
 from garrison.config.model import HistoryConfig
 from garrison.coordination.identity.copy_map import CopyMap
 from garrison.coordination.identity.history_info import CopyInfo, HistoryInfo
@@ -70,6 +72,7 @@ class CopyDependencies:
     is_master: Callable[[], bool]
     probe_node: Callable[[NodeInfo], Awaitable[bool | None]]
     """Returns True if the node answers on its agent port, False if its host refuses, and None without any answer."""
+    lacks_node_list: Callable[[], bool]
 
 
 class HistoryCopies:
@@ -280,9 +283,12 @@ class HistoryCopies:
     def plan_coverage(self) -> Coverage:
         """Return the copies that a search may read, and the records that it cannot find."""
         cluster = self._map_cluster()
-        return plan_coverage(
+        coverage = plan_coverage(
             cluster, self._find_gaps(cluster), is_cut_off=not self._sees_cluster(), at=self._get_time()
         )
+        if self._deps.lacks_node_list():
+            return msgspec.structs.replace(coverage, without_node_list=(self._name,))
+        return coverage
 
     def describe_state(self) -> tuple[list[str], list[str]]:
         """Return the problems and the notices for this node's status, each in the form "problem: remedy"."""

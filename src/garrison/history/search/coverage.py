@@ -12,6 +12,7 @@ from garrison.history.segments import Kind
 MAX_CLOCK_OFFSET_S = 30.0
 """A node whose entry is this far from the present has another time. An entry itself is up to ten seconds old."""
 _JUST_STARTED = "it has just started, and may lack records of its copy: try again in some seconds"
+_NO_NODE_LIST = "it does not know the other nodes until it reaches the cluster engine"
 
 
 class Gap(Struct, frozen=True):
@@ -75,6 +76,8 @@ class Coverage(Struct, frozen=True):
     at: float = 0.0
     runs: dict[str, str] = {}
     """The `instance` of each live node. The other members say nothing about a later one."""
+    without_node_list: tuple[str, ...] = ()
+    """The asked node, if it does not know which other nodes exist."""
 
     def list_started_nodes(self, earlier: Coverage) -> list[tuple[str, str]]:
         """Return each node that has started since `earlier`, with the reason why it may lack records."""
@@ -96,6 +99,7 @@ class Coverage(Struct, frozen=True):
             ),
             *((node, "it has not refilled its history yet: try again later") for node in self.refilling),
             *((node, _JUST_STARTED) for node in self.unchecked),
+            *((node, _NO_NODE_LIST) for node in self.without_node_list),
             *(
                 (gap.node, f"no running node has its {gap.describe()}")
                 for gap in self.gaps
