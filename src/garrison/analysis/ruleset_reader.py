@@ -168,12 +168,13 @@ def _load_cdb_list_file(
         contents_by_name.update((name, text) for name in list_names if name not in contents_by_name)
 
 
-def build_thresholds(alerts: AlertsConfig, timeframe_s: int) -> Thresholds:
+def build_thresholds(config: RulesetConfig, alerts: AlertsConfig, timeframe_s: int) -> Thresholds:
     """Return the alert levels of a node's configuration, with the default time frame of its rules."""
     return Thresholds(
         log_alert_level=alerts.log_alert_level,
         email_alert_level=alerts.email_alert_level,
         timeframe_s=timeframe_s,
+        is_strict=config.compatibility == "strict",
     )
 
 
@@ -225,7 +226,7 @@ def load_ruleset(
         decoders=read_with_sets("decoders", decoders, config.decoder_exclude),
         rules=read_with_sets("rules", rules, config.rule_exclude),
         lists=set_lists | lists,
-        thresholds=build_thresholds(alerts, timeframe_s),
+        thresholds=build_thresholds(config, alerts, timeframe_s),
         faults=tuple(diagnostics),
     )
 

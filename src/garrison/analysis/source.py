@@ -23,11 +23,13 @@ class Thresholds:
     The defaults match Wazuh's stock configuration.
 
     `timeframe_s` is the time span of composite rules without their own `timeframe`: `analysisd.default_timeframe`.
+    `is_strict` asks for the alerts of Wazuh 4.x alone.
     """
 
     log_alert_level: int = 3
     email_alert_level: int = 12
     timeframe_s: int = 360
+    is_strict: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -450,6 +450,11 @@ class RulesetConfig(Options):
     lists: tuple[str, ...] = option(
         (), TEXTS, "A CDB list that rules can use, such as `etc/lists/NAME`.", name="list"
     )
+    compatibility: str = option(
+        "extended",
+        choice_type("extended", "strict"),
+        "`strict` gives the alerts of Wazuh 4.x alone, without [further layers](layers.md#the-alerts-of-4x-alone).",
+    )
 
     OTHER_OPTIONS = tuple(
         Option(f"{name}@pattern", ValueType("OS_Regex"), "Only files whose path matches are read.", "`.xml$`")

@@ -143,7 +143,7 @@ class RulesetStore:
     def load_copy(self, config: ManagerConfig, digest: str) -> Program:
         """Compile the last good copy, as an analyzer process does. Raises `StoreError` unless it has this digest."""
         copy = self._load_last_good_copy(
-            build_thresholds(config.alerts, config.internal.analysisd_default_timeframe_s)
+            build_thresholds(config.ruleset, config.alerts, config.internal.analysisd_default_timeframe_s)
         )
         if copy is None or self.copy_digest != digest:
             raise StoreError(str(self._copy), "it is not the ruleset of the main process")
