@@ -1,6 +1,7 @@
 """`garrison` with a wall clock that is shifted by the seconds in the file `clock-shift` of its home folder.
 
     shift_clock(nodes["w1"], 25 * 86_400)     # before the start; a running shifted node follows within a second
+    stop_clock(nodes["m1"])                   # all events have one time, however slow the machine is
 
 Only the main process is shifted, and the times of files stay true.
 """
@@ -24,6 +25,12 @@ def shift_clock(node: Any, seconds: float) -> None:
     node.program = PROGRAM
 
 
+def stop_clock(node: Any) -> None:
+    """Keep the wall clock of a `NodeProcess` at the time of its start."""
+    (node.home / "clock-stopped").touch()
+    shift_clock(node, 0)
+
+
 def write_shift(home: Path, seconds: float) -> None:
     """Set the shift of a node that runs as `PROGRAM`."""
     (home / "clock-shift.new").write_text(str(seconds))
@@ -32,12 +39,19 @@ def write_shift(home: Path, seconds: float) -> None:
 
 @lru_cache(maxsize=1)
 def _read_shift(second: int) -> float:
-    return float((Path(sys.argv[sys.argv.index("--home") + 1]) / "clock-shift").read_text())
+    return float((_find_home() / "clock-shift").read_text())
+
+
+def _find_home() -> Path:
+    return Path(sys.argv[sys.argv.index("--home") + 1])
 
 
 if __name__ == "__main__":
     del sys.path[0]  # its modules would hide those of the standard library
     time.time = lambda: _read_time() + _read_shift(int(_read_time()))
+    if "--home" in sys.argv and (_find_home() / "clock-stopped").exists():
+        started_at = time.time()
+        time.time = lambda: started_at
     from garrison.cli.main import main
     from garrison.core.clock import SystemClock
 

@@ -81,8 +81,8 @@ class AlertLineEncoder:
         return line or encode_json(record.build_alert_object(verdict, self._context, alert_id)) + LINE_END
 
     def encode_archive_line(self, verdict: Verdict, alert_id: str) -> bytes:
-        """Return the line for archives.json: always with the full log, and with the rule only if its level is above 0."""
-        rule_info = verdict.rule if verdict.level > 0 else None
+        """Return the line for archives.json: always with the full log, and with the rule of a recorded event."""
+        rule_info = verdict.rule if record.is_rule_archived(verdict) else None
         try:
             line = self._try_encode_line_fast(verdict, alert_id, rule_info, include_full_log=True)
         except (UnicodeError, TypeError):

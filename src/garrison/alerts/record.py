@@ -99,9 +99,16 @@ def build_alert_object(verdict: Verdict, context: Context, alert_id: str) -> dic
 def build_archive_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Build the JSON object of an archive record.
 
-    It always has the full log, and has the rule only if the rule's level is above 0.
+    It always has the full log, and has the rule only if `is_rule_archived`.
     """
-    return _build_alert(verdict, context, alert_id, include_rule=verdict.level > 0, include_full_log=True)
+    return _build_alert(
+        verdict, context, alert_id, include_rule=is_rule_archived(verdict), include_full_log=True
+    )
+
+
+def is_rule_archived(verdict: Verdict) -> bool:
+    """Return True for a rule above level 0, and for a parent of level 0 that stands in for an ignored rule."""
+    return verdict.level > 0 or verdict.is_recorded
 
 
 def build_logtest_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
@@ -228,7 +235,7 @@ def _add_event_compliance_to_rule_object(rule: dict[str, Any], event: Event) -> 
             rule[match[1].decode("ascii").lower()] = values
     for name, value in event.dynamic:
         standard = name.removeprefix(_COMPLIANCE_PREFIX)
-        if standard != name:
+        if standard != name and b"." not in standard:  # an indexer would read a dot as a nested object
             listed = rule.setdefault(decode_log_text(standard), [])
             if isinstance(listed, list):
                 listed += [part.strip() for part in decode_log_text(value).split(",")]

@@ -21,7 +21,7 @@ from garrison.analysis.child_index import MAX_UNINDEXED
 from garrison.analysis.decoders.cjson import replace_nuls
 from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.decoders.fields import add_internal_field, replace_fields
-from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
+from garrison.analysis.decoders.header_forms import find_real_host, parse_syslog_or_device_header
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import program_sort_key, split_syslog_header
 from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, Arrival, Event, Verdict
@@ -395,7 +395,7 @@ class Analyzer:
         header = split_syslog_header(message)
         self._follows_byte = header.follows_byte
         agent, location, hostname = LOCAL_AGENT, raw_event.location, header.hostname
-        header_host = hostname
+        header_host = find_real_host(message, header)
         if location.startswith(b"["):
             agent, closed, rest = location[1:].partition(b"]")
             if not closed:

@@ -199,3 +199,17 @@ def test_sample_logs_of_modern_programs_are_split_into_host_program_and_message(
             host, text = TODAY.get(case["id"], ("web-1" if " web-1 " in line[:45] else None, ""))
             assert event.header_host == (None if host is None else host.encode()), case["id"]
             assert event.log.startswith(text.encode()), case["id"]
+
+
+@pytest.mark.parametrize(
+    ("log", "host"),
+    [
+        ("2026-12-18 15:02:53,001 gate proftpd[7]: text", "gate"),
+        ("2026-12-18 15:02:53,001 Error app: text", None),
+        ("2026-12-18 15:02:53,001 worker has ended", None),
+        ("2026-12-18T15:02:53+00:00 INFO app: text", None),
+    ],
+)
+def test_a_word_behind_the_time_of_an_application_is_no_host(log: str, host: str | None) -> None:
+    verdict = Analyzer(full_program(), host_name=b"vm").analyze(Arrival("1", b"x", log.encode(), 0.0))
+    assert verdict is not None and build_predecoder_object(verdict.event).get("hostname") == host

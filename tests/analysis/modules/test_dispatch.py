@@ -105,13 +105,24 @@ def test_a_fim_alert_contains_windows_permissions_whodata_audit_fields_and_tags(
         old_attributes={"perm": {}}, audit={"user_id": "0", "user_name": "root", "process_id": 7, "ppid": 0},
     )  # fmt: skip
     shown = alert(text, b"syscheck", "8")["syscheck"]
-    assert shown["win_perm_after"] == [{"name": "SYSTEM", "allowed": ["READ_DATA", "DELETE"]}]
+    assert shown["win_perm_after"] == [{"name": "SYSTEM", "allowed": ["READ_DATA", "DELETE"], "denied": []}]
     assert shown["attrs_after"] == ["ARCHIVE", "HIDDEN"] and shown["inode_after"] == 99999999999
     assert shown["tags"] == ["a", "b"] and shown["diff"] == "< x\n> y" and shown["hard_links"] == ["/etc/c"]
     assert shown["audit"] == {"user": {"id": "0", "name": "root"}, "process": {"id": "7", "ppid": "0"}}
     verdict = judged(text, b"syscheck", "8")
     assert verdict is not None
-    assert verdict.event.by_name[b"perm"] == b"SYSTEM (allowed): READ_DATA|DELETE"
+    assert verdict.event.by_name[b"perm"] == b"SYSTEM (allowed): READ_DATA|DELETE, SYSTEM (denied): "
+
+
+def test_windows_permissions_keep_odd_names_and_all_rights_of_one_name() -> None:
+    rights = {
+        "S-1": {"name": "Sales, old (EU)", "allowed": ["delete", "execute"]},
+        "S-2": {"name": "Sales, old (EU)", "allowed": ["read_data"]},
+    }
+    shown = alert(fim(attributes={"type": "file", "perm": rights}), b"syscheck", "8")["syscheck"]
+    assert shown["win_perm_after"] == [
+        {"name": "Sales, old (EU)", "allowed": ["DELETE", "EXECUTE", "READ_DATA"]}
+    ]
 
 
 def test_a_long_fim_path_is_truncated_in_full_log_but_not_in_the_path_field() -> None:
@@ -255,7 +266,11 @@ def test_an_inventory_row_is_decoded_as_a_syscollector_event() -> None:
         ),
         ("hotfixes", {"hotfix": "KB1"}, {"hotfix": "KB1"}),
         ("users", {"user_id": 0, "checksum": "c"}, {"user": {"user_id": "0"}}),
-        ("hwinfo", {"board_serial": "s", "cpu_mhz": 2.5}, {"hardware": {"serial": "s", "cpu_mhz": "2.5"}}),
+        (
+            "hwinfo",
+            {"board_serial": "s", "cpu_mhz": 2.5},
+            {"hardware": {"serial": "s", "cpu_mhz": "2.500000"}},
+        ),
     ],
 )
 def test_inventory_columns_are_mapped_to_alert_fields(

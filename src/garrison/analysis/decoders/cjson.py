@@ -315,6 +315,7 @@ def format_compact(value: Any) -> str:
 
 
 _PREFORMATTED: Final = -1
+_EPSILON: Final = 2.0**-52
 
 
 def _format_value(value: Any, *, is_compact: bool) -> str:
@@ -388,4 +389,5 @@ def _format_json_number(value: float) -> str:
     if value == int(value) and abs(value) <= _MAX_INT:
         return str(int(value)) if value or str(value)[0] != "-" else "-0"
     short = f"{value:.15g}"
-    return short if float(short) == value else f"{value:.17g}"
+    is_close = abs(float(short) - value) <= abs(value) * _EPSILON  # cJSON accepts an error in the last bit
+    return short if is_close else f"{value:.17g}"

@@ -34,6 +34,7 @@ _NAME = rb"[A-Za-z0-9()\-./@_]++"
 _IPV6 = rb"(?=[0-9A-Fa-f]*:[0-9A-Fa-f]*:)[0-9A-Fa-f:.]++(?:%[A-Za-z0-9]++)?"
 _LEVEL_WORD = rb"(?:TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|CRITICAL|SEVERE|FATAL)\b"
 """Matches a log level. Many applications write a level where syslog has the host; such logs are not syslog."""
+_LEVEL = re.compile(_LEVEL_WORD)
 _ESXI_LEVEL = rb"[A-Z][a-z]\(\d{1,3}\) "
 _HOST = rb"(?!" + _LEVEL_WORD + rb"|" + _ESXI_LEVEL + rb")(?:" + _IPV6 + rb"|" + _NAME + rb")"
 _FACILITY = (
@@ -149,6 +150,17 @@ def parse_syslog_or_device_header(message: bytes, *, skip_device_headers: bool =
     if match is None:
         return header
     return Header(message[match.end() :], match["stamp"], match["host"], match["program"], False)
+
+
+def find_real_host(message: bytes, header: Header) -> bytes | None:
+    """Return the host of a header that `predecode` cut, or None if that word is probably a part of the text.
+
+    Applications write other times than syslog does, and then a level or any word. So such a time needs a program too.
+    """
+    host = header.hostname
+    if host is None or header.timestamp is None or message[3:4] == b" ":
+        return host
+    return None if header.program_name is None or _LEVEL.fullmatch(host.upper()) else host
 
 
 def _parse_syslog_header(message: bytes) -> Header | None:

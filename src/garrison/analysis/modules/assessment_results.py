@@ -160,9 +160,12 @@ class AssessmentResults:
         policy = self._get_or_create_policy(agent, policy_id)
         before, is_new_file = policy.hash, policy.file_hash not in ("", hashes[1])
         policy.hash, policy.file_hash = (digest[:MAX_TEXT_BYTES] for digest in hashes)
-        if not is_new_file and self._record_if_results_match_agent_hash(agent, policy_id, policy, timestamp):
+        if is_new_file:  # the checks may mean something else now, so each of them alerts again
+            self._count -= len(policy.results)
+            policy.results.clear()
+        elif self._record_if_results_match_agent_hash(agent, policy_id, policy, timestamp):
             return before
-        policy.is_silent = not policy.results and self.seen.has_line(
+        policy.is_silent = not (is_new_file or policy.results) and self.seen.has_line(
             _encode_policy_state(agent, policy_id, policy)
         )
         self._request_full_results_from_agent(

@@ -71,7 +71,7 @@ def _decode_check(event: Event, message: Any, results: AssessmentResults) -> Non
     _add_sca_field_if_not_empty(event, "check.references", as_text(get_member(check, "references")))
     for name in _CHECK_LISTS:
         words = [word for word in as_text(get_member(check, name)).split(",") if word]
-        _add_sca_field_if_not_empty(event, f"check.{name}", cjson.format_compact(words) if words else "")
+        _add_sca_field_if_not_empty(event, f"check.{name}", cjson.format_array(words) if words else "")
     _add_sca_field_if_not_empty(event, "check.result", result)
     _add_sca_field_if_not_empty(event, "check.reason", as_text(get_member(check, "reason")))
     _add_sca_field_if_not_empty(event, "check.previous_result", before or "")

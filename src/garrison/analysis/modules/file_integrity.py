@@ -3,18 +3,21 @@ object. Pure.
 
     {"type":"event","data":{"path":"/etc/x","type":"modified","mode":"realtime","attributes":{...},"old_attributes":{...}}}
 
-Rules read the dynamic fields (`file`, `size_before`, ...); alerts contain `syscheck`. Start and end messages of a scan
-are not analyzed as events. The text format of agents before 3.11 is refused.
+Rules read this JSON (`event.log`) and the dynamic fields (`file`, `size_before`, ...). Only outputs show the readable
+text (`event.full_log`) and `syscheck`. Start and end messages of a scan are not analyzed as events. The text format of
+agents before 3.11 is refused.
 Source: docs/protocol/alerts.md 7.2.
 """
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from garrison.analysis.decoders import cjson
 from garrison.analysis.decoders.fields import add_text_field
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
@@ -32,7 +35,11 @@ from garrison.core.log import FOREIGN_BYTES, printable
 
 MAX_PATH_BYTES = 756
 """Maximum length of a path in the log text, as in Wazuh 4.x. Longer paths are shortened in the middle."""
-_CUT = " [...] "
+MAX_PERMISSIONS_BYTES = 255
+"""Maximum length of the log text's line on permissions, as in Wazuh 4.x. A longer one only says that they changed."""
+_CUT = b" [...] "
+_ACL_ENTRY = re.compile(r" \((allowed|denied)\): ?([^,]*)(?:, ?|$)")
+_KEPT_CHARS = FOREIGN_BYTES | {"\t"}
 _INDEX_FROM_VERSION = 3.0
 
 FILE, KEY, VALUE = "file", "registry_key", "registry_value"
@@ -120,10 +127,9 @@ def decode(event: Event) -> None:
     event.decoder = DecoderInfo(name=change.decoder_name())
     event.category = "ossec"
     for name, value in change.iter_rule_fields():
-        if value:
+        if value or name in change.empty_members:
             add_text_field(event, name, value)
-    event.full_log = event.log = encode_text(change.format_log())
-    event.size = len(event.log)
+    event.full_log = encode_text(change.format_log())
     event.extra = change.build_syscheck_object()
 
 
@@ -139,6 +145,8 @@ class _FileChange:
         self.path = self._get_json_member_text("path")
         self.change = self._get_json_member_text("type")
         self.kind = as_text(get_member(self._new, "type"))
+        self.empty_members = [name for name in ("mode", "arch", "value_name") if get_member(data, name) == ""]
+        """These members stay although they are empty, such as the name of a registry key's default value."""
         if not self.path or self.change not in _CHANGES or self.kind not in (FILE, KEY, VALUE, "registry"):
             raise NoEvent("no path, change or entry type")
         version = get_member(data, "version")
@@ -148,6 +156,10 @@ class _FileChange:
 
     def _get_json_member_text(self, member_name: str) -> str:
         return as_text(get_member(self._data, member_name))
+
+    def _get_value_type(self) -> str:
+        """Return the type of a registry value. After a change it is the old one, as in Wazuh 4.x."""
+        return as_text(get_member(self._old, "value_type")) or as_text(get_member(self._new, "value_type"))
 
     def decoder_name(self) -> bytes:
         """Return the name of the syscheck decoder for this change, such as `syscheck_deleted`.
@@ -174,7 +186,8 @@ class _FileChange:
         empty values.
         """
         yield "file", self.path
-        yield "hard_links", ",".join(list_strings_in_array(get_member(self._data, "hard_links")))
+        links = get_member(self._data, "hard_links")
+        yield "hard_links", cjson.format_compact(links) if isinstance(links, list) else ""
         yield "mode", self._get_json_member_text("mode")
         for attribute, old, new in self._iter_old_and_new_attribute_values():
             yield attribute.field, new
@@ -189,7 +202,7 @@ class _FileChange:
         yield "symbolic_path", as_text(get_member(self._new, "symlink_path"))
         yield "arch", self._get_json_member_text("arch")
         yield "value_name", self._get_json_member_text("value_name")
-        yield "value_type", as_text(get_member(self._new, "value_type"))
+        yield "value_type", self._get_value_type()
         yield "hash_full_path", self._get_json_member_text("index")
         yield "entry_type", self.kind
         yield "event_type", self.change
@@ -209,22 +222,25 @@ class _FileChange:
             lines += [
                 _format_attribute_change(attribute, _escape_line_ends(old), _escape_line_ends(new))
                 for attribute, old, new in self._iter_old_and_new_attribute_values()
-                if old and new and old != new
+                if old != new
             ]
         return "\n".join(lines) + "\n"
 
     def _format_file_or_registry_label(self) -> str:
-        path, arch, value = map(
-            _escape_line_ends,
-            (
-                _shorten_path(self.path),
-                self._get_json_member_text("arch"),
-                self._get_json_member_text("value_name"),
-            ),
+        path, arch, value = (
+            encode_text(self._get_json_member_text(name)) for name in ("path", "arch", "value_name")
         )
         if self.kind == KEY:
-            return f"Registry Key '{arch} {path}'"
-        return f"Registry Value '{arch} {path}\\{value}'" if self.kind == VALUE else f"File '{path}'"
+            title, whole = "Registry Key", b"%b %b" % (arch, path)
+            short = b"%b %b" % (arch, path[:713] + _CUT + path[-24:])
+        elif self.kind == VALUE:
+            title, whole = "Registry Value", b"%b %b\\%b" % (arch, path, value)
+            short = b"%b %b\\%b" % (arch, path[: max(751 - len(value), 0)] + _CUT, value)
+        else:
+            title, whole, short = "File", path, path[:719] + _CUT + path[-30:]
+        if len(whole) <= MAX_PATH_BYTES:
+            return f"{title} '{_escape_line_ends(whole.decode('utf-8', 'surrogateescape'))}'"
+        return f"{title} '{_escape_line_ends(short[:MAX_PATH_BYTES].decode('utf-8', 'ignore'))}'"
 
     # values for alerts
 
@@ -238,7 +254,7 @@ class _FileChange:
             "symbolic_path": as_text(get_member(self._new, "symlink_path")),
             "arch": self._get_json_member_text("arch"),
             "value_name": self._get_json_member_text("value_name"),
-            "value_type": as_text(get_member(self._new, "value_type")),
+            "value_type": self._get_value_type(),
         }
         for name in _SYSCHECK_ORDER:
             syscheck.update(self._iter_before_and_after_alert_fields(_BY_NAME[name]))
@@ -249,20 +265,17 @@ class _FileChange:
             "event": self.change,
             "audit": self._build_whodata_audit_object(),
         }
-        return {name: value for name, value in syscheck.items() if value}
+        return {name: value for name, value in syscheck.items() if value or name in self.empty_members}
 
     def _iter_before_and_after_alert_fields(self, attribute: Attribute) -> Iterator[tuple[str, Any]]:
         old, new = (
             _convert_attribute_for_alert(self._old, attribute.name),
             _convert_attribute_for_alert(self._new, attribute.name),
         )
-        name = attribute.shown
-        if name == "perm" and is_object(get_member(self._new, "perm")):
-            name = "win_perm"
-        if old and old != new:
-            yield f"{name}_before", old
-        if new:
-            yield f"{name}_after", new
+        for moment, value in (("before", old if old != new else ""), ("after", new)):
+            if value:
+                is_acl = attribute.name == "perm" and isinstance(value, list)
+                yield f"{'win_perm' if is_acl else attribute.shown}_{moment}", value
 
     def _build_whodata_audit_object(self) -> dict[str, dict[str, str]]:
         audit = get_member(self._data, "audit")
@@ -277,21 +290,15 @@ class _FileChange:
 
 def _escape_line_ends(value: str) -> str:
     """Escape line breaks in a value from an agent, so that the agent cannot inject lines into the log text."""
-    return printable(value, None, allowed_chars=FOREIGN_BYTES)
+    return printable(value, None, allowed_chars=_KEPT_CHARS)
 
 
 def _format_attribute_change(attribute: Attribute, old: str, new: str) -> str:
     before, after = attribute.words
     blank = "" if after.startswith((",", "\n")) else " "
-    return f"{before} '{old}'{blank}{after} '{new}'"
-
-
-def _shorten_path(path: str) -> str:
-    raw = encode_text(path)
-    if len(raw) <= MAX_PATH_BYTES:
-        return path
-    half = (MAX_PATH_BYTES - len(_CUT)) // 2
-    return raw[:half].decode("utf-8", "ignore") + _CUT + raw[-half:].decode("utf-8", "ignore")
+    line = f"{before} '{old}'{blank}{after} '{new}'"
+    is_too_long = attribute.name == "perm" and len(encode_text(line)) > MAX_PERMISSIONS_BYTES
+    return "Permissions changed." if is_too_long else line
 
 
 def _format_attribute_as_text(attributes: Any, attribute_name: str) -> str:
@@ -309,8 +316,9 @@ def _convert_attribute_for_alert(attributes: Any, attribute_name: str) -> Any:
     missing.
     """
     value = get_member(attributes, attribute_name)
-    if attribute_name == "perm" and is_object(value):
-        return [_convert_windows_acl_entry(entry) for _, entry in iter_members(value) if is_object(entry)]
+    if attribute_name == "perm":
+        text = _format_attribute_as_text(attributes, attribute_name)
+        return (_parse_windows_permissions(text) if "|" in text else None) or text
     if attribute_name == "attributes":
         return [word for word in as_text(value).split(", ") if word]
     if attribute_name == "mtime":
@@ -321,32 +329,34 @@ def _convert_attribute_for_alert(attributes: Any, attribute_name: str) -> Any:
     return as_text(value)
 
 
-def _convert_windows_acl_entry(acl_entry: Any) -> dict[str, Any]:
-    permission: dict[str, Any] = {"name": as_text(get_member(acl_entry, "name"))}
-    for right in ("allowed", "denied"):
-        if words := [word.upper() for word in list_strings_in_array(get_member(acl_entry, right))]:
-            permission[right] = words
-    return permission
+def _parse_windows_permissions(text: str) -> list[dict[str, Any]]:
+    """Return one object for each account in the text of Windows permissions, with `name`, `allowed` and `denied`."""
+    accounts: dict[str, dict[str, Any]] = {}
+    start = 0
+    for entry in _ACL_ENTRY.finditer(text):
+        name, start = text[start : entry.start()], entry.end()
+        rights = accounts.setdefault(name, {"name": name}).setdefault(entry[1], [])
+        rights += [right for right in entry[2].upper().split("|") if right]
+    return list(accounts.values())
 
 
 def _format_windows_permissions(acl: Any) -> str:
     """Format Windows permissions as text, for example `SYSTEM (allowed): READ_DATA|WRITE_DATA, Guests (denied):
-    DELETE`.
+    DELETE`. An account without a name has its SID.
     """
     parts = []
-    for _, entry in iter_members(acl):
-        if is_object(entry):
-            permission = _convert_windows_acl_entry(entry)
-            parts += [
-                f"{permission['name']} ({right}): {'|'.join(permission[right])}"
-                for right in ("allowed", "denied")
-                if right in permission
-            ]
+    for sid, entry in iter_members(acl):
+        name = get_member(entry, "name")
+        for kind in ("allowed", "denied"):
+            rights = get_member(entry, kind)
+            if rights is not None:
+                words = "|".join(list_strings_in_array(rights)).upper()
+                parts.append(f"{name if isinstance(name, str) else sid} ({kind}): {words}")
     return ", ".join(parts)
 
 
 def _format_local_time(epoch_seconds: Any) -> str:
     seconds = as_text(epoch_seconds)
-    if not seconds.isascii() or not seconds.isdecimal() or len(seconds) > 11 or not int(seconds):
+    if not seconds.isascii() or not seconds.isdecimal() or len(seconds) > 11:
         return ""
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(int(seconds)))

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from garrison.analysis.decoders.cjson import format_field_number
 from garrison.analysis.decoders.fields import add_text_field
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
@@ -130,7 +131,7 @@ def _convert_row_to_event_fields(table: str, row: Any) -> list[tuple[str, str]]:
     if table in OPEN_TABLES:
         prefix = OPEN_TABLES[table]
         columns = [(name, value) for name, value in iter_members(row) if name not in _NOT_SHOWN]
-        return [(prefix + name, as_text(value)) for name, value in columns[:MAX_COLUMNS]]
+        return [(prefix + name, _format_value(value)) for name, value in columns[:MAX_COLUMNS]]
     if table not in TABLES:
         raise NoEvent(f"table {table[:40]!r}")
     prefix, names = TABLES[table]
@@ -140,8 +141,14 @@ def _convert_row_to_event_fields(table: str, row: Any) -> list[tuple[str, str]]:
     ]
 
 
+def _format_value(value: Any) -> str:
+    """Return a column's value as text. Fractions and numbers beyond 32 bits have six decimals, as in Wazuh 4.x."""
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    return format_field_number(value) if is_number else as_text(value)
+
+
 def _read_column_as_text(row: Any, column: str, field_name: str) -> str:
-    value = as_text(get_member(row, column))
+    value = _format_value(get_member(row, column))
     if not value and field_name == "release":
         value = as_text(get_member(row, "release_version"))
     return value

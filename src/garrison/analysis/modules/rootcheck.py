@@ -7,15 +7,10 @@
 
 from __future__ import annotations
 
-import re
-
 from garrison.analysis.decoders.fields import add_dynamic_field
 from garrison.analysis.event import DecoderInfo, Event
 
 _AUDIT = b"System Audit: "
-_QUOTED = re.compile(rb"([Ff])ile '[^']*' ?")
-_QUOTED_FILE = re.compile(rb"[Ff]ile '([^']*)'")
-_NAMED_FILE = re.compile(rb"File: (.*?)(?:\. |\.?$)", re.DOTALL)
 
 
 def decode(event: Event) -> None:
@@ -32,7 +27,7 @@ def decode(event: Event) -> None:
 
 def extract_title(log: bytes) -> bytes:
     """Return the title of a rootcheck message: its first sentence, without the `System Audit: ` prefix, compliance tags
-    and quoted file names.
+    and the first quoted file name. A name that ends the sentence stays.
     """
     title = log.partition(b" {")[0]
     prefix_index = title.find(_AUDIT)
@@ -42,10 +37,25 @@ def extract_title(log: bytes) -> bytes:
     sentence = title.find(b". ")
     if sentence >= 0:
         title = title[: sentence + 1]
-    return _QUOTED.sub(rb"\1ile ", title).strip()
+    start = _find_quoted_path(title)
+    end = title.find(b"' ", start)
+    return title[: start - 1] + title[end + 2 :] if start >= 0 and end >= 0 else title
 
 
 def extract_file_path(log: bytes) -> bytes:
-    """Return the file path named in a rootcheck message; empty if there is none."""
-    match = _NAMED_FILE.search(log) or _QUOTED_FILE.search(log)
-    return match[1] if match else b""
+    """Return the file path named in a rootcheck message; empty if there is none, or if a dot follows its quote."""
+    _, named, rest = log.partition(b"File: ")
+    if named:
+        path, end, _ = (rest + b" ").partition(b". ")
+    else:
+        start = _find_quoted_path(log)
+        path, end, _ = (log[start:] + b" " if start >= 0 else b"").partition(b"' ")
+    return path if end else b""
+
+
+def _find_quoted_path(text: bytes) -> int:
+    """Return the position behind `File '`, or else behind `file '`; -1 without both."""
+    for words in (b"File '", b"file '"):
+        if words in text:
+            return text.index(words) + len(words)
+    return -1

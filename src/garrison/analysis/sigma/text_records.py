@@ -70,7 +70,7 @@ def collect_decoded_fields(event: Event) -> dict[bytes, bytes]:
         b"programname": event.program_name or b"",
         **{normalize_field_name(name): value for name, value in event.by_name.items()},
         **{normalize_field_name(name.encode()): value for name, value in event.static.items()},
-        WHOLE_TEXT: event.log,
+        WHOLE_TEXT: event.log if event.extra is None else event.full_log,  # a path has no JSON escapes there
     }
 
 
