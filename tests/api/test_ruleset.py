@@ -35,8 +35,16 @@ DECODERS = b"""<decoder name="mail"><program_name>^postfix</program_name></decod
 <decoder name="mail-queue"><parent>mail</parent><regex offset="after_parent">queue (\\d+)</regex><order>extra</order></decoder>
 """
 CONFIG = RulesetConfig(
-    rule_dirs=(FolderConfig(path="ruleset/rules"), FolderConfig(path="etc/rules")),
-    decoder_dirs=(FolderConfig(path="ruleset/decoders"), FolderConfig(path="etc/decoders")),
+    rule_dirs=(
+        FolderConfig(path="ruleset/rules"),
+        FolderConfig(path="etc/rules"),
+        FolderConfig(path="etc/rules/team"),
+    ),
+    decoder_dirs=(
+        FolderConfig(path="ruleset/decoders"),
+        FolderConfig(path="etc/decoders"),
+        FolderConfig(path="etc/decoders/team"),
+    ),
     rule_exclude=("0999-off.xml",),
     lists=("etc/lists/scanners",),
 )
@@ -217,6 +225,12 @@ def test_an_upload_stores_a_new_file_and_replaces_one_only_with_overwrite(tmp_pa
             1209: ["etc/rules/sub/new.xml"]
         }
         assert failed(await put("/decoders/files/n.xml", relative_dirname="ruleset/decoders"))[1506]
+        for kind in ("rules", "decoders"):  # a configured folder without files is absent on a new node
+            made = await put(f"/{kind}/files/n.xml", relative_dirname=f"etc/{kind}/team")
+            assert made["data"]["affected_items"] == [f"etc/{kind}/team/n.xml"]
+        assert (await put("/lists/files/feed", b"192.0.2.7\n192.0.2.0/25\n"))["error"] == 0
+        partial = await node.call("GET", "/decoders", query={"decoder_names": "mail,absent"})
+        assert partial["message"] == "Some decoders were not returned: see failed_items"
         assert failed(await put("/lists/files/bad", b"no colon\n")) == {1800: ["etc/lists/bad"]}
         assert failed(await put("/lists/files/more", b"a:b\n")) == {1805: ["etc/lists/more"]}
         wrong = await node.call(

@@ -130,13 +130,17 @@ def test_logtest_loads_the_ruleset_itself_when_no_node_is_running(tmp_path: Path
     assert "id: '200104'" in done.stderr
 
 
-def test_mitre_technique_names_appear_in_text_output_but_not_in_jsonl() -> None:
+def test_mitre_technique_names_appear_in_text_output_and_in_jsonl() -> None:
     done = run("--ruleset", str(FOLDER), lines=f"{LOG}\n")
     assert "\tmitre.id: '['T1110.001', 'T1021.004']'\n" in done.stderr
     assert "\tmitre.tactic: '['Credential Access', 'Lateral Movement']'\n" in done.stderr
     assert "\tmitre.technique: '['Password Guessing', 'SSH']'\n" in done.stderr
     done = run("--jsonl", "--ruleset", str(FOLDER), lines=json.dumps({"id": 1, "log": LOG}) + "\n")
-    assert '"id":"200104"' in done.stdout and "mitre" not in done.stdout
+    assert json.loads(done.stdout)["answers"][0]["output"]["rule"]["mitre"] == {
+        "id": ["T1110.001", "T1021.004"],
+        "tactic": ["Credential Access", "Lateral Movement"],
+        "technique": ["Password Guessing", "SSH"],
+    }
 
 
 def test_the_version_option_prints_the_wazuh_and_garrison_versions() -> None:

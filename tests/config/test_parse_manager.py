@@ -129,7 +129,7 @@ def test_multiple_root_elements_comments_and_an_xml_declaration_are_accepted() -
     ("text", "line", "part"),
     [
         ("<ossec_config>\n<global>\n</ossec_config>", 3, "mismatched tag"),
-        ("<ossec_config>\n&bad;\n</ossec_config>", 2, "undefined entity"),
+        ("<ossec_config>\n1 < 2\n</ossec_config>", 2, "invalid token"),
         (
             '<!DOCTYPE x [<!ENTITY a "b">]>\n<ossec_config></ossec_config>',
             1,

@@ -9,12 +9,14 @@ import pytest
 from garrison.config import agent_conf
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.config.parse import parse_agent_config, parse_manager_config
+from garrison.config.parse import detect_config_kind, parse_agent_config, parse_manager_config
 from garrison.config.reader import load_manager_config
+from garrison.config.sections.cloud import TrailSource
 from garrison.config.uploaded import validate_uploaded_config
 from garrison.core.errors import Refused
 from tests.support.idle_node import idle_node
 from tests.support.played import played
+from tests.support.reference import reference_path
 
 MAIN_SECTIONS = """agent-key-polling agentless anti_tampering database_output fluent-forward
 rootcheck socket vulnerability-detection wdb""".split()
@@ -184,3 +186,36 @@ def test_syslog_block_without_a_protocol_defaults_to_protocols_unused_by_other_b
     assert config_of(block.format("")).remotes[0].protocols == {"tcp", "udp"}
     both = config_of(block.format("") + block.format("<protocol>tcp</protocol>"))
     assert [remote.protocols for remote in both.remotes] == [{"udp"}, {"tcp"}]
+
+
+def test_the_settings_of_a_real_site_load_with_warnings() -> None:
+    case = reference_path("cases/sites/26-stock-settings-refused")
+    parsed = parse_manager_config((case / "manager.conf").read_text())
+    assert [warning.found for warning in parsed.warnings] == [
+        "options of <logging> without effect: log_rotation",
+        "options of <wodle> without effect: remove_from_bucket",
+    ]
+    assert len(parsed.config.collectors) == 1 and not parsed.config.faulty_sources
+    assert detect_config_kind((case / "agent.conf").read_text(), "agent.conf") == "agent_conf"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "<agent-upgrade><ca_verification><enabled>yes</enabled></ca_verification></agent-upgrade>",
+        "<agent-upgrade><notification_wait_start>60s</notification_wait_start></agent-upgrade>",
+        "<task-manager><other>1</other></task-manager>",
+        "<global><limits><other>1</other></limits></global>",
+    ],
+)
+def test_an_element_that_a_stock_manager_skips_is_one_warning(text: str) -> None:
+    (warning,) = parse_manager_config(f"<ossec_config>{text}</ossec_config>").warnings
+    assert "without effect" in warning.found
+
+
+def test_the_old_form_of_a_bucket_takes_the_keys_of_its_module() -> None:
+    options = "<bucket>trail</bucket><access_key>AKIA</access_key><secret_key>s</secret_key>"
+    parsed = parse_manager_config(f'<ossec_config><wodle name="aws-s3">{options}</wodle></ossec_config>')
+    (trail,) = parsed.config.collectors
+    assert isinstance(trail, TrailSource) and (trail.name, trail.access_key) == ("trail", "AKIA")
+    assert [warning.found for warning in parsed.warnings] == ["<bucket>NAME</bucket> is deprecated"]

@@ -40,6 +40,7 @@ def test_comments_are_removed_and_line_numbers_are_kept() -> None:
     [
         ("a && b", "a && b"), ("a & b", "a & b"), ("a&b=1", "a&b=1"), ("&amp;&lt;&gt;&quot;&apos;&#65;", "&<>\"'A"),
         ("http://x/?a=1&b=2;c", "http://x/?a=1&b=2;c"),
+        *((text, text) for text in ("id 2>&1; id", "a&b;c", "&#0;&#xD800;&#9999999;&#x;", "[[ -f x ]]>/dev/null")),
     ],
 )  # fmt: skip
 def test_escaped_and_bare_ampersands_are_accepted(written: str, read: str) -> None:
@@ -53,7 +54,6 @@ def test_escaped_and_bare_ampersands_are_accepted(written: str, read: str) -> No
         ("<a>\n<b>\n</a>", "x.conf:3: error: invalid XML: mismatched tag; first close <b> of line 2"),
         ("<a>", "x.conf:1: error: invalid XML: mismatched tag; first close <a> of line 1"),
         ("</a>", "x.conf:1: error: invalid XML: mismatched tag; remove this closing tag, because no element is open"),
-        ("<a>\n&bad;</a>", "x.conf:2: error: invalid XML: undefined entity; use only &lt; &gt; &amp; &quot; and &apos;"),
         ("<a>\n1 < 2</a>", "x.conf:2: error: invalid XML: not well-formed (invalid token); write &lt; for a plain '<', and put the values of attributes in quotes"),
         ("\n<!DOCTYPE a>\n<a/>", "x.conf:2: error: <!DOCTYPE> is not allowed here; remove it"),
         ('<a/>\n<!entity x "y">', "x.conf:2: error: <!ENTITY> is not allowed here; write the value itself instead of the entity"),

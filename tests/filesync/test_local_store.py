@@ -139,3 +139,17 @@ def test_a_symlink_is_allowed_only_if_it_targets_its_own_folder_or_a_mounted_dat
 def test_the_mount_table_is_parsed_into_filesystem_types() -> None:
     text = "24 1 0:22 / /proc rw,nosuid shared:5 - proc proc rw\n31 1 8:1 / / rw - ext4 /dev/a\\040b rw\n"
     assert parse_mount_types(text) == {24: "proc", 31: "ext4"}
+
+
+@pytest.mark.parametrize("kind", ["rules", "decoders", "lists"])
+def test_a_folder_of_the_ruleset_outlives_its_last_file_until_a_file_takes_its_name(
+    home: Path, kind: str
+) -> None:
+    store = LocalStore(home)
+    store.write(f"etc/{kind}/team/deep/a.xml", b"a")
+    with pytest.raises(StoreError):
+        store.write(f"etc/{kind}/team", b"b")
+    store.delete(f"etc/{kind}/team/deep/a.xml")
+    assert list((home / f"etc/{kind}/team/deep").iterdir()) == []
+    store.write(f"etc/{kind}/team", b"b")
+    assert store.read(f"etc/{kind}/team") == b"b"

@@ -141,7 +141,7 @@ def test_site_rules_alert_on_a_new_cluster_and_those_with_stock_parents_after_on
 
         nodes.wait(lambda: count_advice() == 2, what="the advice for the rules and the response")
         assert (
-            "w1 is not the master"
+            f"w1 is not the master: run this command on m1 ({nodes['m1'].address})"
             in nodes.try_garrison("w1", "ruleset", "add", "stock", "--from", stock).stderr
         )
         added = nodes.garrison("m1", "ruleset", "add", "stock", "--from", stock, "--yes")
@@ -155,6 +155,27 @@ def test_site_rules_alert_on_a_new_cluster_and_those_with_stock_parents_after_on
         assert (listed["relative_dirname"], listed["status"]) == ("ruleset/rules/stock", "enabled")
         assert nodes.garrison("m1", "ruleset", "undo", "stock").returncode == 0
         nodes.wait(lambda: count_advice() == 2, what="the former ruleset")
+
+
+@pytest.mark.long
+def test_the_lines_of_a_feed_match_and_the_status_names_the_others(tmp_path: Path) -> None:
+    feed = reference_path("cases/sites/25-list-lines-without-effect/lists/blocked").read_text()
+    with cluster(tmp_path, start=False) as nodes:
+        home = nodes["m1"].home
+        messages = copy_case("25-list-lines-without-effect", home)
+        for folder in ("rules", "decoders"):
+            shutil.copytree(
+                reference_path(f"ruleset/{folder}"), home / "ruleset" / folder, dirs_exist_ok=True
+            )
+        (home / "ruleset/rules/0215-policy_rules.xml").unlink()
+        (home / "etc/lists/blocked").write_text(feed.rstrip() + "\n192.0.2.*:\n")
+        with (home / "etc/ossec.conf").open("a") as file:
+            file.write("<ossec_config><ruleset><list>etc/lists/blocked</list></ruleset></ossec_config>")
+        nodes.start()
+        assert list_ids(raise_alerts(nodes, "m1", enroll(nodes, 1)[0], messages)) == [100260] * 4
+        problem = "the list etc/lists/blocked has lines that can never match (1 in all), the first at line 5"
+        nodes.wait(lambda: problem in str(nodes.ask("m1", "status")["problems"]), what="the problem")
+        assert "etc/lists/blocked: 3 lines (2, 3, 4) can match here" in nodes["m1"].log()
 
 
 @pytest.mark.long

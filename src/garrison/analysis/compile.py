@@ -37,7 +37,9 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     diagnostics: list[Diagnostic] = list(source.faults)
     forests, missing = _parse_and_link_decoders(source, parsed, diagnostics)
     names = decoder_names(forests.build_merged_forest().roots())
-    lists = {name: cdb.read_list(text) for name, text in source.lists.items()}
+    lists = {
+        name: cdb.CdbList(text, is_strict=source.thresholds.is_strict) for name, text in source.lists.items()
+    }
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
     sigma = parsed.get_sigma_program(sigma_sets, source.thresholds, filters=filters)
     files = [
@@ -64,6 +66,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     tree.link_rules_to_correlation_windows()
     diagnostics += list_duplicate_rule_id_warnings(sigma, {rule.info.id for rule in tree.rules})
     diagnostics += list_unknown_decoder_warnings(sigma, names)
+    diagnostics += cdb.find_idle_line_warnings(lists)
     fallback = None
     if order.is_apart:
         roots = tree.split_off_fallback_roots(decoder_names(forests.site.roots()))

@@ -15,6 +15,7 @@ from garrison.analysis.child_index import ChildIndex
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
+from garrison.analysis.rules.cdb import CdbList
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.program import SigmaProgram
 from garrison.core.errors import Diagnostic
@@ -246,7 +247,7 @@ class Program:
     prefilter: Prefilter | None = None
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
-    lists: Mapping[str, Mapping[bytes, bytes]] = field(default_factory=dict)
+    lists: Mapping[str, CdbList] = field(default_factory=dict)
     sigma: SigmaProgram = field(default_factory=SigmaProgram)
     warnings: tuple[Diagnostic, ...] = ()
 

@@ -194,10 +194,6 @@ class Ruleset(Protocol):
         """Return True if the configuration loads a file of this name."""
         ...
 
-    def folder_exists(self, folder: str) -> bool:
-        """Return True if the ruleset folder, such as `etc/rules`, exists on this node."""
-        ...
-
 
 class AlertListener(Protocol):
     """A subscription to the live alerts of all nodes."""

@@ -21,9 +21,10 @@ INDENT = "    "
 
 
 def split_ruleset_into_lines(source: Source) -> Mapping[str, list[bytes]]:
-    """Return the lines of every rule and decoder file, keyed by the path that diagnostics use."""
+    """Return the lines of every rule, decoder and list file, keyed by the path that diagnostics use."""
     files: Iterable[SourceFile] = (*source.decoders, *source.rules)
-    return {file.path: file.text.split(b"\n") for file in files}
+    texts = {file.path: file.text for file in files} | dict(source.lists)
+    return {path: text.split(b"\n") for path, text in texts.items()}
 
 
 def format_with_source_line(diagnostic: Diagnostic, lines_by_path: Mapping[str, list[bytes]]) -> str:

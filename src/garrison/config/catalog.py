@@ -12,6 +12,7 @@ from garrison.config import model
 from garrison.config.options import (
     FLAG,
     IGNORED,
+    NO_EFFECT,
     OWN_TEXT,
     Option,
     Options,
@@ -158,6 +159,7 @@ _COLLECTORS = (
         _DISABLED,
         cloud_scripts.TIMEOUT,
         Option("skip_on_error", FLAG, "Skips a damaged file at the first try.", "`no`"),
+        *declare_unused_options(NO_EFFECT, "remove_from_bucket access_key secret_key"),
         *(
             Option(f"{kind}@type", OWN_TEXT, f"The kind of this {kind}.", "required")
             for kind in ("bucket", "service", "subscriber")

@@ -143,14 +143,18 @@ def read_options(section: Section, base: Model, parent_name: str = "") -> Model:
     return replace(base, **changes)
 
 
-def read_sections(sections: list[Section], base: Model) -> Model:
+def read_sections(sections: list[Section], base: Model, *, is_lenient: bool = False) -> Model:
     """Parse the options of several XML sections in order, and return a copy of the dataclass `base` with these values.
 
-    Later sections override earlier ones, and unknown options are reported.
+    Later sections override earlier ones, and unknown options are errors. With `is_lenient` they are warnings, for the
+    sections in which a stock manager accepts any element.
     """
     for section in sections:
         base = read_options(section, base)
-        section.report_unknown_options()
+        if is_lenient:
+            section.warn_about_unknown_options()
+        else:
+            section.report_unknown_options()
     return base
 
 

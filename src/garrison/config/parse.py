@@ -121,7 +121,7 @@ def parse_manager_config(
     global_ = manager_sections.read_global(globals_)
     faulty_sources: list[XmlElement] = []
     config = ManagerConfig(
-        logging=read_sections(sections.consume_by_name("logging"), LoggingConfig()),
+        logging=read_sections(sections.consume_by_name("logging"), LoggingConfig(), is_lenient=True),
         outputs=outputs,
         global_=replace(global_, jsonout_output=True) if outputs else global_,
         alerts=read_sections(consume_from_all_layers("alerts"), AlertsConfig()),
@@ -131,8 +131,12 @@ def parse_manager_config(
         ruleset=manager_sections.read_ruleset(consume_from_all_layers("ruleset")),
         labels=manager_sections.read_labels(sections.consume_by_name("labels")),
         feeds=read_feeds(sections.consume_by_name("feeds")),
-        agent_upgrade=read_sections(sections.consume_by_name("agent-upgrade"), AgentUpgradeConfig()),
-        task_manager=read_sections(sections.consume_by_name("task-manager"), TaskManagerConfig()),
+        agent_upgrade=read_sections(
+            sections.consume_by_name("agent-upgrade"), AgentUpgradeConfig(), is_lenient=True
+        ),
+        task_manager=read_sections(
+            sections.consume_by_name("task-manager"), TaskManagerConfig(), is_lenient=True
+        ),
         history=read_history(sections.consume_by_name("history")),
         rule_test=manager_sections.read_rule_test(consume_from_all_layers("rule_test")),
         responding=responding,

@@ -3,9 +3,9 @@ r"""Parses `ossec.conf` into XML elements with line numbers. Pure.
 The file may have several root elements, so they are wrapped in one artificial root before expat parses them. Validation
 and loading use this same parser, so they cannot read a file differently (security classes T11).
 
-Existing files contain three things that strict XML forbids, and they are accepted: `--` inside a comment, a plain `&`
-as in `a && b`, and `\<` for a plain `<` in queries of the Windows event channel. Document types, entities, CDATA and
-processing instructions are refused, because they can expand or hide content.
+Existing files contain four things that strict XML forbids, and they are accepted: `--` inside a comment, a plain `&`
+as in `a && b` or `2>&1;`, `]]>` in a command, and `\<` for a plain `<` in queries of the Windows event channel. Document
+types, declarations of entities, CDATA and processing instructions are refused, because they can expand or hide content.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ MAX_ELEMENTS = 20_000
 MAX_ATTRIBUTES = 48
 
 _DECLARATION = re.compile(r"\s{0,1000}<\?xml[^>]{0,1000}\?>")
-_BARE_AMPERSAND = re.compile(r"&(?!#?[0-9A-Za-z_.:-]{1,64};)")
+_AMPERSAND = re.compile(r"&(?:(?:lt|gt|amp|quot|apos|#([0-9]{1,7})|#x([0-9A-Fa-f]{1,6}));)?")
 _TEXT_BRACKET = re.compile(r"(?<!\\)((?:\\\\)*\\)<")
 """Matches a `<` that is escaped by a backslash, as in Windows event channel queries.
 
@@ -119,7 +119,7 @@ def decode_xml(text: str, path: str) -> XmlElement:
     if len(text) > MAX_BYTES:
         raise _make_config_error(path, 0, "the file is too large", f"at most {MAX_BYTES} bytes are allowed")
     text = _TEXT_BRACKET.sub(r"\1&lt;", _strip_comments(_strip_xml_declaration(text), path))
-    text = _BARE_AMPERSAND.sub("&amp;", text)
+    text = _AMPERSAND.sub(_escape_plain_ampersand, text).replace("]]>", "]]&gt;")
     parser = expat.ParserCreate("utf-8")
     builder = _ElementTreeBuilder(parser)
     parser.buffer_text = True
@@ -137,6 +137,15 @@ def decode_xml(text: str, path: str) -> XmlElement:
         raise _make_config_error(path, error.lineno, f"invalid XML: {reason}", expected) from None
     assert builder.root is not None
     return builder.root
+
+
+def _escape_plain_ampersand(match: re.Match[str]) -> str:
+    """Return `&amp;` for an ampersand that begins no reference to a character which XML allows."""
+    code = int(match[1]) if match[1] else int(match[2] or "20", 16)
+    is_allowed = (
+        code in (9, 10, 13) or 0x20 <= code < 0xD800 or 0xE000 <= code <= 0xFFFD or 0xFFFF < code <= 0x10FFFF
+    )
+    return match[0] if len(match[0]) > 1 and is_allowed else "&amp;" + match[0][1:]
 
 
 def _strip_xml_declaration(text: str) -> str:
@@ -182,8 +191,6 @@ def _suggest_fix_for_xml_error(parser_error: str, open_elements: list[XmlElement
                 return f"remove the backslash before </{element.name}>, because it turns the tag into text"
             return f"first close <{printable(element.name, 60)}> of line {element.line}"
         return "remove this closing tag, because no element is open"
-    if "entity" in parser_error:
-        return "use only &lt; &gt; &amp; &quot; and &apos;"
     if "invalid token" in parser_error:
         return "write &lt; for a plain '<', and put the values of attributes in quotes"
     return ""

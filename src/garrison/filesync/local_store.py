@@ -279,6 +279,12 @@ class LocalStore:
         """
         target = self._require_writable_shared_path(path)
         make_folder(target.parent, 0o770)
+        if target.is_dir():  # a file may replace the empty folders that `delete` has left
+            try:
+                for folder, _, _ in os.walk(target, topdown=False):
+                    Path(folder).rmdir()
+            except OSError as error:
+                raise StoreError(str(target), _describe_os_error(error)) from error
         write_atomic(target, content, _permissions_for_shared_file(path))
 
     def back_up_file(self, path: str, synced_item: SharedItem | None) -> bool:
@@ -306,10 +312,15 @@ class LocalStore:
         return write_if_absent(target, content, _permissions_for_shared_file(path))
 
     def delete(self, path: str) -> None:
-        """Delete a shared file, and its parent folders inside the shared folder that become empty."""
+        """Delete a shared file, and its parent folders inside the shared folder that become empty.
+
+        The folders of the ruleset stay, because `<ruleset>` and a site's scripts may name them.
+        """
         target = self._require_writable_shared_path(path)
         try:
             target.unlink(missing_ok=True)
+            if path.startswith(("etc/rules/", "etc/decoders/", "etc/lists/")):
+                return
             folder = target.parent
             while str(folder.relative_to(self._root)) not in {*FOLDERS, "etc"}:
                 (folder / "merged.mg").unlink(missing_ok=True)

@@ -64,8 +64,10 @@ class DestinationConnection:
         The output's timeout applies to the whole attempt.
         """
         destination = await self.get_destination()
-        with self._translate_errors(destination.timeout_error):
-            async with asyncio.timeout(self._context.config.timeout_s):
+        with self._translate_errors():
+            async with asyncio.timeout(
+                None if destination.has_own_timeout else self._context.config.timeout_s
+            ):
                 if not self._is_started:
                     self._is_started = True
                     await destination.start()
@@ -98,9 +100,7 @@ class DestinationConnection:
         return printable(text, MAX_REASON_CHARS)
 
     @contextmanager
-    def _translate_errors(
-        self, timeout_error: type[GarrisonError] = DestinationUnavailable
-    ) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         try:
             yield
         except BatchRefused as error:
@@ -108,7 +108,7 @@ class DestinationConnection:
         except DestinationUnavailable as error:
             raise DestinationUnavailable(self.mask_secrets(str(error)), error.retry_after_s) from None
         except TimeoutError:
-            raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
+            raise DestinationUnavailable(f"no answer within {self._context.config.timeout_s:g} s") from None
         except ModuleNotFoundError as error:
             raise DestinationUnavailable(
                 f"the library {error.name} is missing: docs/install.md says how to add it"

@@ -80,11 +80,8 @@ class Destination(ABC):
     max_batch = 1000
     """Maximum number of alerts in one batch."""
 
-    timeout_error: type[DestinationUnavailable | BatchRefused] = DestinationUnavailable
-    """The exception class that is raised when `send` times out.
-
-    `DestinationUnavailable` causes a retry, and `BatchRefused` causes the batch to be split.
-    """
+    has_own_timeout = False
+    """True if `send` applies the output's time limit to each alert, so that none is needed for the batch."""
 
     max_reruns = 0
     """Number of further tries for a single refused alert, before it becomes a dead letter."""

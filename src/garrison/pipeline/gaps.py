@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from garrison.analysis import memory_table
 from garrison.analysis.memory_table import STORED, Cut
 from garrison.analysis.patterns.languages import RegexPattern
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.analysis.program import Program
+from garrison.analysis.rules.cdb import find_idle_line_warnings
 from garrison.analysis.starter import ADD_STOCK, is_starter_ruleset_file, is_stock_rule_id
 from garrison.config.model import ResponseConfig
 from garrison.config.outputs.model import OutputConfig
@@ -69,7 +71,7 @@ def memory_eviction_problems(evictions: Iterable[Cut], timestamp: float) -> Iter
 
 
 def find_skipped_rule_problems(program: Program) -> Iterator[str]:
-    """Yield a status message if some rules in the ruleset's files were left out of the compiled ruleset."""
+    """Yield status messages about rules that were left out, and about lines of lists that cannot match."""
     if program.left_out:
         first = next((diagnostic for diagnostic in program.warnings if diagnostic.drops_rule), None)
         place = "" if first is None else f", the first at {printable(first.path, 200)} line {first.line}"
@@ -77,6 +79,12 @@ def find_skipped_rule_problems(program: Program) -> Iterator[str]:
         needs_stock = any(fault.drops_rule and ADD_STOCK in fault.expected for fault in program.warnings)
         remedy = f"run {ADD_STOCK} for stock parents; " if needs_stock else ""
         yield f"{rules} left out of the ruleset{place}: {remedy}garrison check-rules names the reasons"
+    for warning in islice(find_idle_line_warnings(program.lists), MAX_TOPICS):
+        yield (
+            f"the list {printable(warning.path, 200)} has lines that can never match "
+            f"({len(program.lists[warning.path].list_idle_lines())} in all), the first at line {warning.line}: "
+            "garrison check-rules names the reasons"
+        )
 
 
 def find_responses_matching_no_rule(program: Program, responses: Iterable[ResponseConfig]) -> Iterator[str]:

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.rules.cdb import list_ip_prefix_lookup_keys, read_list
+from garrison.analysis.patterns.languages import MatchPattern
+from garrison.analysis.rules.cdb import (
+    CdbList,
+    describe_new_lines,
+    find_idle_line_warnings,
+    list_ip_prefix_lookup_keys,
+)
 
 
 @pytest.mark.parametrize(
@@ -32,14 +38,89 @@ from garrison.analysis.rules.cdb import list_ip_prefix_lookup_keys, read_list
     ],
 )
 def test_a_list_line_is_parsed_into_key_and_value(line: bytes, pair: tuple[bytes, bytes] | None) -> None:
-    assert list(read_list(line).items()) == ([pair] if pair else [])
+    assert list(CdbList(line).values.items()) == ([pair] if pair else [])
 
 
 def test_the_first_value_wins_for_a_duplicate_key_in_a_cdb_list() -> None:
-    assert read_list(b"a:1\nb:2\na:3") == {b"a": b"1", b"b": b"2"}
+    assert CdbList(b"a:1\nb:2\na:3").values == {b"a": b"1", b"b": b"2"}
 
 
 def test_an_ip_is_looked_up_by_its_full_address_and_then_its_octet_prefixes() -> None:
     assert list_ip_prefix_lookup_keys(b"10.1.2.3") == [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10."]
     assert list_ip_prefix_lookup_keys(b"::1") == [b"::1"]
     assert list_ip_prefix_lookup_keys(b"a.") == [b"a.", b"a."]
+
+
+@pytest.mark.parametrize(
+    ("line", "inside", "outside", "value"),
+    [
+        ("192.0.2.7", "192.0.2.7", "192.0.2.70", ""),
+        ("\ufeff192.0.2.7:x", "192.0.2.7", "192.0.2.8", "x"),
+        ("  192.0.2.7 :x\r", "192.0.2.7", "192.0.2.8", "x"),
+        ("192.0.2.7 # seen: today", "192.0.2.7", "192.0.2.8", ""),
+        ("192.0.2.0/25:x", "192.0.2.127", "192.0.2.128", "x"),
+        ("192.0.2.9/25 ; SBL1", "192.0.2.0", "::ffff:192.0.2.1", ""),
+        ("192.0.2.0/255.255.255.0:", "192.0.2.255", "192.0.3.0", ""),
+        ("192.0.2.", "192.0.2.9", "192.0.20.9", ""),
+        ("2001:db8::6", "2001:DB8:0::6", "2001:db8::7", ""),
+        ("2001:db8::6:", "2001:db8::6", "2001", ""),
+        ('2001:db8::6:"a:b"', "2001:db8::6", "2001:db8::", "a:b"),
+        ("2001:db8::6:seen: today", "2001:db8::6", "2001:db8::", "seen: today"),
+        ("2001:db8::6:1", "2001:db8::6:1", "2001:db8::6", ""),
+        ("2001:db8::6:1\n192.0.2.7:1", "2001:db8::6", "2001:db8::6:1", "1"),
+        ("::1:x", "::1", "::2", "x"),
+        ("2001:db8::/32:x", "2001:db8:1::1", "2001:db9::1", "x"),
+        ('"2001:db8::/32":x', "2001:db8:1::1", "32.1.13.184", "x"),
+        ('"2001:DB8:0::6":x', "2001:db8::6", "2001:db8::7", "x"),
+    ],
+)
+def test_lines_of_feeds_match_and_are_named_but_stay_idle_when_strict(
+    line: str, inside: str, outside: str, value: str
+) -> None:
+    new, strict = CdbList(line.encode()), CdbList(line.encode(), is_strict=True)
+    holds, held = (
+        one.compile_lookup(7, "address_match_key", None, tests_address=True) for one in (new, strict)
+    )
+    assert holds(inside.encode()) and not holds(outside.encode()) and not held(inside.encode())
+    assert value.encode() in new.values.values()
+    assert (new.list_new_lines(), new.list_idle_lines()) == ([1], [])
+    assert (strict.list_new_lines(), strict.list_idle_lines()) == ([], [1])
+
+
+@pytest.mark.parametrize(
+    ("address", "value"), [("10.1.2.3", "c"), ("10.1.9.9", "b"), ("10.9.9.9", "a"), ("10.1.2.9", "d")]
+)
+def test_the_narrowest_line_gives_the_value(address: str, value: str) -> None:
+    cdb_list = CdbList(b"10.:a\n10.1.0.0/16:b\n10.1.2.:c\n10.1.2.8/30:d")
+    differs = cdb_list.compile_lookup(
+        7, "address_match_key_value", MatchPattern(value.encode()), tests_address=True
+    )
+    assert not differs(address.encode())
+
+
+def test_lines_that_cannot_match_are_counted_and_named() -> None:
+    lines = [
+        "# a remark", "", "192.0.2.7:", '"2001:db8::6":', "example.org:", "192.0.2.8",
+        "example.com", "192.0.2.0/33:", "192.0.2.*:", "192.0.2.1-192.0.2.9:", "10.1.2:", 'key:"open',
+        "C:\\x.exe:", "https://example.org/:", "00:11:22:33:44:55:", "2001:db8::g:",
+    ]  # fmt: skip
+    lists = {"etc/lists/a": CdbList("\n".join(lines).encode()), "unused": CdbList(b"word\n192.0.2.8")}
+    lists["etc/lists/a"].compile_lookup(7, "address_match_key", None, tests_address=True)
+    (warning,) = find_idle_line_warnings(lists)
+    assert str(warning).startswith(
+        "etc/lists/a:7: warning: 10 lines of this list can never match (7, 8, 9, 10, 11 and 5 more); write KEY:"
+    )
+    (notice,) = describe_new_lines(lists)
+    assert notice.startswith("etc/lists/a: 1 line (6) can match here") and notice.endswith(": 7.")
+
+
+@pytest.mark.parametrize(("tests_address", "idle"), [(True, [1, 2]), (False, [])])
+def test_a_lookup_by_key_finds_addresses_and_reads_a_network_as_text(
+    tests_address: bool, idle: list[int]
+) -> None:
+    cdb_list = CdbList(b"192.0.2.0/25:\n1.2.3:\n2001:db8::6:\n192.0.2.200")
+    holds = cdb_list.compile_lookup(7, "match_key", None, tests_address=tests_address)
+    assert all(map(holds, (b"192.0.2.0/25", b"1.2.3", b"2001:db8:0::6", b"192.0.2.200"))) and not holds(
+        b"192.0.2.9"
+    )
+    assert (cdb_list.list_idle_lines(), cdb_list.list_new_lines()) == (idle, [3, 4])

@@ -168,3 +168,18 @@ def test_partial_check_warns_also_with_json_and_is_an_error_with_strict(
     assert check(home.root, "--json") == 0
     assert "WARNING: the check is partial: 1 of 1 records" in capsys.readouterr().err
     assert check(home.root, "--strict") == 2
+
+
+def test_lines_of_lists_that_come_alive_are_named_with_their_rules(tmp_path: Path, capsys: Capture) -> None:
+    home = FormerHome(tmp_path / "ossec", "<ruleset><list>etc/lists/feed</list></ruleset>")
+    home.write("etc/lists/feed", "192.0.2.7:\n192.0.2.8\n192.0.2.128/25:\nword\n")
+    home.write(
+        "etc/rules/feed.xml",
+        """<group name="site,"><rule id="100990" level="9"><match>never</match><description>x</description>
+        <list field="srcip" lookup="address_match_key">etc/lists/feed</list></rule></group>""",
+    )
+    home.store([KNOCK], "archives.json")
+    check(home.root, "--json")
+    new, idle = (note for note in json.loads(capsys.readouterr().out)["notes"] if "etc/lists/feed" in note)
+    assert new.startswith("etc/lists/feed: 2 lines (2, 3) can match here") and new.endswith("100990.")
+    assert idle.startswith("etc/lists/feed:4: warning: 1 line of this list can never match")

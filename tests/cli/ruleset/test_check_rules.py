@@ -107,3 +107,18 @@ def test_check_rules_accepts_a_home_directory_as_argument_or_home_option(
     assert main(["check-rules", str(tmp_path)]) == 0
     assert main(["check-rules", "--home", str(tmp_path)]) == 0
     assert capsys.readouterr().out.count("1 rule of 1 file loaded, 0 errors, 0 warnings") == 2
+
+
+def test_lines_of_lists_that_are_new_or_idle_are_named(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "lists").mkdir()
+    (tmp_path / "lists/feed").write_text("192.0.2.7\n192.0.2.0/33:\n")
+    lookup = '<list field="srcip" lookup="address_match_key">etc/lists/feed</list>'
+    rule = f'<rule id="100001" level="5"><if_sid>1</if_sid>{lookup}<description>x</description></rule>'
+    status, out, err = check(tmp_path, rule, capsys)
+    assert status == 0 and out.startswith("etc/lists/feed: 1 line (1) can match here, but not in Wazuh 4.x")
+    assert (
+        err.startswith("etc/lists/feed:2: warning: 1 line of this list can never match")
+        and "192.0.2.0/33:" in err
+    )

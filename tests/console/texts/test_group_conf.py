@@ -42,3 +42,9 @@ def test_repeatable_options_and_invalid_xml_are_not_reported_as_conflicts_betwee
     first: str, second: str
 ) -> None:
     assert find_conflicting_group_options({"default": first, "web": second}) == []
+
+
+def test_a_plain_ampersand_hides_no_conflict() -> None:
+    text = "<agent_config><localfile><command>id 2>&1; id</command></localfile><a>{}</a></agent_config>"
+    conflicts = find_conflicting_group_options({"one": text.format(1), "two": text.format(2)})
+    assert conflicts == [OptionConflict("a", ("one", "two"))]

@@ -93,3 +93,52 @@ def test_alerts_wait_and_the_status_names_a_missing_interpreter(tmp_path: Path) 
         (tmp_path / "integrations/custom-a").write_text("#!/no/python3\n")
         status = lab.deliver(alert(1))
     assert status.refused == 0 and "the interpreter /no/python3 of" in status.problem
+
+
+NUMBER = '. "$1"; n=${ruledescription#n}; echo $n >>runs'
+
+
+def numbered(count: int) -> list[Any]:
+    return [alert(number, title=f"n{number}") for number in range(count)]
+
+
+def list_runs(root: Path) -> list[int]:
+    return sorted(map(int, (root / "runs").read_text().split()))
+
+
+def test_parallel_runs_overlap_up_to_their_limit(tmp_path: Path) -> None:
+    # Each run ends only when the fourth of its batch has begun.
+    text = (
+        f"{NUMBER}; until [ $(wc -l <runs) -ge $((n / 4 * 4 + 4)) ]; do sleep 0.01; done; wc -l <runs >>seen"
+    )
+    with scripted(tmp_path, text, "<parallel>4</parallel>") as lab:
+        assert lab.deliver(*numbered(8)).delivered == 8
+    assert (tmp_path / "seen").read_text().split() == ["4"] * 4 + ["8"] * 4
+
+
+@pytest.mark.parametrize(
+    ("failure", "reruns", "runs", "refused"),
+    [("exit 3", 0, 1, 1), ("exit 3", 1, 2, 1), ("test -e tried || { touch tried; exit 75; }", 0, 2, 0)],
+)
+def test_a_failed_run_repeats_none_of_the_runs_beside_it(
+    tmp_path: Path, failure: str, reruns: int, runs: int, refused: int
+) -> None:
+    options = f"<parallel>4</parallel><reruns>{reruns}</reruns>"
+    with scripted(tmp_path, f"{NUMBER}; if [ $n = 1 ]; then {failure}; fi", options) as lab:
+        lab.deliver(*numbered(6))
+        status = lab.deliver()
+    assert (status.delivered, status.refused) == (6 - refused, refused)
+    assert list_runs(tmp_path) == [0, *[1] * runs, 2, 3, 4, 5]
+
+
+def test_the_cursor_stays_before_an_unfinished_run_so_a_restart_loses_no_alert(tmp_path: Path) -> None:
+    section = "<integration><name>custom-a</name><parallel>4</parallel></integration>"
+    with scripted(
+        tmp_path, f"{NUMBER}; test $n != 1 -o -e mended || exit 75", "<parallel>4</parallel>"
+    ) as lab:
+        assert lab.deliver(*numbered(4)).delivered == 1
+    (tmp_path / "mended").touch()
+    (tmp_path / "runs").unlink()
+    with OutputLab(tmp_path, section) as lab:
+        assert lab.deliver().delivered == 3
+    assert list_runs(tmp_path) == [1, 2, 3]

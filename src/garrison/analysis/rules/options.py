@@ -318,7 +318,9 @@ def _parse_cdb_list_element(element: RuleElementNode, draft: RuleDraft) -> None:
         value = conditions.dynamic_field_getter(name.lstrip(b" ").partition(b" ")[0])
     pattern = MatchPattern(check) if check is not None else None
     path = element.text.decode("utf-8", "surrogateescape")
-    draft.rule.lists += (ListCondition(path, element.spot, lookup, value, pattern),)
+    draft.rule.lists += (
+        ListCondition(path, element.spot, lookup, value, pattern, word in ("srcip", "dstip")),
+    )
 
 
 def _make_time_or_weekday_parser(

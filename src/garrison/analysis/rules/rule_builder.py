@@ -25,7 +25,7 @@ _LEVEL_ZERO = 9_900
 class RuleBuilder:
     """Builds executable rules from parsed `<rule>` elements, using the alert thresholds and CDB lists of one ruleset."""
 
-    def __init__(self, thresholds: Thresholds, lists: Mapping[str, Mapping[bytes, bytes]]) -> None:
+    def __init__(self, thresholds: Thresholds, lists: Mapping[str, cdb.CdbList]) -> None:
         self._thresholds = thresholds
         self._lists = lists
 
@@ -122,7 +122,7 @@ class RuleBuilder:
                     condition.spot, problem, "add a <list> of exactly that name to <ruleset>"
                 )
                 return None
-            tests.append(_build_cdb_lookup_predicate(condition, table))
+            tests.append(_build_cdb_lookup_predicate(parsed_rule.id, condition, table))
         for condition in parsed_rule.lists[:-MAX_EFFECTIVE_LISTS]:
             problem = f"<list> {condition.name!r} has no effect"
             report.warn(
@@ -164,8 +164,11 @@ def _effective_options(parsed_rule: RuleText, thresholds: Thresholds) -> set[str
     return flags
 
 
-def _build_cdb_lookup_predicate(condition: ListCondition, cdb_list: Mapping[bytes, bytes]) -> Test:
-    value, holds = condition.value, cdb.compile_lookup(condition.lookup, cdb_list, condition.check)
+def _build_cdb_lookup_predicate(rule_id: int, condition: ListCondition, cdb_list: cdb.CdbList) -> Test:
+    value = condition.value
+    holds = cdb_list.compile_lookup(
+        rule_id, condition.lookup, condition.check, tests_address=condition.tests_address
+    )
 
     def is_match(event: Event) -> bool:
         field_value = value(event)

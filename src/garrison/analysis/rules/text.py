@@ -77,6 +77,7 @@ class ListCondition:
     lookup: str
     value: Value
     check: MatchPattern | None
+    tests_address: bool
 
 
 @dataclass(slots=True, eq=False)

@@ -15,6 +15,7 @@ from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import osmatch
 from garrison.analysis.program import Rule, RuleNode, Search, Test
+from garrison.analysis.rules.cdb import CdbList
 from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.source import Thresholds
@@ -37,7 +38,7 @@ class TreeBuilder:
         self,
         thresholds: Thresholds,
         decoder_names: frozenset[bytes],
-        lists: Mapping[str, Mapping[bytes, bytes]],
+        lists: Mapping[str, CdbList],
         *,
         separates_starter: bool = False,
         lacks_stock: bool = False,

@@ -55,7 +55,6 @@ _TABLE = """
 1208 - the rule does not exist
 1209 400 the folder is not one of the configured rule folders
 1210 400 shipped rules cannot be changed
-1211 400 the rule folder does not exist
 1307 400 the parameters do not fit together
 1308 400 there are no statistics for that time
 1309 400 the statistics are damaged
@@ -75,7 +74,6 @@ _TABLE = """
 1504 - the decoder does not exist
 1505 400 the folder is not one of the configured decoder folders
 1506 400 shipped decoders cannot be changed
-1507 400 the decoder folder does not exist
 1603 400 there is no such status
 1650 400 no command was given
 1652 400 the command is not defined
@@ -282,7 +280,6 @@ _REMEDIES = """
 1208 list the rules with GET /rules
 1209 use one of the folders that <rule_dir> names
 1210 put your own rules into etc/rules
-1211 make the folder on the master first
 1307 give the parameters that the description asks for together
 1308 ask for a day on which the node was running
 1310 ask an agent, not the manager
@@ -294,7 +291,6 @@ _REMEDIES = """
 1504 list the decoders with GET /decoders
 1505 use one of the folders that <decoder_dir> names
 1506 put your own decoders into etc/decoders
-1507 make the folder on the master first
 1650 name a command
 1652 use a command of etc/shared/ar.conf, or !script for a script on the agent
 1690 remove the address from <white_list> if you mean to block it

@@ -50,9 +50,10 @@ def build_list_response_messages(plural_noun: str, verb_phrase: str) -> ResultTe
     """Build the `message` texts of a list response, such as "All selected agents were returned", for full success,
     partial success and no results.
     """
+    auxiliary, _, rest = verb_phrase.partition(" ")
     return ResultTexts(
         f"All selected {plural_noun} {verb_phrase}",
-        f"Some {plural_noun} were not: see failed_items",
+        f"Some {plural_noun} {auxiliary} not {rest}: see failed_items",
         f"No {plural_noun} {verb_phrase}",
     )
 

@@ -68,18 +68,14 @@ def make_file_read_handler(file_family: FileFamily) -> Handler:
 def _get_folder_write_error_code(api: Api, file_family: FileFamily, folder: str) -> int:
     """Return 0 if ruleset files of this type may be changed in `folder`.
 
-    Otherwise return the API error code that says why not: the folder holds the built-in ruleset, is not configured, or
-    does not exist.
+    Otherwise return the API error code that says why not: the folder holds the built-in ruleset, or is not configured.
+    A configured folder need not exist, because nodes exchange no empty folders.
     """
     if folder.startswith("ruleset/"):
         return file_family.shipped
     if file_family is LISTS:
         return 0 if folder == "etc/lists" else file_family.foreign
-    if folder not in api.ruleset.list_folders(file_family.kind):
-        return file_family.foreign
-    return (
-        0 if api.ruleset.folder_exists(folder) or folder == f"etc/{file_family.kind}" else file_family.absent
-    )
+    return 0 if folder in api.ruleset.list_folders(file_family.kind) else file_family.foreign
 
 
 async def _find_upload_error(call: Call, api: Api, file_family: FileFamily, folder: str) -> tuple[int, str]:

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from garrison.analysis.rules.cdb import read_list
+from garrison.analysis.rules.cdb import CdbList
 from garrison.analysis.sigma.model import decode_rule_set
 from garrison.analysis.sigma.notes import RuleNotes
 from garrison.analysis.source import SourceFile
@@ -253,14 +253,14 @@ def build_cdb_list_item(file: RulesetFile) -> Item:
     """Return the JSON object of a CDB list file: its name, its folder and its key-value pairs."""
     pairs = [
         {"key": _decode_text(key), "value": _decode_text(value)}
-        for key, value in read_list(file.content).items()
+        for key, value in CdbList(file.content).values.items()
     ]
     return {"relative_dirname": file.folder, "filename": file.name, "items": pairs}
 
 
 def parse_cdb_list_pairs(file: RulesetFile) -> dict[str, str]:
     """Parse a CDB list file into a dictionary."""
-    return {_decode_text(key): _decode_text(value) for key, value in read_list(file.content).items()}
+    return {_decode_text(key): _decode_text(value) for key, value in CdbList(file.content).values.items()}
 
 
 def convert_xml_file_to_json(file: RulesetFile) -> Item:
@@ -300,10 +300,10 @@ def is_level_in_range(level: int, level_range: str) -> bool:
 
 
 def find_malformed_cdb_line(content: bytes) -> int:
-    """Return the number of the first line of a CDB list that is neither `key:value` nor `key:`, or 0 if the list is
-    valid.
+    """Return the number of the first line of a CDB list that is no `key:value`, `key:`, address or network, or 0 if the
+    list is valid.
     """
     for number, line in enumerate(content.splitlines(), 1):
-        if line.strip() and (b":" not in line or line.startswith(b":")):
+        if line.strip() and (b":" not in line or line.startswith(b":")) and not any(CdbList(line).values):
             return number
     return 0

@@ -90,10 +90,6 @@ class RulesetFiles:
             )
         )
 
-    def folder_exists(self, folder: str) -> bool:
-        """Return True if `folder`, a path relative to the home directory, exists on this node."""
-        return (self._root / folder).is_dir()
-
     def _read_files(self, file_type: Kind, suffix: str = ".xml") -> list[RulesetFile]:
         files = []
         for folder in self.list_folders(file_type):

@@ -28,7 +28,7 @@ class FileFamily:
     """One type of ruleset file (rules, decoders or CDB lists), with its RBAC resource type and its API error codes.
 
     `missing` is the error code for a missing file. The other codes are for folders: `shipped` if the folder is
-    read-only, `foreign` if it is not configured, and `absent` if it does not exist.
+    read-only, and `foreign` if it is not configured.
     """
 
     kind: Kind
@@ -36,18 +36,15 @@ class FileFamily:
     missing: int
     shipped: int
     foreign: int
-    absent: int
 
     def rbac_resources_for_file(self, filename: str) -> Facts:
         """Return the RBAC resource that identifies this file in permission checks."""
         return {self.resource: (filename,)}
 
 
-RULES = FileFamily(kind="rules", resource="rule:file", missing=1415, shipped=1210, foreign=1209, absent=1211)
-DECODERS = FileFamily(
-    kind="decoders", resource="decoder:file", missing=1503, shipped=1506, foreign=1505, absent=1507
-)
-LISTS = FileFamily(kind="lists", resource="list:file", missing=1802, shipped=1801, foreign=1801, absent=1801)
+RULES = FileFamily(kind="rules", resource="rule:file", missing=1415, shipped=1210, foreign=1209)
+DECODERS = FileFamily(kind="decoders", resource="decoder:file", missing=1503, shipped=1506, foreign=1505)
+LISTS = FileFamily(kind="lists", resource="list:file", missing=1802, shipped=1801, foreign=1801)
 
 SHAPE_OF_RULES = build_list_shape(
     [

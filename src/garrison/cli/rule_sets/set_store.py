@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from garrison.cluster.control.client import NotRunning, call_control_socket
-from garrison.cluster.rpc.nodes import ShowRole
+from garrison.cluster.rpc.nodes import ListNodes, ShowRole
 from garrison.cluster.rpc.status import ShowClusterStatus
 from garrison.core.errors import Refused, StoreError
 from garrison.core.files import sync_folder, write_atomic
@@ -112,5 +112,13 @@ def require_master_node(home: Path, *, is_quiet: bool = False) -> bool:
             )
         return False
     if role.type != "master":
-        raise StoreError(str(home), f"{role.node} is not the master: see `garrison cluster status`")
+        master = next(
+            (node for node in call_control_socket(home, ListNodes()) if node.type == "master"), None
+        )
+        remedy = (
+            "the cluster has none now, see `garrison cluster status`"
+            if master is None
+            else f"run this command on {master.name} ({master.address})"
+        )
+        raise StoreError(str(home), f"{role.node} is not the master: {remedy}")
     return True

@@ -15,15 +15,15 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, build_logtest_object
+from garrison.alerts.record import build_logtest_object
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_as_lines, explain_syslog_header_parsing
 from garrison.analysis.modules.dispatch import DECODERS
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.trace import Trace, TracingAnalyzer
+from garrison.cli.ruleset.logtest_client import LOCAL_CONTEXT
 
-CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
 HOST = b"manager"
 QUEUES = ("1", "2", *DECODERS)
 """The event queue codes that a request may name: log lines, network syslog and agent modules.
@@ -137,7 +137,10 @@ def _build_response(verdict: Verdict | None, timestamp: int) -> dict[str, Any]:
     """
     if verdict is None:
         return {"alert": False, "output": {}}
-    response = {"alert": verdict.is_alert, "output": build_logtest_object(verdict, CONTEXT, f"{timestamp}.0")}
+    response = {
+        "alert": verdict.is_alert,
+        "output": build_logtest_object(verdict, LOCAL_CONTEXT, f"{timestamp}.0"),
+    }
     return (
         response
         if verdict.sigma is None

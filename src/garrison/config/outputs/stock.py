@@ -66,6 +66,9 @@ class ScriptConfig(Options):
         "Further runs of a script that fails or hangs, before the alert becomes a dead letter.",
         is_ours=True,
     )
+    parallel: int = option(
+        1, integer_type(1, 64), "The runs of the script that may overlap, such as for lookups.", is_ours=True
+    )
 
     @property
     def target(self) -> str:

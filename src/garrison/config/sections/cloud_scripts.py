@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from garrison.config.options import FLAG, OWN_TEXT, TEXT, Option, duration_type
@@ -133,7 +133,30 @@ def _needs_script(words: list[str]) -> bool:
     return "--remove" in words or ("--iam_role_arn" in words and not has_keys)
 
 
+def _convert_former_buckets(section: Section) -> None:
+    """Turn each `<bucket>NAME</bucket>` into a CloudTrail bucket that has the module's keys.
+
+    Only this old form uses the keys that stand directly in the module.
+    """
+    children, keys = [], [one for one in section.element.children if one.name in ("access_key", "secret_key")]
+    for child in section.element.children:
+        if child.name == "bucket" and child.text and not (child.attributes or child.children):
+            section.diagnostics.warn(
+                child.line,
+                "<bucket>NAME</bucket> is deprecated",
+                'write <bucket type="cloudtrail"> with <name> instead',
+            )
+            name = XmlElement("name", child.line, text=child.text)
+            child = XmlElement("bucket", child.line, {"type": "cloudtrail"}, [name, *keys])
+        children.append(child)
+    if children != section.element.children:
+        children = [child for child in children if child not in keys]
+    section.element = replace(section.element, children=children)
+
+
 def _read_aws(section: Section) -> list[CloudSource]:
+    _convert_former_buckets(section)
+    section.warn_options_have_no_effect("remove_from_bucket", "access_key", "secret_key")
     schedule, timeout_s = read_schedule(section, ScheduleConfig(interval_s=60)), _read_timeout(section)
     skip_on_error = section.read_bool("skip_on_error", False)
     trails, commands = list[CloudSource](), []

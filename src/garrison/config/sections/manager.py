@@ -40,7 +40,7 @@ def read_global(sections: list[Section]) -> GlobalConfig:
         config = read_options(section, config)
         for limits in section.list_subsections("limits"):
             config = replace(config, eps=read_sections(limits.list_subsections("eps"), config.eps))
-            limits.report_unknown_options()
+            limits.warn_about_unknown_options()
         section.report_unknown_options()
     return config
 

@@ -78,7 +78,8 @@ def _parse_agent_conf_options(text: str) -> Iterable[tuple[Way, str]]:
     parser.CharacterDataHandler = text_chunks.append
     try:
         # The file has several roots. Inside of an element no document type, and so no entity, can be declared.
-        parser.Parse(f"<all>{text}</all>", True)
+        # Agents read `&` and `]]>` as plain text.
+        parser.Parse(f"<all>{text}</all>".replace("&", "&amp;").replace("]]>", "]]&gt;"), True)
     except (expat.ExpatError, RecursionError):
         return ()
     return options.items()
