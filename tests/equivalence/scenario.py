@@ -220,5 +220,7 @@ def find_expected_alerts(program: Program, lines: Iterable[Line]) -> Counter[Ale
     analyzer = Analyzer(program, host_name=b"manager")
     verdicts = [verdict for line in lines if (verdict := analyzer.analyze(line.to_arrival(1e9 + line.at)))]
     return Counter(
-        list_alert_keys(program, [*verdicts, *(verdict.sigma for verdict in verdicts if verdict.sigma)])
+        list_alert_keys(
+            program, [*verdicts, *(further for verdict in verdicts for further in verdict.further)]
+        )
     )

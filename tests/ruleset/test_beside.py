@@ -220,4 +220,6 @@ def test_known_exploited_vulnerability_matches_the_wazuh_rule_and_an_additional_
     event = Arrival("1", b"vulnerability-detector", json.dumps({"vulnerability": finding}).encode(), AT)
     verdict = Analyzer(both(), host_name=b"m").analyze(event)
     assert verdict.rule.id in range(23502, 23507)
-    assert (verdict.level, verdict.exploited and verdict.exploited.level) == levels
+    added = [further for further in verdict.further if further.is_alert]
+    assert (verdict.level, added[0].level if added else None) == levels
+    assert not any(further.responds_by_id_only for further in added)

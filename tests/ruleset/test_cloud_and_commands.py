@@ -8,7 +8,7 @@ import shlex
 import pytest
 
 from garrison.analysis.decoders.laurel import convert_laurel_event
-from garrison.analysis.program import rule_paths
+from garrison.analysis.program import map_rule_parents
 from garrison.cli.ruleset.cases import find_failed_test_expectations, parse_rule_test_case
 from tests.ruleset.running import judge_all
 from tests.support.reference import reference_path
@@ -100,8 +100,8 @@ def test_watched_access_alerts_although_its_key_sounds_like_one_for_commands() -
 
 
 def test_only_rules_for_attacks_come_before_the_rules_of_a_site_for_auditd() -> None:
-    paths = rule_paths(starter_program().list_root_rules())
-    levels = [path[-1].info.level for path in paths if len(path) > 1 and path[-2].info.id == 202122]
+    parents = map_rule_parents(starter_program().list_root_rules())
+    levels = [rule.info.level for rule in parents if 202122 in [parent.info.id for parent in parents[rule]]]
     assert min(levels) == 5
 
 

@@ -71,5 +71,5 @@ class SigmaLab:
 
     def titles(self, log: str, at: float = 0) -> list[str]:
         """Return the rules in the Sigma alert of a log."""
-        sigma = self.verdict(log, at).sigma
+        sigma = self.verdict(log, at).find_further("sigma")
         return [match.title for match in sigma.rule.matches] if sigma and sigma.rule else []

@@ -62,7 +62,8 @@ def recorded_events(folder: Path) -> list[RecordedEvent]:
 
 def matched_uuids(verdict: Verdict | None) -> set[str]:
     """Return the Sigma rules in the alert of an event."""
-    rule = verdict.sigma.rule if verdict and verdict.sigma else None
+    sigma = verdict.find_further("sigma") if verdict else None
+    rule = sigma.rule if sigma else None
     return {match.uuid for match in rule.matches} if rule else set()
 
 

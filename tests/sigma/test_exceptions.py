@@ -35,8 +35,9 @@ def titles(program: Program, *hosts: bytes) -> list[set[str]]:
     for host in hosts:
         location = b"[001] (%s) any->EventChannel" % host
         verdict = analyzer.analyze(Arrival("f", location, windows(Image="a").encode(), 1e9))
-        assert verdict and verdict.sigma and verdict.sigma.rule
-        found.append({match.title for match in verdict.sigma.rule.matches})
+        sigma = verdict and verdict.find_further("sigma")
+        assert sigma and sigma.rule
+        found.append({match.title for match in sigma.rule.matches})
     return found
 
 

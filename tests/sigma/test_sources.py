@@ -181,7 +181,7 @@ def test_laurel_event_matches_when_another_ruleset_has_decoded_it_as_json() -> N
     sigma = compile_program(Source(rules=(set_file(converted(rule(selection, source))),))).sigma
     analyzer = Analyzer(replace(full_program(), sigma=sigma), host_name=b"gate")
     verdict = analyzer.analyze(Arrival("1", b"/x", json.dumps(LAUREL).encode(), 1e9))
-    assert verdict is not None and verdict.sigma is not None
+    assert verdict is not None and verdict.find_further("sigma") is not None
 
 
 def test_rule_matches_an_audit_log_by_the_symlink_name_used_to_start_the_program() -> None:

@@ -82,10 +82,10 @@ class RecordBatch:
         Returns its alerts.json line, or None if it raises no alert.
         """
         event = verdict.event
-        if self._firewall is not None and event.category == "firewall" and not verdict.is_secondary:
+        if self._firewall is not None and event.category == "firewall" and not verdict.is_added:
             if line := format_firewall_line(event, self._format_time(event.at)):
                 self._firewall.append(line)
-        if self._is_archiving and should_archive(event) and not verdict.is_secondary:
+        if self._is_archiving and should_archive(event) and not verdict.is_added:
             if self._archives_json is not None:
                 self._archives_json.append(
                     self._lines.encode_archive_line(verdict, _format_alert_id(verdict, self._offset))

@@ -53,7 +53,7 @@ class AlertLineEncoder:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._at, self._start = -1.0, b""
-        self._rules: dict[RuleInfo, tuple[bytes, bytes, bytes | None]] = {}
+        self._rules: dict[tuple[RuleInfo, str], tuple[bytes, bytes, bytes | None]] = {}
         self._agents: dict[tuple[bytes, bytes, bytes, str | None, Labels | None], bytes] = {}
         self._decoders: dict[int, tuple[DecoderInfo | None, bytes]] = {}
         self._shapes = DataTemplateCache()
@@ -105,7 +105,9 @@ class AlertLineEncoder:
         if rule_info is not None:
             if record.has_event_compliance_data(verdict, rule_info):
                 return None
-            head, middle, tail = self._rules.get(rule_info) or self._cache_rule_json_parts(rule_info)
+            head, middle, tail = self._rules.get((rule_info, verdict.layer)) or self._cache_rule_json_parts(
+                rule_info, verdict.layer
+            )
             chunks += (head, escape_json_string(verdict.description), _QUOTE, middle)
             if tail is not None:
                 chunks += (b"%d" % verdict.fired_times, tail)
@@ -160,14 +162,16 @@ class AlertLineEncoder:
             )
         return self._start
 
-    def _cache_rule_json_parts(self, rule_info: RuleInfo) -> tuple[bytes, bytes, bytes | None]:
+    def _cache_rule_json_parts(self, rule_info: RuleInfo, layer: str) -> tuple[bytes, bytes, bytes | None]:
         """Return the JSON of an alert's `rule` object as three parts, and cache them.
 
         The description goes after the first part, and the `firedtimes` value after the second.
 
         The third part is None if the rule omits `firedtimes`.
         """
-        return _put_in_bounded_cache(self._rules, rule_info, _encode_rule_parts(rule_info, self._context))
+        return _put_in_bounded_cache(
+            self._rules, (rule_info, layer), _encode_rule_parts(rule_info, layer, self._context)
+        )
 
     def _encode_agent_object(self, verdict: Verdict) -> bytes:
         event, context = verdict.event, self._context
@@ -229,11 +233,14 @@ def _put_in_bounded_cache(cache: dict[_Key, _Value], key: _Key, value: _Value) -
     return value
 
 
-def _encode_rule_parts(rule_info: RuleInfo, context: Context) -> tuple[bytes, bytes, bytes | None]:
+def _encode_rule_parts(
+    rule_info: RuleInfo, layer: str, context: Context
+) -> tuple[bytes, bytes, bytes | None]:
     """Encode an alert's `rule` object as JSON, split at the two values that vary per alert: the description and
     `firedtimes`.
     """
     blank = Verdict(event=_NO_EVENT, rule=rule_info, description=_DESCRIPTION.encode(), fired_times=_COUNTER)
+    blank.layer = layer
     whole = b',"rule":' + _dumps(record.build_rule_object(blank, rule_info, context))
     head, _, rest = whole.partition(_dumps(_DESCRIPTION))
     member = b',"firedtimes":'  # unique, because quotes in texts are escaped

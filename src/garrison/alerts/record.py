@@ -201,6 +201,8 @@ def build_rule_object(verdict: Verdict, rule_info: RuleInfo, context: Context) -
     rule.update(_split_groups_and_compliance_tags(rule_info.groups))
     if has_event_compliance_data(verdict, rule_info):
         _add_event_compliance_to_rule_object(rule, verdict.event)
+    if verdict.layer:
+        rule["layer"] = verdict.layer
     if rule_info.matches:
         rule["sigma"] = [_build_sigma_match_object(match) for match in rule_info.matches]
     return rule

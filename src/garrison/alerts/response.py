@@ -81,6 +81,7 @@ class ActiveResponseSelector:
 
         A count of logs whose own times do not fit into the rule's time frame triggers none. An audit event
         triggers only the responses that name its rule's id, because its address may be that of a balancer.
+        So does a verdict that the starter layer adds, unless a response asks for added alerts.
         """
         rule_info = verdict.rule
         if rule_info is None or not verdict.is_recorded or not self._bindings or verdict.log_span_s:
@@ -96,6 +97,12 @@ class ActiveResponseSelector:
             )
         if verdict.event.queue == AUDIT_QUEUE:
             return tuple(response for response in responses if rule_info.id in response.rules_id)
+        if verdict.responds_by_id_only:
+            return tuple(
+                response
+                for response in responses
+                if rule_info.id in response.rules_id or (response.takes_added_alerts and verdict.is_alert)
+            )
         return responses
 
     def build_commands(

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from garrison.analysis.decoders.tree import ForestBuilder, decoder_names, iter_decoder_nodes
+from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.patterns.prefilter import Prefilter, RequiredTexts, TextSet
-from garrison.analysis.program import DecoderNode, Fallback, Program, Rule
+from garrison.analysis.program import DecoderNode, Program, Rule, StarterLayer
 from garrison.analysis.rules import cdb
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.rules.tree import TreeBuilder
@@ -18,7 +19,7 @@ from garrison.analysis.sigma.compile import list_duplicate_rule_id_warnings, lis
 from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
-from garrison.analysis.starter import ROOT_IDS, is_starter_ruleset_file, remap_conflicting_ids
+from garrison.analysis.starter import AUDIT_FILES, ROOT_IDS, is_starter_ruleset_file, remap_conflicting_ids
 from garrison.core.errors import Diagnostic, RuleError
 
 _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.IGNORECASE)
@@ -34,6 +35,8 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     a cache of files parsed by earlier compilations.
     """
     parsed = parsed or ParsedFiles(max_bytes=0)
+    if source.thresholds.is_strict:
+        source = _leave_out_further_layers(source, parsed)
     diagnostics: list[Diagnostic] = list(source.faults)
     forests, missing = _parse_and_link_decoders(source, parsed, diagnostics)
     names = decoder_names(forests.build_merged_forest().roots())
@@ -46,11 +49,12 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         parsed.parse_rules(file) for file in _sort_starter_files_first(source.rules) if file not in sigma_sets
     ]
     order = _RuleOrder(files)
+    site_decoders = decoder_names(forests.site.roots())
     tree = TreeBuilder(
         source.thresholds,
         names | missing,
         lists,
-        separates_starter=order.is_apart,
+        site_decoders=site_decoders if order.has_own_roots else None,
         lacks_stock=order.lacks_stock,
     )
     exceptions = SigmaExceptions(sigma, tree.rule_ids)
@@ -63,26 +67,28 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     diagnostics += sigma.faults
     if any(not diagnostic.is_warning for diagnostic in diagnostics):
         raise RuleError(diagnostics)
-    tree.link_rules_to_correlation_windows()
+    tree.finish()
     diagnostics += list_duplicate_rule_id_warnings(sigma, {rule.info.id for rule in tree.rules})
     diagnostics += list_unknown_decoder_warnings(sigma, names)
     diagnostics += cdb.find_idle_line_warnings(lists)
-    fallback = None
-    if order.is_apart:
-        roots = tree.split_off_fallback_roots(decoder_names(forests.site.roots()))
-        fallback = Fallback(decoders=forests.starter, first_roots=tree.roots, roots=roots, is_apart=True)
-    elif forests.site.roots() and forests.starter.roots():
-        fallback = Fallback(
+    starter = None
+    if any(rule.is_starter for rule in tree.rules):
+        starter = StarterLayer(
             decoders=forests.starter,
-            first_roots=tree.roots_without_generic_rules(),
-            roots=tree.roots,
-            is_apart=False,
+            decoder_names=decoder_names(forests.starter.roots()),
+            roots=tree.select_roots(lambda rule: rule.is_starter),
+            open_roots=tree.select_roots(
+                lambda rule: rule.is_starter or _may_match_starter_fields(rule, site_decoders)
+            ),
+            is_base=not order.has_own_roots,
         )
     program = Program(
-        decoders=forests.site if order.is_apart else forests.build_merged_forest(),
-        roots=tree.roots,
-        fallback=fallback,
+        decoders=forests.site if order.has_own_roots else forests.build_merged_forest(),
+        roots=tree.roots if starter is None else tree.select_roots(lambda rule: not rule.is_starter),
+        starter=starter,
         rules=tree.rules,
+        rules_by_info={rule.info: rule for rule in tree.rules},
+        private_windows=frozenset(tree.private_windows),
         moved_ids=order.moved_ids,
         lacks_stock=order.lacks_stock,
         left_out=left_out + exceptions.left_out + sum(diagnostic.drops_rule for diagnostic in sigma.faults),
@@ -96,6 +102,38 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     if filters:
         _add_prefilter(program)
     return program
+
+
+def _leave_out_further_layers(source: Source, parsed: ParsedFiles) -> Source:
+    """Return the files that a stock manager would load, and those for the cluster's own audit events.
+
+    The starter ruleset stays if it is the site's base.
+    """
+    sets = [file for file in source.rules if file.path.endswith(SET_SUFFIX)]
+    rules = [file for file in source.rules if file not in sets]
+    decoders = source.decoders
+    if _RuleOrder([parsed.parse_rules(file) for file in rules]).has_own_roots:
+        rules = [
+            file
+            for file in rules
+            if file.path.endswith(AUDIT_FILES) or not is_starter_ruleset_file(file.path)
+        ]
+        decoders = tuple(file for file in decoders if not is_starter_ruleset_file(file.path))
+    problem, remedy = "its Sigma rules are off", "remove <compatibility>strict</compatibility> to use them"
+    warnings = [
+        Diagnostic(path=file.path, line=0, found=problem, expected=remedy, is_warning=True)
+        for file in sets
+        if file.text
+    ]
+    return replace(source, rules=tuple(rules), decoders=decoders, faults=(*source.faults, *warnings))
+
+
+def _may_match_starter_fields(rule: Rule, site_decoders: Container[bytes]) -> bool:
+    """Return True if a top rule names a starter decoder, or tests fields without naming a decoder."""
+    if rule.decoded_as is not None:
+        return rule.decoded_as not in site_decoders
+    subjects = (condition.subject for condition in rule.conditions)
+    return any(isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user") for subject in subjects)
 
 
 def _sort_starter_files_first(files: Iterable[SourceFile]) -> list[SourceFile]:
@@ -132,7 +170,7 @@ class _RuleOrder:
 
     Starter rules whose ids collide with the user's rules are renumbered.
 
-    `is_apart` is True if the user's ruleset defines its own root rules, as Wazuh's ruleset does.
+    `has_own_roots` is True if the user's ruleset defines its own root rules, as Wazuh's ruleset does.
     """
 
     def __init__(self, files: list[tuple[list[RuleText], DiagnosticReport]]) -> None:
@@ -148,7 +186,7 @@ class _RuleOrder:
             if not rule.overwrites
         ]
         self._site_roots = {rule: report for rule, report in defined if rule.id < ROOT_IDS}
-        self.is_apart = bool(self._site_roots)
+        self.has_own_roots = bool(self._site_roots)
         self.lacks_stock = not any(
             rule.id < ROOT_IDS and not rule.overwrites
             for rules, report in files
@@ -204,10 +242,10 @@ def compile_ruleset_pair(first: Source, second: Source) -> tuple[Program, Progra
         )  # the next line then finds them with their index
         programs.append(compile_program(source, filters=not shares, parsed=parsed))
     one, other = programs
-    if shares and (one.fallback and one.fallback.is_apart) == (other.fallback and other.fallback.is_apart):
+    if shares and (one.starter and one.starter.is_base) == (other.starter and other.starter.is_base):
         other.decoders = one.decoders
-        if one.fallback is not None and other.fallback is not None:
-            other.fallback.decoders = one.fallback.decoders
+        if one.starter is not None and other.starter is not None:
+            other.starter.decoders = one.starter.decoders
         _add_prefilter(one, other)
     elif shares:
         _add_prefilter(one)

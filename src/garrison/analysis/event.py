@@ -69,6 +69,10 @@ class DecoderInfo:
     fts_comment: bytes | None = None
 
 
+STARTER: Final = "starter"
+SIGMA: Final = "sigma"
+"""The names of the later layers."""
+
 FORWARDED: Final = "forwarded-alert"
 """The category of alerts that another manager forwarded. No rule selects it."""
 
@@ -306,16 +310,14 @@ class Verdict:
     is_recorded: bool = False
     is_alert: bool = False
     is_mailed: bool = False
-    sigma: Verdict | None = None
-    """The verdict of the Sigma rules on the same event, which is a separate alert; None if none matched."""
-    exploited: Verdict | None = None
-    """An additional verdict from the bundled starter ruleset if the event reports a known exploited vulnerability
-    (KEV).
-
-    It raises a separate alert next to the lower-level alert from the user's rules.
-    """
+    further: tuple[Verdict, ...] = ()
+    """The verdicts of later layers on the same event, in their order. Each may be an alert of its own."""
+    layer: str = ""
+    """The layer that an alert names: STARTER or SIGMA. It is empty for the rules that a site builds on."""
     is_added: bool = False
-    """True for a further verdict on an event: the one in `exploited`, or that of a count across agents."""
+    """True for a verdict in `further`, and for that of a count across agents. Archives skip it."""
+    responds_by_id_only: bool = False
+    """True if the starter layer gave the verdict although the first layer has one."""
     counted_senders: tuple[bytes, ...] = ()
     """The senders of the logs in `previous`, if a count across agents raised this verdict."""
     correlation_key: bytes = b""
@@ -338,8 +340,6 @@ class Verdict:
         is_recorded: bool = False,
         is_alert: bool = False,
         is_mailed: bool = False,
-        sigma: Verdict | None = None,
-        exploited: Verdict | None = None,
         is_added: bool = False,
         counted_senders: tuple[bytes, ...] = (),
         correlation_key: bytes = b"",
@@ -354,20 +354,17 @@ class Verdict:
         self.is_recorded = is_recorded
         self.is_alert = is_alert
         self.is_mailed = is_mailed
-        self.sigma = sigma
-        self.exploited = exploited
+        self.further = ()
+        self.layer = ""
+        self.responds_by_id_only = False
         self.is_added = is_added
         self.counted_senders = counted_senders
         self.correlation_key = correlation_key
         self.log_span_s = log_span_s
 
-    @property
-    def is_secondary(self) -> bool:
-        """True if this is an additional verdict on an event, from Sigma rules or for a known exploited vulnerability.
-
-        Archives skip such verdicts, because the event is already archived with its main verdict.
-        """
-        return self.is_added or (self.rule is not None and bool(self.rule.matches))
+    def find_further(self, layer: str) -> Verdict | None:
+        """Return the further verdict of this layer; None if the layer has none."""
+        return next((verdict for verdict in self.further if verdict.layer == layer), None)
 
     @property
     def level(self) -> int:

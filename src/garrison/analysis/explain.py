@@ -16,7 +16,7 @@ from __future__ import annotations
 from pathlib import PurePath
 from typing import Any
 
-from garrison.analysis.event import Event, Verdict
+from garrison.analysis.event import STARTER, Event, Verdict
 from garrison.analysis.trace import CounterState, DecoderTry, RuleRefusal, RuleTry, Trace
 
 MAX_SHOWN_BYTES = 80
@@ -29,13 +29,16 @@ MAX_FAILED_RULES_IN_DICT = 200
 
 def explain_as_lines(verdict: Verdict, trace: Trace) -> list[str]:
     """Return text lines that explain the matching rule, the matching decoders, and why other rules did not match."""
-    return [
+    lines = [
         *_explain_verdict(verdict, trace),
         "",
         *_explain_decoding(verdict, trace),
         "",
         *_explain_failed_rules(verdict, trace),
     ]
+    if trace.starter is not None and (starter := verdict.find_further(STARTER)) is not None:
+        lines += ["", "In the starter layer:", *_explain_verdict(starter, trace.starter)]
+    return lines
 
 
 def explain_outcome_for_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
@@ -143,7 +146,9 @@ def _explain_verdict(verdict: Verdict, trace: Trace) -> list[str]:
         f"Rule {rule.id} (level {rule.level}) matches: {_decode_utf8_with_escapes(verdict.description)}   "
         f"{_format_file_and_line(rule.path, rule.line)}"
     ]
-    if not verdict.is_alert:
+    if verdict.responds_by_id_only and rule.is_logged and not verdict.is_alert:
+        lines.append("  No alert: the first layer has said as much, or the rule's <throttle> time is running")
+    elif not verdict.is_alert:
         lines.append(
             "  No alert: the level is below log_alert_level, or the rule's <ignore> or <throttle> time is running"
             if rule.level

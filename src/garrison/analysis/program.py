@@ -1,8 +1,8 @@
 """Data classes for a compiled ruleset. The module `compile` builds them, and the module `run` evaluates them.
 
-Decoders form two lists of roots, each with one level of children. Rules form a tree. Each decoder and rule has a
-`prefilter_id`, which identifies the literal strings that its pattern requires. One scan of the log (`prefilter`) finds
-all ids that occur. The id -1 means that the pattern is always tried.
+Decoders form two lists of roots, each with one level of children. Rules form a tree, in which a rule with several
+parents has one node. Each decoder and rule has a `prefilter_id`, which identifies the literal strings that its pattern
+requires. One scan of the log (`prefilter`) finds all ids that occur. The id -1 means that the pattern is always tried.
 """
 
 from __future__ import annotations
@@ -24,6 +24,9 @@ from garrison.wire.audit_event import AUDIT_NAME
 AFTER_PARENT: Final = "after_parent"
 AFTER_PREMATCH: Final = "after_prematch"
 AFTER_REGEX: Final = "after_regex"
+
+MIN_GAIN: Final = 3
+"""A starter rule adds an alert to that of the first layer if its level is higher by at least this number."""
 
 Test = Callable[[Event], bool]
 
@@ -157,7 +160,7 @@ class Rule:
     `tests` holds the predicates of the stateless `conditions`. The stateful checks follow in this order:
     `keeps_difference` (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the
     correlation windows that record this rule's matches; a window may occur several times. `definition` is a hash of the
-    rule's XML. If `is_fallback` is True, the rule is tried only on events that matched no stock rule.
+    rule's XML.
     """
 
     number: int
@@ -178,12 +181,23 @@ class Rule:
     feeds: tuple[int, ...] = ()
     prefilter_id: int = NO_PREFILTER
     definition: bytes = b""
-    is_fallback: bool = False
+    is_starter: bool = False
+    """True if only the starter layer has the rule: it is a starter rule, or stands only below such rules."""
+    silences_starter: bool = False
+    """True if the site wrote the rule to silence its events. The starter layer does not see them."""
+    min_gain: int = MIN_GAIN
+    """The levels by which the rule must exceed the first layer's alert to add its own."""
+    keeps_responses: bool = False
+    """True if the rule's added alerts order responses like any other alert."""
+
+    def remembers_events(self) -> bool:
+        """Return True if a condition of the rule depends on earlier events."""
+        return self.search is not None or self.keeps_difference or self.asks_first_seen
 
 
 @dataclass(slots=True, eq=False)
 class RuleNode:
-    """One node of the rule tree; a rule may occur in several nodes. Children are in evaluation order.
+    """The node of one rule, which all its parents share. Children are in evaluation order.
 
     `child_indexes` maps the name of the event's decoder to an index of the children. `rules.index` fills it when
     events arrive. It stays empty if there are few children.
@@ -192,30 +206,58 @@ class RuleNode:
     rule: Rule
     children: list[RuleNode] = field(default_factory=list)
     child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = field(default_factory=dict)
+    has_many_parents: bool = False
 
 
-def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
-    """Return the chain of rules from the root to each node of the rule tree, parents first."""
-    node_paths: list[tuple[RuleNode, tuple[Rule, ...]]] = [(root, (root.rule,)) for root in roots]
-    for node, path in node_paths:  # the list grows while it is read
-        node_paths += [(child, (*path, child.rule)) for child in node.children]
-    return [path for _, path in node_paths]
+def list_rule_nodes(roots: Iterable[RuleNode]) -> list[RuleNode]:
+    """Return each node at or below `roots` once, parents before their children."""
+    nodes = list(roots)
+    seen = set(nodes)
+    for node in nodes:  # the list grows while it is read
+        unseen = [child for child in node.children if child not in seen]
+        seen.update(unseen)
+        nodes += unseen
+    return sorted(nodes, key=lambda node: node.rule.number)
+
+
+def map_rule_parents(roots: Iterable[RuleNode]) -> dict[Rule, list[Rule]]:
+    """Return the parents of each rule at or below `roots`. A rule comes after its parents."""
+    nodes = list_rule_nodes(roots)
+    parents: dict[Rule, list[Rule]] = {node.rule: [] for node in nodes}
+    for node in nodes:
+        for child in node.children:
+            if parents[child.rule][-1:] != [node.rule]:  # each layer has its own node of a root
+                parents[child.rule].append(node.rule)
+    return parents
+
+
+def find_ancestors(parents: Mapping[Rule, list[Rule]], rules: Iterable[Rule]) -> set[Rule]:
+    """Return `rules` and all rules above them."""
+    pending = list(rules)
+    ancestors = set(pending)
+    while pending:
+        unseen = [parent for parent in parents[pending.pop()] if parent not in ancestors]
+        ancestors.update(unseen)
+        pending += unseen
+    return ancestors
 
 
 @dataclass(slots=True, kw_only=True)
-class Fallback:
-    """The starter ruleset's decoders and rules, tried when an event matches no rule of the site's files.
+class StarterLayer:
+    """The starter ruleset's decoders and rules, with the site's rules below them. Source: docs/layers.md.
 
-    `is_apart` is True if the site's ruleset has its own root rules, as the stock ruleset does. `Program.decoders` and
-    `Program.roots` then lack the starter ruleset. Otherwise they include the starter ruleset after the site's
-    definitions, and the fallback applies only to events that a site decoder matched. An event tries `first_roots`
-    before `roots`.
+    An event without a rule in the first layer tries `open_roots`. They also have the site's top rules that may match
+    the fields of a starter decoder.
+
+    `is_base` is True if the site has no root rules of its own, so no stock ruleset. The first layer then has the
+    starter's decoders after the site's.
     """
 
     decoders: DecoderForest
-    first_roots: list[RuleNode]
+    decoder_names: frozenset[bytes]
     roots: list[RuleNode]
-    is_apart: bool
+    open_roots: list[RuleNode]
+    is_base: bool
 
 
 @dataclass(slots=True, kw_only=True)
@@ -227,8 +269,10 @@ class Program:
 
     decoders: DecoderForest = field(default_factory=DecoderForest)
     roots: list[RuleNode] = field(default_factory=list)
-    fallback: Fallback | None = None
+    starter: StarterLayer | None = None
+    """`decoders` and `roots` are the first layer. None without starter rules."""
     rules: list[Rule] = field(default_factory=list)
+    rules_by_info: Mapping[RuleInfo, Rule] = field(default_factory=dict)
     lacks_stock: bool = False
     """True if only the starter ruleset has root rules, so the stock ruleset is not loaded."""
     moved_ids: Mapping[int, int] = field(default_factory=dict)
@@ -244,6 +288,8 @@ class Program:
 
     The fingerprint changes when the window's definition changes.
     """
+    private_windows: frozenset[int] = frozenset()
+    """The windows whose counts do not mark an event as counted for other windows."""
     prefilter: Prefilter | None = None
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
@@ -257,23 +303,18 @@ class Program:
         return len(self.rules) + len(self.sigma.rules)
 
     def list_root_rules(self) -> list[RuleNode]:
-        """Return all root rules, including those of the fallback (starter) ruleset."""
-        return self.roots + self.fallback.roots if self.fallback and self.fallback.is_apart else self.roots
+        """Return the root rules of all layers."""
+        return self.roots + self.starter.open_roots if self.starter else self.roots
 
     def find_audit_rules(self) -> set[int]:
         """Return the ids of the rules that only audit events reach. No other sender may name them."""
-        audit_nodes: list[RuleNode] = []
-        other_ids: set[int] = set()
-        nodes = list(self.list_root_rules())
-        for node in nodes:  # the list grows while it is read
-            if node.rule.decoded_as == AUDIT_NAME:
-                audit_nodes.append(node)
-            else:
-                other_ids.add(node.rule.info.id)
-                nodes += node.children
-        return {path[-1].info.id for path in rule_paths(audit_nodes)} - other_ids
+        audit_rules: set[Rule] = set()
+        for rule, parents in map_rule_parents(self.list_root_rules()).items():
+            if rule.decoded_as == AUDIT_NAME or (parents and audit_rules.issuperset(parents)):
+                audit_rules.add(rule)
+        return {rule.info.id for rule in audit_rules}
 
     def list_root_decoders(self) -> list[DecoderNode]:
-        """Return all root decoders, including those of the fallback (starter) ruleset."""
+        """Return the root decoders of all layers."""
         roots = self.decoders.roots()
-        return roots + self.fallback.decoders.roots() if self.fallback and self.fallback.is_apart else roots
+        return roots + self.starter.decoders.roots() if self.starter and not self.starter.is_base else roots

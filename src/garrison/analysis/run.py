@@ -3,11 +3,12 @@
 Pure, except for the state that the analyzer keeps between events.
 
     arrival ─▶ cut the syslog header ─▶ decoders ─▶ accumulator ─▶ rule tree ─▶ verdict
-                                                                └▶ Sigma rules ─▶ verdict.sigma
+            ─▶ the same with the starter's decoders and rules ─▶ verdict.further
+                                              the Sigma rules ─▶ verdict.further
 
-The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the result.
-An event without a rule then goes to `Program.fallback`, the starter ruleset with its own decoders.
-Source: docs/protocol/decoding.md 1, 2; docs/protocol/rules.md 4, 8.
+A rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the result.
+A later layer never changes the verdict of the first. If that has no rule, the starter's verdict takes its place.
+Source: docs/protocol/decoding.md 1, 2; docs/protocol/rules.md 4, 8; docs/layers.md.
 """
 
 from __future__ import annotations
@@ -24,20 +25,19 @@ from garrison.analysis.decoders.fields import add_internal_field, replace_fields
 from garrison.analysis.decoders.header_forms import find_real_host, parse_syslog_or_device_header
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import program_sort_key, split_syslog_header
-from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, Arrival, Event, Verdict
+from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, STARTER, Arrival, Event, Verdict
 from garrison.analysis.memory import make_ignore_key
 from garrison.analysis.memory_table import DEFAULT_BYTES, Key
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.dispatch import Decode
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.analysis.program import DecoderNode, Fallback, Program, Rule, RuleNode
+from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode, StarterLayer
 from garrison.analysis.rules.index import index_children
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.run import SigmaMatcher
 from garrison.analysis.state import State, new_state
 from garrison.wire.container_log import DOCKER_START, PATH_FIELDS, parse_container_path, parse_cri_line
-from garrison.wire.response_order import REFUSAL_LOCATION
 
 NOT_FOR_RULES: Final = frozenset("5u")
 """Wazuh queue identifiers whose messages are not evaluated by rules."""
@@ -55,11 +55,7 @@ PARTIAL_LINE: Final = b"partial_line"
 """This field is added to a piece of a container's line that the agent did not join with the rest."""
 
 _OWN_DECODERS: Final = "etc/decoders/"
-_STOCK_AGENT_REPORTS: Final = 500
-"""The stock rule of level 0 that takes every report of an agent for which that ruleset has no rule."""
 _SIGNS: Final = (b"+", b"-")
-_FINDINGS: Final = b"vulnerability-detector"
-_IN_KEV: Final = b'"kev":'
 
 MAX_LOCATION_BYTES: Final = 254
 """Maximum length of the location and host name of a forwarded alert, set by the protocol. Longer values are truncated."""
@@ -87,9 +83,7 @@ class Analyzer:
         self._short_name = host_name.partition(b".")[0]
         self._is_log_test = is_log_test
         self._decoding = EventDecoder(program.decoders)
-        self._fallback_decoding = (
-            EventDecoder(program.fallback.decoders) if program.fallback else self._decoding
-        )
+        self._starter_decoding = EventDecoder(program.starter.decoders) if program.starter else self._decoding
         self._scanner = program.prefilter.create_scanner() if program.prefilter and not tries_all else None
         self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
         self.state = state or new_state(program, memory_bytes)
@@ -128,9 +122,12 @@ class Analyzer:
         """
         WORK_LIMIT.begin_event()
         verdict = self._apply_xml_rules(decoded_event)
-        event = verdict.event if decoded_event.event.decoder is None else decoded_event.event
+        event = decoded_event.event
+        if event.decoder is None:  # the starter's decoders may know the log
+            event = verdict.further[0].event if verdict.further else verdict.event
         if self._sigma is not None and event.queue not in ARCHIVED_ONLY and event.category != FORWARDED:
-            verdict.sigma = self._evaluate_sigma_rules(self._sigma, event)
+            if (matched := self._evaluate_sigma_rules(self._sigma, event)) is not None:
+                verdict.further += (matched,)
         if WORK_LIMIT.end_event() or decoded_event.is_cut_short:
             self.state.unfinished += 1
         return verdict
@@ -226,86 +223,103 @@ class Analyzer:
             return self._build_verdict_for_forwarded_alert(
                 event, self.create_rule_tree_search(event, decoded_event.node, decoded_event.hits)
             )
+        first, layer = self._judge_first_layer(decoded_event), self.program.starter
+        first_rule = None if first.rule is None else self.program.rules_by_info.get(first.rule)
+        if layer is None or (first_rule is not None and first_rule.silences_starter):
+            return first
+        second = self._judge_starter_layer(layer, decoded_event, first_rule)
+        if first.rule is None:
+            if second.rule is not None and not layer.is_base:
+                second.layer = STARTER
+            return second
+        self._add_starter_verdict(first, second)
+        return first
+
+    def _judge_first_layer(self, decoded_event: DecodedEvent) -> Verdict:
+        event = decoded_event.event
         if event.decoder is not None and event.decoder.accumulates:
             self._merge_accumulated_decoder_fields(decoded_event)
-        fallback, node = self.program.fallback, decoded_event.node
-        if fallback is not None and (fallback.is_apart or (node is not None and not node.is_starter)):
-            verdict = self._evaluate_rule_tree(fallback.first_roots, decoded_event)
-            if verdict is None or (verdict.level == 0 and _is_unreported_refusal(verdict)):
-                return self._evaluate_starter_ruleset(fallback, decoded_event)
-            if fallback.is_apart and verdict.is_recorded and event.location.endswith(_FINDINGS):
-                verdict.exploited = self._evaluate_known_exploited_rules(
-                    fallback, decoded_event, verdict.level
-                )
-            return verdict
-        return self._evaluate_rule_tree(self.program.roots, decoded_event) or Verdict(event=event)
+        return self._evaluate_rule_tree(self.program.roots, decoded_event, None) or Verdict(event)
 
     def _merge_accumulated_decoder_fields(self, decoded_event: DecodedEvent) -> None:
         if decoded_event.node is not None:
+            self.open_memory(decoded_event.event)
             self.state.accumulator.merge_fields_from_related_events(decoded_event.event)
 
-    def _evaluate_rule_tree(self, roots: list[RuleNode], decoded_event: DecodedEvent) -> Verdict | None:
-        """Return the verdict of the rules below `roots`; None if no rule matches."""
+    def open_memory(self, event: Event) -> bool:
+        """Return True if the event may change its sender's memory. An analyzer that is alone always allows it."""
+        return True
+
+    def _evaluate_rule_tree(
+        self, roots: list[RuleNode], decoded_event: DecodedEvent, first_rule: Rule | None
+    ) -> Verdict | None:
+        """Return the verdict of the rules below `roots`; None if no rule but the first layer's matches."""
         event = decoded_event.event
         walk = self.create_rule_tree_search(event, decoded_event.node, decoded_event.hits)
+        walk.first_rule = first_rule
         for root in roots:
             if root.rule.category == event.category:
                 matched_rule = walk.find_matching_rule(root)
+                if matched_rule is first_rule and matched_rule is not None:
+                    self._fired[matched_rule.number] -= 1
+                    return None
                 if matched_rule is not None:
                     return self._build_verdict(event, matched_rule, walk)
         return None
 
-    def _evaluate_starter_ruleset(self, fallback: Fallback, site_decoded_event: DecodedEvent) -> Verdict:
-        """Return the starter ruleset's verdict on an event that matched no rule of the site.
+    def _judge_starter_layer(
+        self, layer: StarterLayer, first_decoded: DecodedEvent, first_rule: Rule | None
+    ) -> Verdict:
+        """Return the starter layer's verdict.
 
-        If a site decoder matched the event, its decoding is kept, unless a starter rule above level 0 matches the
-        starter's own decoding.
+        A site's decoding of an event without a rule stays, unless a starter rule above level 0 matches.
         """
-        starter_decoded = (
-            None
-            if site_decoded_event.event.queue in MODULES
-            else self._decode_raw_event(site_decoded_event.arrival, self._fallback_decoding)
-        )
-        if (
-            starter_decoded is not None
-            and starter_decoded.node is not None
-            and starter_decoded.event.category != FORWARDED
-        ):
-            if starter_decoded.event.decoder is not None and starter_decoded.event.decoder.accumulates:
-                self._merge_accumulated_decoder_fields(starter_decoded)
-        else:
-            starter_decoded = site_decoded_event.copy()
-        verdict = self._evaluate_rule_tree(fallback.roots, starter_decoded) or Verdict(
-            event=starter_decoded.event
-        )
-        is_taken = (
-            verdict.level > 0
-            or site_decoded_event.node is None
-            or starter_decoded.node is site_decoded_event.node
-        )
-        return verdict if is_taken else Verdict(event=site_decoded_event.event)
+        roots = layer.open_roots if first_rule is None else layer.roots
+        for decoded in self._list_starter_decodings(layer, first_decoded, first_rule is not None):
+            verdict = self._evaluate_rule_tree(roots, decoded, first_rule)
+            if verdict is not None:
+                break
+        verdict = verdict or Verdict(decoded.event)
+        keeps_decoding = first_rule is None and first_decoded.node not in (None, decoded.node)
+        return Verdict(first_decoded.event) if keeps_decoding and verdict.level == 0 else verdict
 
-    def _evaluate_known_exploited_rules(
-        self, fallback: Fallback, site_decoded_event: DecodedEvent, site_level: int
-    ) -> Verdict | None:
-        """Evaluate the starter rules on a finding about a known exploited vulnerability (KEV).
+    def _list_starter_decodings(
+        self, layer: StarterLayer, first: DecodedEvent, is_answered: bool
+    ) -> list[DecodedEvent]:
+        """Return the forms of the event that the starter rules try in turn: their own decoding, or else the first."""
+        node, event = first.node, first.event
+        if event.queue in MODULES or (layer.is_base and (node is None or node.is_starter)):
+            return [first.copy_unmarked() if is_answered else first]
+        own = self._decode_raw_event(first.arrival, self._starter_decoding)
+        if own is None or own.node is None or own.event.category == FORWARDED:
+            return [first.copy_unmarked()]
+        if own.event.decoder is not None and own.event.decoder.accumulates:
+            self._merge_accumulated_decoder_fields(own)
+        if layer.is_base and node is not None and node is not own.node:
+            if node.info.name in layer.decoder_names or event.category != "syslog":
+                return [first.copy_unmarked(), own]  # the site wrote this decoder for the starter rules
+        return [own]
 
-        Return their verdict if its level exceeds `site_level`, else None.
-
-        Stock rules ignore KEV.
-        """
-        starter_decoded = (
-            self._decode_raw_event(site_decoded_event.arrival, self._fallback_decoding)
-            if _IN_KEV in site_decoded_event.event.log
-            else None
+    def _add_starter_verdict(self, first: Verdict, second: Verdict) -> None:
+        """Add `second` to the further verdicts of `first`. It stays an alert only if it says more."""
+        event, throttles = second.event, self.state.throttles
+        is_reported = first.is_alert or (
+            first.is_recorded and first.rule is not None and first.rule.is_logged
         )
-        verdict = (
-            None if starter_decoded is None else self._evaluate_rule_tree(fallback.roots, starter_decoded)
-        )
-        if verdict is None or verdict.level <= site_level:
-            return None
-        verdict.is_added = True
-        return verdict
+        level = first.level if is_reported else 0
+        if is_reported and _is_count(first) and self.open_memory(event):
+            throttles.note_reported_count(event, level)
+        if second.rule is None:
+            return
+        rule = self.program.rules_by_info[second.rule]
+        crosses_agents = rule.search is not None and rule.search.correlation.crosses_agents
+        if second.is_alert and _is_count(second) and not crosses_agents:
+            level = max(level, throttles.find_reported_count(event))
+        if level and second.level < level + rule.min_gain:
+            second.is_alert = second.is_mailed = False
+        second.layer, second.is_added = STARTER, True
+        second.responds_by_id_only = not (rule.keeps_responses and second.is_alert)
+        first.further = (second,)
 
     def _build_verdict_for_forwarded_alert(self, event: Event, rule_walk: RuleWalk) -> Verdict:
         """Return a verdict with the rule that a forwarded alert names, without evaluating that rule's conditions.
@@ -453,7 +467,9 @@ class Analyzer:
 
     def _add_to_windows(self, event: Event, rule: Rule, rule_walk: RuleWalk) -> None:
         earlier = self.state.earlier
-        earlier.add_to_windows(event, earlier.find_counting_plans(event, rule, rule_walk.passed))
+        earlier.add_to_windows(
+            event, earlier.find_counting_plans(event, rule, rule_walk.passed, rule_walk.first_rule)
+        )
 
     def _passes_throttle(self, throttle: ThrottleOption, event: Event, rule: Rule) -> bool:
         crosses_agents = rule.search is not None and rule.search.correlation.crosses_agents
@@ -512,14 +528,9 @@ def _add_container_fields(event: Event, is_partial: bool) -> None:
         add_internal_field(event, PARTIAL_LINE, b"true")
 
 
-def _is_unreported_refusal(verdict: Verdict) -> bool:
-    """Return True for an agent's report of a failed active response, which the stock ruleset does not know."""
-    rule = verdict.rule
-    return (
-        rule is not None
-        and rule.id == _STOCK_AGENT_REPORTS
-        and verdict.event.location.endswith(REFUSAL_LOCATION)
-    )
+def _is_count(verdict: Verdict) -> bool:
+    """Return True if the verdict rests on several earlier events. Those of `check_diff` are no count."""
+    return len(verdict.previous) > 1 and verdict.previous_log is None
 
 
 def _has_standard_syslog_header(event: Event, matched_decoder: DecoderNode | None) -> bool:
@@ -571,6 +582,12 @@ class DecodedEvent:
         copy.is_cut_short = self.is_cut_short
         return copy
 
+    def copy_unmarked(self) -> DecodedEvent:
+        """Return a copy for a later layer, without the traces of the first layer's counts."""
+        copy = self.copy()
+        copy.event.mark = copy.event.log_span_s = 0
+        return copy
+
 
 class RuleWalk:
     """Searches the rule tree depth first for the rule that matches one event."""
@@ -578,9 +595,11 @@ class RuleWalk:
     __slots__ = (
         "_analyzer",
         "_event",
+        "_exhausted",
         "_hits",
         "_name",
         "_node",
+        "first_rule",
         "parent",
         "passed",
         "previous",
@@ -595,6 +614,10 @@ class RuleWalk:
         self._hits = hits
         self._node = node
         self._name = event.decoder.name if event.decoder else None
+        self._exhausted: set[RuleNode] | None = None
+        """The `noalert` rules with several parents below which nothing matched. Each is searched once."""
+        self.first_rule: Rule | None = None
+        """The rule of the first layer, if this search is in a later one."""
         self.previous: dict[int, bytes] = {}
         self.previous_log: bytes | None = None
         self.parent: Rule | None = None
@@ -606,6 +629,8 @@ class RuleWalk:
         rule = node.rule
         if rule.decoded_as is not None and rule.decoded_as != self._name:
             return None
+        if self._exhausted is not None and node in self._exhausted:
+            return None
         event = self._event
         for test in rule.tests:
             if not test(event):
@@ -614,7 +639,9 @@ class RuleWalk:
             for fill in rule.aliases:
                 fill(event)
         if rule.search is not None or rule.lookups or rule.keeps_difference or rule.asks_first_seen:
-            if not self.passes_stateful_conditions(rule):
+            # A rule that stands in both layers must not meet the event that the first layer has just remembered.
+            is_repeated = self.first_rule is not None and not rule.is_starter and rule.remembers_events()
+            if is_repeated or not self.passes_stateful_conditions(rule):
                 return None
         children: list[RuleNode] = node.children
         if self._hits is not None and len(children) > MAX_UNINDEXED:
@@ -630,6 +657,9 @@ class RuleWalk:
                     self.passed += (rule,)
                 return matched_rule
         if rule.is_silent:
+            if node.has_many_parents:
+                self._exhausted = self._exhausted or set()
+                self._exhausted.add(node)
             return None
         self._analyzer._fired[rule.number] += 1
         return rule

@@ -15,10 +15,10 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, Protocol
 
-from garrison.analysis.event import LOCAL_AGENT, Event, Verdict
+from garrison.analysis.event import LOCAL_AGENT, STARTER, Event, Verdict
 from garrison.analysis.memory_table import Key
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode
+from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode, list_rule_nodes
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.run import Analyzer, DecodedEvent, RuleWalk
 from garrison.analysis.sigma.run import SigmaMatcher
@@ -54,9 +54,10 @@ class Fact:
 
     `reached` are the ids of the shared rules whose stateless conditions hold. `matched` are the ids of the local rules
     for which shared windows count the event. `token` identifies the fact, also when its event is replayed.
+    `is_answered` is True for a fact of the starter layer about an event that has a rule in the first layer.
     """
 
-    __slots__ = ("event", "first_seen_line", "is_for_sigma", "matched", "reached", "token")
+    __slots__ = ("event", "first_seen_line", "is_answered", "is_for_sigma", "matched", "reached", "token")
 
     def __init__(self, event: Event, reached: list[int], matched: list[int], is_for_sigma: bool) -> None:
         self.event = event
@@ -64,19 +65,22 @@ class Fact:
         self.matched = matched
         self.is_for_sigma = is_for_sigma
         self.first_seen_line: bytes | None = None
+        self.is_answered = False
         self.token = 0
 
 
 class Progress:
     """The results of a suspended evaluation that changed the memory, so that its repetition does not change it again."""
 
-    __slots__ = ("first_seen", "passed")
+    __slots__ = ("first_layer", "first_seen", "passed")
 
     def __init__(self) -> None:
         self.passed: dict[Rule, tuple[dict[int, bytes], bytes | None, int]] = {}
         """Rules whose stateful conditions held, with the earlier logs, the previous log and the event's mark."""
         self.first_seen: dict[Rule, bytes | None] = {}
         """The `if_fts` line for each rule that asked for it."""
+        self.first_layer: tuple[Verdict, list[Fact]] | None = None
+        """The verdict and the facts of the first layer, if the starter layer was suspended."""
 
 
 class SharingAnalyzer(Analyzer):
@@ -85,7 +89,7 @@ class SharingAnalyzer(Analyzer):
     def __init__(self, program: Program, *, host_name: bytes, state: State) -> None:
         super().__init__(program, host_name=host_name, state=state)
         self.shared_nodes = find_shared_rules(program)
-        """The first place in the tree of each shared rule, by the rule's id."""
+        """The node of each shared rule, by the rule's id."""
         shared = [rule for rule in program.rules if rule.info.id in self.shared_nodes]
         local = [rule for rule in program.rules if rule.info.id not in self.shared_nodes]
         self._local_windows = state.earlier = EarlierEvents(program, state.table, local)
@@ -98,6 +102,8 @@ class SharingAnalyzer(Analyzer):
         self.progress: Progress | None = None
         self._is_new: bool | None = None
         """The gate's result of `open_memory` for the present event."""
+        self._first_layer: tuple[Verdict, int] | None = None
+        """The first layer's verdict on the present event, and the number of its facts."""
         self.facts: list[Fact] = []
         """The facts of the last `evaluate`."""
         self.unknown_rules = 0
@@ -108,16 +114,22 @@ class SharingAnalyzer(Analyzer):
 
         After `Suspended`, pass this analyzer's `progress` to the next call for the same event.
         """
-        self.gate, self.progress, self._is_new = gate, progress, None
+        self.gate, self.progress, self._is_new, self._first_layer = gate, progress, None, None
         if self.facts:
             self.facts = []
         try:
             return self.apply_rules(decoded)
         except Suspended:
             WORK_LIMIT.end_event()
+            self._keep_first_layer()
             raise
         finally:
             self.gate = self.state.table.scope = None
+
+    def _keep_first_layer(self) -> None:
+        if self._first_layer is not None:
+            verdict, fact_count = self._first_layer
+            self.get_progress().first_layer = verdict, self.facts[:fact_count]
 
     def count_fact(self, fact: Fact) -> Verdict | None:
         """Count a fact in the table's present scope. Return the verdict of a shared rule, or None if none fires."""
@@ -163,6 +175,9 @@ class SharingAnalyzer(Analyzer):
             walk.passed += matched
             verdict = self._build_verdict(event, rule, walk)
             if verdict.is_recorded:
+                starter = self.program.starter
+                if rule.is_starter and starter is not None and (fact.is_answered or not starter.is_base):
+                    verdict.layer, verdict.responds_by_id_only = STARTER, fact.is_answered
                 verdict.counted_senders = tuple(senders)
                 return verdict
             break
@@ -178,20 +193,25 @@ class SharingAnalyzer(Analyzer):
         """Return a walk that passes over shared rules, and asks the gate before it uses the memory."""
         return _LocalWalk(self, event, matched_decoder, prefilter_hits)
 
-    def _merge_accumulated_decoder_fields(self, decoded_event: DecodedEvent) -> None:
-        if decoded_event.node is not None:
-            self.open_memory(decoded_event.event)
-            self.state.accumulator.merge_fields_from_related_events(decoded_event.event)
+    def _judge_first_layer(self, decoded_event: DecodedEvent) -> Verdict:
+        if self.progress is not None and self.progress.first_layer is not None:
+            verdict, facts = self.progress.first_layer
+            self.facts = facts.copy()
+        else:
+            verdict = super()._judge_first_layer(decoded_event)
+        self._first_layer = verdict, len(self.facts)
+        return verdict
 
     def _add_to_windows(self, event: Event, rule: Rule, rule_walk: RuleWalk) -> None:
         if not isinstance(rule_walk, _LocalWalk):
             super()._add_to_windows(event, rule, rule_walk)
             return
-        plans = self._local_windows.find_counting_plans(event, rule, rule_walk.passed)
+        passed, first_rule = rule_walk.passed, rule_walk.first_rule
+        plans = self._local_windows.find_counting_plans(event, rule, passed, first_rule)
         if plans and self.open_memory(event):
             self._local_windows.add_to_windows(event, plans)
-        if self.shared_nodes and self._shared_windows.find_counting_plans(event, rule, rule_walk.passed):
-            rule_walk.get_fact().matched = [counted.info.id for counted in (rule, *rule_walk.passed)]
+        if self.shared_nodes and self._shared_windows.find_counting_plans(event, rule, passed, first_rule):
+            rule_walk.get_fact().matched = [counted.info.id for counted in (rule, *passed)]
 
     def _passes_throttle(self, throttle: ThrottleOption, event: Event, rule: Rule) -> bool:
         return self.open_memory(event) and super()._passes_throttle(throttle, event, rule)
@@ -255,10 +275,11 @@ class _LocalWalk(RuleWalk):
     def get_fact(self) -> Fact:
         if self._fact is None:
             self._fact = self._sharing.add_fact(self._event, self._node)
+            self._fact.is_answered = self.first_rule is not None
         return self._fact
 
     def passes_stateful_conditions(self, rule: Rule) -> bool:
-        if rule.search is None and not rule.keeps_difference and not rule.asks_first_seen:
+        if not rule.remembers_events():
             return RuleWalk.passes_stateful_conditions(self, rule)
         analyzer, event = self._sharing, self._event
         if rule.info.id in analyzer.shared_nodes:
@@ -313,13 +334,11 @@ class _FactWalk(RuleWalk):
 
 
 def find_shared_rules(program: Program) -> dict[int, RuleNode]:
-    """Return the first place in the tree of each rule that only the master evaluates, by the rule's id.
+    """Return the node of each rule that only the master evaluates, by the rule's id.
 
     A stateless rule below a shared one is among them. If it also stands elsewhere, any node evaluates it there.
     """
-    nodes = list(program.list_root_rules())
-    for node in nodes:  # the list grows while it is read
-        nodes += node.children
+    nodes = list_rule_nodes(program.list_root_rules())
     shared: dict[int, RuleNode] = {}
     fed_windows: set[int] = set()
     while True:
@@ -332,7 +351,6 @@ def find_shared_rules(program: Program) -> dict[int, RuleNode]:
         ]
         if not added:
             return shared
-        for node in added:  # grows too
+        for node in list_rule_nodes(added):
             shared.setdefault(node.rule.info.id, node)
             fed_windows.update(node.rule.feeds)
-            added += node.children

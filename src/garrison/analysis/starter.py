@@ -1,11 +1,11 @@
-"""Identifies the files of the built-in starter ruleset, and renumbers starter rules whose ids conflict with the site's
-own rules. Pure.
+"""Tells starter, stock and site rules apart, and renumbers starter rules whose ids the site uses. Pure.
 
-Source: docs/decisions/041-the-starter-ruleset-gives-way.md.
+Source: docs/decisions/041-the-starter-ruleset-gives-way.md, 067-layers.md.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from itertools import chain
 
@@ -23,11 +23,22 @@ ADD_STOCK = "garrison ruleset add stock"
 STOCK_ROOTS_FILE = "0010-rules_config.xml"
 """The stock file with the root rules."""
 _STOCK_IDS = (range(ROOT_IDS, 100_000), range(150_100, 150_151), range(184_665, 185_014))
+_STOCK_FILE = re.compile(r"(?:.*/)?\d{4}-[^/]*")
+AUDIT_FILES = ("8001-roots.xml", "8181-audit.xml")
+"""The starter files that turn the cluster's own audit events into alerts."""
 
 
 def is_stock_rule_id(rule_id: int) -> bool:
     """Return True if the id lies in a range of the stock ruleset."""
     return any(rule_id in ids for ids in _STOCK_IDS)
+
+
+def is_stock_rule(rule_id: int, path: str) -> bool:
+    """Return True if the rule's id and its file's name have the stock form.
+
+    An imported home has the stock files among its own, so the folder does not tell.
+    """
+    return (rule_id < ROOT_IDS or is_stock_rule_id(rule_id)) and _STOCK_FILE.fullmatch(path) is not None
 
 
 def is_starter_ruleset_file(path: str) -> bool:

@@ -26,6 +26,8 @@ MAX_VARIABLE_NAME_BYTES = 255
 
 This limit and the three above match Wazuh's XML dialect, so that the same files load in both.
 """
+MAX_EXPANDED_BYTES = 1024 * 1024
+"""The text that variables add to one file."""
 MAX_LISTED_VARIABLES = 10
 """Maximum number of defined variables listed in an "unknown variable" error."""
 
@@ -275,6 +277,7 @@ class _Variables:
     def __init__(self, path: str) -> None:
         self._path = path
         self._values: dict[bytes, bytes] = {}
+        self._added_bytes = 0
         self.diagnostics: list[Diagnostic] = []
 
     def expand(self, roots: list[RuleElementNode]) -> list[RuleElementNode]:
@@ -283,7 +286,7 @@ class _Variables:
         """
         whole = RuleElementNode("", Spot(0), children=roots)
         pending = [whole]
-        while pending:
+        while pending and self._added_bytes <= MAX_EXPANDED_BYTES:
             element = pending.pop()
             if element.name.lower() == "var":
                 self._record_variable_definition(element)
@@ -343,6 +346,10 @@ class _Variables:
                 )
                 return b""
             position = end
+        self._added_bytes += added
+        if self._added_bytes > MAX_EXPANDED_BYTES >= self._added_bytes - added:
+            expected = f"at most {MAX_EXPANDED_BYTES} bytes; use a <list> for long sets of values"
+            self._add_diagnostic(location, "variables add too much text to this file", expected)
         return b"".join([*parts, text[position:]])
 
     def _add_diagnostic(self, location: Spot, problem: str, expected: str) -> None:

@@ -14,14 +14,24 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from garrison.analysis.decoders.decode import DecodeAttempt, EventDecoder
-from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.event import STARTER, Arrival, Event, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule, RuleNode, Search, rule_paths
+from garrison.analysis.program import (
+    DecoderForest,
+    DecoderNode,
+    Program,
+    Rule,
+    RuleNode,
+    Search,
+    StarterLayer,
+    find_ancestors,
+    map_rule_parents,
+)
 from garrison.analysis.rules import conditions
-from garrison.analysis.run import Analyzer, RuleWalk
+from garrison.analysis.run import Analyzer, DecodedEvent, RuleWalk
 from garrison.analysis.state import State
 
 
@@ -77,10 +87,14 @@ class RuleTry:
 
 @dataclass(slots=True)
 class Trace:
-    """The decoders and rules that were tried for one event, in order."""
+    """The decoders and rules that were tried for one event, in order.
+
+    `starter` has those of the starter layer, if the event has a rule in the first layer.
+    """
 
     decoders: list[DecoderTry] = field(default_factory=list)
     rules: list[RuleTry] = field(default_factory=list)
+    starter: Trace | None = None
 
 
 class TracingAnalyzer(Analyzer):
@@ -105,18 +119,18 @@ class TracingAnalyzer(Analyzer):
         )
         self._tracing = _TracedDecoding(program.decoders)
         self._decoding = self._tracing
-        self._fallback_tracing = (
-            _TracedDecoding(program.fallback.decoders) if program.fallback else self._tracing
+        self._starter_tracing = (
+            _TracedDecoding(program.starter.decoders) if program.starter else self._tracing
         )
-        self._fallback_decoding = self._fallback_tracing
+        self._starter_decoding = self._starter_tracing
         self._trace = Trace()
-        self._path_rules_by_id: dict[int, set[Rule]] = {}
-        """Maps each rule id to the rules on its paths from the roots; filled by `reconstruct_trace`."""
+        self._parents: dict[Rule, list[Rule]] = {}
+        """The parents of each rule; filled by `reconstruct_trace`."""
 
     def analyze_traced(self, raw_event: Arrival) -> tuple[Verdict | None, Trace]:
         """Analyze a raw event, and return the verdict with a trace of the decoders and rules that were tried."""
-        self._trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
-        return self.analyze(raw_event), self._trace
+        trace = self._trace = self._tracing.trace = self._starter_tracing.trace = Trace()
+        return self.analyze(raw_event), trace
 
     def reconstruct_trace(
         self, raw_event: Arrival, verdict: Verdict, count_earlier_events: Callable[[Rule, Event], int]
@@ -127,10 +141,9 @@ class TracingAnalyzer(Analyzer):
 
         A stateful condition counts as true if its rule is on the path to the verdict's rule.
         """
-        if not self._path_rules_by_id:
-            for path in rule_paths(self.program.list_root_rules()):
-                self._path_rules_by_id.setdefault(path[-1].info.id, set()).update(path)
-        trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
+        program = self.program
+        self._parents = self._parents or map_rule_parents(program.list_root_rules())
+        trace = self._tracing.trace = self._starter_tracing.trace = Trace()
         decoded = self.decode(raw_event)
         WORK_LIMIT.begin_event()
         if (
@@ -138,14 +151,25 @@ class TracingAnalyzer(Analyzer):
             and decoded.event.decoder != verdict.event.decoder
             and raw_event.queue not in MODULES
         ):
-            self._decode_raw_event(raw_event, self._fallback_decoding)
-        path_rules = self._path_rules_by_id.get(verdict.rule.id if verdict.rule else -1, set())
+            self._decode_raw_event(raw_event, self._starter_decoding)
+        path_rules = find_ancestors(
+            self._parents, [rule for rule in self._parents if rule.info is verdict.rule]
+        )
         walk = _RetracedWalk(self, verdict.event, trace, path_rules, count_earlier_events)
-        for root in self.program.list_root_rules():
+        is_starter = verdict.is_added and verdict.layer == STARTER
+        for root in program.starter.roots if program.starter and is_starter else program.list_root_rules():
             if root.rule.category == verdict.event.category and walk.find_matching_rule(root) is not None:
                 break
         WORK_LIMIT.end_event()
         return trace
+
+    def _judge_starter_layer(
+        self, layer: StarterLayer, first_decoded: DecodedEvent, first_rule: Rule | None
+    ) -> Verdict:
+        if first_rule is not None:
+            self._trace.starter = self._starter_tracing.trace = Trace()
+            self._trace = self._starter_tracing.trace
+        return super()._judge_starter_layer(layer, first_decoded, first_rule)
 
     def create_rule_tree_search(
         self, event: Event, matched_decoder: DecoderNode | None, prefilter_hits: set[int] | None

@@ -123,6 +123,7 @@ class WindowPlan:
         "correlation",
         "depth",
         "get_distinct",
+        "is_private",
         "search",
         "tests",
         "timeframe_s",
@@ -140,6 +141,8 @@ class WindowPlan:
         self.search = search
         self.correlation = search.correlation
         self.depth = 0
+        self.is_private = False
+        """True if the plan's marks do not hold for other windows; see `Program.private_windows`."""
         self.timeframe_s = 0
         self.completed_by: Event | None = None  # this event ended a count, so it does not begin the next
 
@@ -193,8 +196,9 @@ class EarlierEvents:
         self._plans: dict[Search, WindowPlan] = {}
         self._plans_by_window: list[list[WindowPlan]] = [[] for _ in program.windows]
         self._plans_for_all_events: list[tuple[WindowPlan, bool]] = []
+        self._has_starter_base = program.starter is not None and program.starter.is_base
         self._last_event: Event | None = None
-        self._last_sighting: RecordedEvent | None = None
+        self._last_sightings: dict[bool, RecordedEvent] = {}
         by_topic: dict[Topic, WindowPlan] = {}
         for rule in program.rules if rules is None else rules:
             search = rule.search
@@ -204,8 +208,9 @@ class EarlierEvents:
             plan = by_topic.get(topic)
             if plan is None:
                 plan = by_topic[topic] = WindowPlan(topic, search, rule.tests)
+                plan.is_private = search.window in program.private_windows
                 if search.window is None:
-                    self._plans_for_all_events.append((plan, rule.is_fallback))
+                    self._plans_for_all_events.append((plan, rule.is_starter))
                 else:
                     self._plans_by_window[search.window].append(plan)
             plan.depth = max(plan.depth, search.needed + 1)
@@ -213,20 +218,27 @@ class EarlierEvents:
             self._plans[search] = plan
 
     def find_counting_plans(
-        self, event: Event, matched_rule: Rule, parents: tuple[Rule, ...]
+        self, event: Event, matched_rule: Rule, parents: tuple[Rule, ...], first_rule: Rule | None = None
     ) -> list[WindowPlan]:
-        """Return the plans of the windows that count matches of `matched_rule`, or of any rule in `parents`."""
+        """Return the plans of the windows that count matches of `matched_rule`, or of any rule in `parents`.
+
+        `first_rule` is the event's rule in an earlier layer. No window counts the event a second time.
+        """
         feeds = matched_rule.feeds
         for parent in parents:
             feeds += tuple([window for window in parent.feeds if window not in feeds])
+        if first_rule is not None and first_rule.info.level > 0:
+            feeds = tuple([window for window in feeds if window not in first_rule.feeds])
         plans: list[WindowPlan] = []
         for window in feeds:
             for plan in self._plans_by_window[window]:
                 if plan.counts(event):
                     plans.append(plan)
-        for plan, is_fallback in self._plans_for_all_events:
-            pattern = plan.search.pattern
-            if (is_fallback or not matched_rule.is_fallback) and (pattern is None or pattern.test(event.log)):
+        for plan, is_starter in self._plans_for_all_events:
+            pattern, sees_event = plan.search.pattern, matched_rule.is_starter
+            if not is_starter:
+                sees_event = first_rule is None and (self._has_starter_base or not matched_rule.is_starter)
+            if sees_event and (pattern is None or pattern.test(event.log)):
                 if plan.counts(event):
                     plans.append(plan)
         return plans
@@ -235,13 +247,20 @@ class EarlierEvents:
         """Add an event to its window of each plan."""
         if not plans:
             return
-        serial = self._table.next_serial()
-        sighting = RecordedEvent(
-            serial, int(event.read_at), event.sender_id(), event.full_log, event.mark, event.log_span_s
-        )
-        self._last_event, self._last_sighting = event, sighting
+        sightings: dict[bool, RecordedEvent] = {}
+        self._last_event, self._last_sightings = event, sightings
         for plan in plans:
-            self._add_to_window(plan, event, sighting)
+            if plan.is_private not in sightings:
+                serial = self._table.next_serial()
+                sightings[plan.is_private] = RecordedEvent(
+                    serial,
+                    int(event.read_at),
+                    event.sender_id(),
+                    event.full_log,
+                    event.mark,
+                    event.log_span_s,
+                )
+            self._add_to_window(plan, event, sightings[plan.is_private])
 
     def _add_to_window(self, window_plan: WindowPlan, event: Event, recorded_event: RecordedEvent) -> None:
         key = window_plan.get_window_key(event)
@@ -303,12 +322,12 @@ class EarlierEvents:
 
         Counting stops at the number needed to fire. No event is marked as counted.
         """
-        current = self._last_sighting if event is self._last_event else None
+        current = list(self._last_sightings.values()) if event is self._last_event else []
         return len(
             [
                 sighting
                 for sighting in self._find_correlated(search, rule_level, event)
-                if sighting is not current
+                if sighting not in current
             ]
         )
 

@@ -33,6 +33,7 @@ from garrison.cli.ruleset.logtest_jsonl import process_jsonl_requests
 from garrison.cli.ruleset.logtest_phases import (
     format_phases,
     format_sigma_matches,
+    format_starter_verdict,
     format_warnings,
     get_rule_id_level_and_decoder,
 )
@@ -205,6 +206,8 @@ class LogTestPrompt:
         self._print_unless_quiet(
             format_phases(data["output"], is_alert=data["alert"], rule_debug_lines=data.get("rules_debug"))
         )
+        if "starter" in data:
+            self._print_unless_quiet(format_starter_verdict(data["starter"]))
         if "sigma" in data:
             self._print_unless_quiet(format_sigma_matches(data["sigma"]))
         if "explain" in data:

@@ -1133,6 +1133,7 @@ class ResponseConfig:
     rules_group: str | None = None
     """An OS_Regex pattern. The response runs only for alerts whose rule groups match it."""
     rules_id: tuple[int, ...] = ()
+    takes_added_alerts: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

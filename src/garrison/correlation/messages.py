@@ -77,6 +77,7 @@ class ReportedFact(Record, frozen=True, tag=0):
     matched: RuleIds
     is_for_sigma: bool
     first_seen_line: Annotated[bytes, Meta(max_length=512)] | None
+    is_answered: bool = False
 
 
 class ReportedEvent(Record, frozen=True, tag=1):

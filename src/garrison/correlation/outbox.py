@@ -211,6 +211,7 @@ def _to_reported(item: Item) -> ReportedFact | ReportedEvent:
         content.matched,
         content.is_for_sigma,
         content.first_seen_line,
+        content.is_answered,
     )
 
 
@@ -246,7 +247,7 @@ def to_item(reported: ReportedFact | ReportedEvent, at: float, now: float) -> It
     for name, value in fields.dynamic:
         add_dynamic_field(event, name, value)
     fact = Fact(event, reported.reached, reported.matched, reported.is_for_sigma)
-    fact.first_seen_line = reported.first_seen_line
+    fact.first_seen_line, fact.is_answered = reported.first_seen_line, reported.is_answered
     item = Item(fact, reported.token, now)
     item.raised = reported.raised
     return item

@@ -458,13 +458,14 @@ class DetectionSession:
             return []
         self._forced_scope = scope
         verdict = self._evaluate(decoded, None)
-        rule_id = 0 if verdict.rule is None else verdict.rule.id
         if item.raised is None:
             self.finished.append((arrival, verdict))
-        elif verdict.previous and rule_id not in raised:
-            verdict.is_added = True
-            self.added.append(verdict)
-        raised.append(rule_id)
+        for layer_verdict in (verdict, *verdict.further):
+            rule_id = 0 if layer_verdict.rule is None else layer_verdict.rule.id
+            if item.raised is not None and layer_verdict.previous and rule_id not in raised:
+                layer_verdict.is_added = True
+                self.added.append(layer_verdict)
+            raised.append(rule_id)
         return self._analyzer.facts
 
     def _is_waiting(self) -> bool:

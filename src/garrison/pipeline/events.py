@@ -421,10 +421,8 @@ class EventPipeline:
         verdicts: list[tuple[Verdict, bytes]] = []
         for arrival, verdict in events:
             verdicts.append((verdict, arrival.id))
-            if verdict.exploited is not None:
-                verdicts.append((verdict.exploited, arrival.id))
-            if verdict.sigma is not None:
-                verdicts.append((verdict.sigma, arrival.id))
+            for further in verdict.further:
+                verdicts.append((further, arrival.id))
         self._write_verdicts(verdicts)
 
     def _write_verdicts(self, verdicts: list[tuple[Verdict, bytes]]) -> None:
@@ -432,14 +430,13 @@ class EventPipeline:
         lines = self._outputs.write(verdicts)
         self.failed += self._outputs.format_failures - failed_before
         self.alerts += len(lines) - lines.count(None)
-        first = None
+        layers: tuple[Verdict, ...] = ()
         for (verdict, _), line in zip(verdicts, lines, strict=True):
-            is_further = verdict.is_secondary
-            if not is_further:
-                first = verdict
+            if verdict not in layers:
+                layers = (verdict, *verdict.further)
             try:
                 if self._orders is not None:
-                    self._orders.trigger_responses(verdict, line, first if is_further else None)
+                    self._orders.trigger_responses(verdict, line, layers[: layers.index(verdict)])
                 if line is not None and self._on_alert is not None:
                     self._on_alert(verdict.level, line)
             except Exception:  # as in `_run_analysis_stage`

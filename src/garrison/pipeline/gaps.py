@@ -13,7 +13,7 @@ from garrison.analysis.patterns.languages import RegexPattern
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.analysis.program import Program
 from garrison.analysis.rules.cdb import find_idle_line_warnings
-from garrison.analysis.starter import ADD_STOCK, is_starter_ruleset_file, is_stock_rule_id
+from garrison.analysis.starter import ADD_STOCK, is_stock_rule_id
 from garrison.config.model import ResponseConfig
 from garrison.config.outputs.model import OutputConfig
 from garrison.core.log import printable
@@ -29,7 +29,7 @@ others are only counted.
 """
 
 MAX_NAMED = 10
-"""Maximum number of rules, responses and outputs that a message about starter rules names. Others are counted."""
+"""Maximum number of responses and outputs that a message about starter rules names. Others are counted."""
 
 _NOUNS = {
     memory_table.WINDOWS: "counts of",
@@ -120,17 +120,17 @@ def find_outputs_matching_no_rule(program: Program, outputs: Iterable[OutputConf
 def find_uses_of_displaced_starter_rules(
     program: Program, responses: Sequence[ResponseConfig], outputs: Sequence[OutputConfig]
 ) -> Iterator[str]:
-    """Yield a notice if rules, responses or outputs depend on starter rules, although other root rules come first.
+    """Yield a notice if responses or outputs select only starter rules, although other root rules come first.
 
-    They then miss each event that gets a stock rule. This is no problem of the status, because they still work for
-    logs that only the starter ruleset knows.
+    An output misses each event for which the starter layer adds no alert. A response by group misses the added alerts
+    too, unless it asks for them. This is no problem of the status, because both still work for other events.
     """
-    if program.fallback is None or not program.fallback.is_apart:
+    if program.starter is None or program.starter.is_base:
         return
-    first = replace(program, rules=[rule for rule in program.rules if not rule.is_fallback])
+    first = replace(program, rules=[rule for rule in program.rules if not rule.is_starter])
     names = [
         f"response {printable(response.name)}"
-        for response in responses
+        for response in (replace(response, rules_id=()) for response in responses)
         if any(find_responses_matching_no_rule(first, [response]))
         and not any(find_responses_matching_no_rule(program, [response]))
     ]
@@ -140,17 +140,12 @@ def find_uses_of_displaced_starter_rules(
         if any(find_outputs_matching_no_rule(first, [output]))
         and not any(find_outputs_matching_no_rule(program, [output]))
     ]
-    names += [
-        f"rule {rule.info.id}"
-        for rule in program.rules
-        if rule.is_fallback and not is_starter_ruleset_file(rule.info.path)
-    ]
     if len(names) > MAX_NAMED:
         names[MAX_NAMED:] = [f"{len(names) - MAX_NAMED} more"]
     if names:
         named = ", ".join(names).replace(": ", " ")  # this separator begins the remedy
         yield (
-            f"some settings depend on starter rules, and miss the events that get a stock rule ({named}): "
+            f"some settings depend on starter rules, and can miss events that get a stock rule ({named}): "
             "use ids that garrison logtest shows for your logs"
         )
 

@@ -2,7 +2,7 @@
 
     {"command": "log_processing", "parameters": {"event": ..., "log_format": ..., "location": ..., "token"?, "options"?}}
     {"command": "remove_session", "parameters": {"token": ...}}
-        ->  {"error": 0, "data": {"messages"?, "token", "output", "rules_debug"?, "sigma"?, "alert", "codemsg"}}
+        ->  {"error": 0, "data": {"messages"?, "token", "output", "rules_debug"?, LAYER?, "alert", "codemsg"}}
         or  {"message": "(7306): ...", "error": 3, "data": {}}
 
 A session is a ruleset with its own memory. Two options do not exist in Wazuh: `options.explain` adds the lines of
@@ -186,8 +186,8 @@ def error_reply(code: int, message: str) -> dict[str, Any]:
     return reply
 
 
-def build_sigma_result(verdict: Verdict, context: Context, timestamp: float) -> dict[str, Any]:
-    """Return the `sigma` field of a log test reply, with `alert` and `output` for the verdict of the Sigma rules."""
+def build_layer_result(verdict: Verdict, context: Context, timestamp: float) -> dict[str, Any]:
+    """Return the member of a log test reply for a later layer, with `alert` and `output` for its verdict."""
     return {
         "alert": verdict.is_alert,
         "output": build_logtest_object(verdict, context, f"{int(timestamp)}.0"),
@@ -326,8 +326,8 @@ class LogTestSessions:
             data["explain"] = explain_as_lines(verdict, trace)
         if request.wants_trace:
             data["trace"] = explain_as_dict(verdict, trace)
-        if verdict.sigma is not None:
-            data["sigma"] = build_sigma_result(verdict.sigma, self._context, timestamp)
+        for further in verdict.further:
+            data[further.layer] = build_layer_result(further, self._context, timestamp)
         data["alert"] = verdict.is_alert
         data["codemsg"] = int(any(text.startswith("WARNING") for text in data.get("messages", ())))
         return {"error": 0, "data": data}

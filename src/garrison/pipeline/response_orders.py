@@ -8,7 +8,7 @@ Each agent has a limit, and the node has one for all agents, because a host that
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from garrison.alerts.response import ActiveResponseSelector, ResponseOrder, ResponseRefused
 from garrison.analysis.event import Verdict
@@ -61,16 +61,16 @@ class ActiveResponseTrigger:
         )
 
     def trigger_responses(
-        self, verdict: Verdict, alert_line: bytes | None, earlier_verdict: Verdict | None = None
+        self, verdict: Verdict, alert_line: bytes | None, earlier_verdicts: Sequence[Verdict] = ()
     ) -> None:
         """Trigger the active responses that are configured for a verdict's rule.
 
         `alert_line` is the verdict's alert, if one was written.
 
-        Responses that `earlier_verdict` already triggered for the same event are skipped.
+        Responses that `earlier_verdicts` already triggered for the same event are skipped.
         """
         ordered = self._responses.find_triggered_responses(verdict)
-        if earlier_verdict is not None:
+        for earlier_verdict in earlier_verdicts:
             ordered = tuple(
                 active_response
                 for active_response in ordered

@@ -16,6 +16,9 @@ from garrison.analysis.program import AFTER_REGEX, DecoderForest, DecoderNode
 from garrison.analysis.starter import is_starter_ruleset_file
 from garrison.wire.audit_event import AUDIT_NAME
 
+MAX_FURTHER_LINKS = 10_000
+"""A child stands below each root decoder that has its parent's name. This limits all links but each child's first."""
+
 INTERNAL_NAMES = frozenset(
     [b"rootcheck", b"syscheck_integrity_changed", b"syscheck_new_entry", b"syscheck_deleted"]
     + [
@@ -36,6 +39,7 @@ class ForestBuilder:
     def __init__(self) -> None:
         self.site = DecoderForest()
         self.starter = DecoderForest()
+        self._further_links = 0
         self._site_roots: dict[bytes, list[DecoderNode]] = {}
         self._starter_roots: dict[bytes, list[DecoderNode]] = {}
 
@@ -67,6 +71,14 @@ class ForestBuilder:
                 "define a decoder of that name above this one, without <parent>",
             )
             return
+        if self._further_links + len(parents) - 1 > MAX_FURTHER_LINKS:
+            report.error(
+                decoder.line,
+                f"decoders have more than {MAX_FURTHER_LINKS:,} links to parents that share a name",
+                f"merge the {len(parents)} decoders {printable_excerpt(decoder.parent)!r}, or give them different names",
+            )
+            return
+        self._further_links += len(parents) - 1
         if not decoder.uses_own_name:
             node.info = replace(node.info, name=decoder.parent)
         for parent in parents:

@@ -46,7 +46,7 @@ This limit and the text limits above match Wazuh's, so that the same rules load 
 TEXT_ELEMENTS = (
     "description group info cve if_sid if_level if_group if_matched_group if_matched_regex".split()
 )
-FLAGS = "alert_by_email no_email_alert log_alert no_log no_ar no_full_log no_counter".split()
+FLAGS = "alert_by_email no_email_alert log_alert no_log no_ar no_full_log no_counter adds_alert".split()
 INFO_TYPES = (b"text", b"link", b"cve", b"osvdb")
 RESERVED_FIELDS = frozenset(
     b"srcip dstip srcgeoip dstgeoip srcport dstport user srcuser dstuser url id data extra_data status protocol "

@@ -33,6 +33,9 @@ A series is evicted before correlation counters, because losing a series only ca
 """
 MAX_KEY_BYTES: Final = 1_024
 """Maximum total length of the field values that identify a series. Events with longer values are never throttled."""
+REPORTED_S: Final = 3_600
+"""For this time after a count of the first layer, a count of the starter layer on the same logs is no news."""
+_REPORTED: Final[Topic] = (THROTTLES, b"counts of the first layer", b"")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,6 +173,28 @@ class Throttles:
         expires_at = series.seen_at + event.age_s + self._lifetimes_s[throttle_option.series]
         self._table.put(key, series, event.sender_id(), size, event.at, expires_at, SERIES_PRIORITY)
         return is_admitted
+
+    def note_reported_count(self, event: Event, level: int) -> None:
+        """Remember that the first layer has reported a count of this level for the event's program and source."""
+        if level >= self.find_reported_count(event):
+            values = _list_reported_values(event)
+            size = SERIES_BYTES + VALUE_BYTES * len(values) + sum(map(len, values))
+            series, sender = AlertSeries(event.read_at, level), event.sender_id()
+            self._table.put(
+                (_REPORTED, *values), series, sender, size, event.at, event.at + REPORTED_S, SERIES_PRIORITY
+            )
+
+    def find_reported_count(self, event: Event) -> int:
+        """Return the level that `note_reported_count` got within REPORTED_S for such an event; else 0."""
+        series: AlertSeries | None = self._table.get((_REPORTED, *_list_reported_values(event)))
+        return series.level if series is not None and series.is_open(event.read_at, REPORTED_S) else 0
+
+
+def _list_reported_values(event: Event) -> list[bytes]:
+    static = event.static
+    source = static.get("srcip") or static.get("dstuser") or static.get("srcuser") or b""
+    values = (event.sender_id(), event.location, event.header_host or b"", event.program_name or b"", source)
+    return [value[: MAX_KEY_BYTES // len(values)] for value in values]
 
 
 def _series_key_values(

@@ -1,25 +1,42 @@
 """Builds the rule tree from parsed rules in loading order, and links composite rules to the events they count. Pure.
 
+Wazuh copies a rule below each copy of each parent, so its tree can double with every rule. Here a rule has one node,
+and its parents share it. The verdicts are the same. Only a count by group depends on the number of Wazuh's copies,
+so `_count_copies` computes it.
 Source: docs/protocol/rules.md 3.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from hashlib import blake2b
 from itertools import islice
-from operator import itemgetter
 
-from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import osmatch
-from garrison.analysis.program import Rule, RuleNode, Search, Test
+from garrison.analysis.program import MIN_GAIN, Rule, RuleNode, Search, Test
 from garrison.analysis.rules.cdb import CdbList
+from garrison.analysis.rules.file import MAX_FREQUENCY, MAX_LEVEL
 from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
 from garrison.analysis.rules.text import RuleText
-from garrison.analysis.source import Thresholds
-from garrison.analysis.starter import ADD_STOCK, ROOT_IDS, is_starter_ruleset_file, is_stock_rule_id
+from garrison.analysis.source import Thresholds, is_set_member
+from garrison.analysis.starter import (
+    ADD_STOCK,
+    ROOT_IDS,
+    is_starter_ruleset_file,
+    is_stock_rule,
+    is_stock_rule_id,
+)
+
+MAX_LINKS = 1_000_000
+"""The links from all rules to their parents and to the counts that they feed. The stock ruleset has about 6,000."""
+MAX_DEPTH = 200
+"""The rules on one way down from a root. The search of an event needs stack space for each."""
+MAX_COPIES = 100
+"""A count by group counts one event at most so often, or as often as its frequency. A later overwrite may raise that."""
+ALERT_LEVEL = Thresholds().log_alert_level
+"""A site that lowers a rule below this level means to silence it, whatever its `log_alert_level` is."""
 
 _NOT_OVERWRITTEN = ("if_sid", "if_level", "if_group", "matched_sid", "matched_group")
 """Options that an overwriting rule cannot change."""
@@ -28,10 +45,10 @@ _NOT_OVERWRITTEN = ("if_sid", "if_level", "if_group", "matched_sid", "matched_gr
 class TreeBuilder:
     """Builds the rule tree by adding parsed rules one at a time, in loading order.
 
-    With `separates_starter`, the built-in starter rules and their descendants form a fallback. A site's rule then gets
-    a fallback parent through `if_group` or `if_level` only if no other rule qualifies. This keeps the starter rules
-    from changing the counts of the site's rules. With `lacks_stock`, the warning about a missing parent names the
-    command that installs the stock ruleset.
+    `site_decoders` are the decoders of the first layer; None if the starter ruleset is the site's base. Otherwise a
+    site's rule gets a starter parent through `if_group` or `if_level` only if no other rule qualifies. This keeps the
+    starter rules from changing the counts of the site's rules. With `lacks_stock`, the warning about a missing parent
+    names the command that installs the stock ruleset.
     """
 
     def __init__(
@@ -40,29 +57,36 @@ class TreeBuilder:
         decoder_names: frozenset[bytes],
         lists: Mapping[str, CdbList],
         *,
-        separates_starter: bool = False,
+        site_decoders: Container[bytes] | None = None,
         lacks_stock: bool = False,
     ) -> None:
         self._lacks_stock = lacks_stock
         self._stock_advice = f", or get the stock ones: {ADD_STOCK}" if lacks_stock else ""
-        self._separates_starter = separates_starter
+        self._site_decoders = site_decoders
+        self._is_strict = thresholds.is_strict
         self._builder = RuleBuilder(thresholds, lists)
         self._decoder_names = decoder_names
         self._roots: list[RuleNode] = []
         self._nodes: list[RuleNode] = []
-        self._nodes_by_groups: dict[bytes, dict[int, RuleNode]] = {}
-        """Maps the group list of a rule to its tree nodes, keyed by their index in `_nodes`."""
+        self._nodes_by_groups: dict[bytes, list[RuleNode]] = {}
         self._matching_groups: dict[bytes, tuple[int, list[bytes]]] = {}
         """Cache per `if_group` pattern: how many keys of `_nodes_by_groups` were checked, and which of them matched."""
-        self._has_new_weights = False
-        self._places: dict[int, tuple[list[RuleNode], RuleNode | None]] = {}
-        self._by_id: dict[int, list[RuleNode]] = {}
+        self._unsorted: set[RuleNode] = set()
+        """The parents of overwritten rules, which keep their places whatever their new weights are."""
+        self._parents: dict[RuleNode, list[RuleNode]] = {}
+        self._depths: dict[RuleNode, int] = {}
+        self._placed_by_id: set[RuleNode] = set()
+        self._copies: dict[tuple[RuleNode, bool], int] = {}
+        self._links = 0
+        self._quiet: set[RuleNode] = set()
+        """The site's rules of level 0 that lower no alert. Each is a silence, unless it has children."""
+        self._by_id: dict[int, RuleNode] = {}
         self._texts: dict[int, RuleText] = {}
         self._weights: dict[int, int] = {}
         self._feeds: dict[int, list[int]] = {}
         self._sid_windows: dict[int, int] = {}
         self._counted_by_id: set[tuple[int, bool]] = set()
-        """A (rule id, is_starter) pair for each rule id that an `if_matched_sid` names.
+        """A (rule id, is_starter) pair for each rule id that an `if_matched_sid` takes from the counts by group.
 
         `is_starter` is True if the referring rule belongs to the starter ruleset.
         """
@@ -71,6 +95,7 @@ class TreeBuilder:
         self._windows: list[tuple[bytes, bytes]] = []
         self._broken: set[int] = set()
         self.rules: list[Rule] = []
+        self.private_windows: set[int] = set()
 
     def record_failed_rule_ids(self, rule_ids: Iterable[int]) -> None:
         """Remember the ids of rules that failed to load, so that their child rules cause no second warning."""
@@ -91,7 +116,7 @@ class TreeBuilder:
         """A (label, fingerprint) pair for each correlation window, which is a list of earlier events that composite
         rules count.
 
-        The pairs are final after `link_rules_to_correlation_windows`.
+        The pairs are final after `finish`.
         """
         return self._windows
 
@@ -100,10 +125,16 @@ class TreeBuilder:
 
         Return False if it is skipped; the reason is in `report`, or was reported for its parent rule.
         """
-        if parsed_rule.is_skipped:
+        if parsed_rule.is_skipped or self._links > MAX_LINKS:
             return False
         report.about = f"rule {parsed_rule.id}"
         is_added = self._insert_or_overwrite_rule(parsed_rule, report)
+        if self._links > MAX_LINKS:
+            report.error(
+                parsed_rule.parent_spot,
+                f"the rules have more than {MAX_LINKS:,} links to parents and counts",
+                "name parents with <if_sid>, or use a narrower group",
+            )
         report.about = ""
         return is_added
 
@@ -152,23 +183,65 @@ class TreeBuilder:
             parsed_rule, number, cdb_lookups, None, shows_frequency=parsed_rule.is_composite
         )
         parents = self._find_parents(parsed_rule, rule, report)
-        if not parents and parsed_rule.id >= ROOT_IDS:
+        depth = 1 + max([self._depths[parent] for parent in parents], default=0)
+        if depth > MAX_DEPTH:
+            report.error(
+                parsed_rule.parent_spot,
+                f"it stands below a chain of {MAX_DEPTH} rules",
+                "name a higher parent with <if_sid>, or keep the rules out of the group that their <if_group> names",
+            )
+        if depth > MAX_DEPTH or (not parents and parsed_rule.id >= ROOT_IDS):
             self._broken.add(parsed_rule.id)
             return False
-        if self._separates_starter and parents:
-            rule.is_fallback = is_starter_ruleset_file(parsed_rule.path) or all(
-                parent.rule.is_fallback for parent in parents
-            )
+        node = RuleNode(rule, has_many_parents=len(parents) > 1)
         self.rules.append(rule)
-        self._feeds[number] = []
+        self._nodes.append(node)
+        self._nodes_by_groups.setdefault(rule.info.groups, []).append(node)
+        self._parents[node], self._depths[node], self._feeds[number] = parents, depth, []
+        self._links += len(parents)
+        if _list_parent_ids(parsed_rule) is not None:
+            self._placed_by_id.add(node)
         if parsed_rule.id < ROOT_IDS:
-            self._insert_node_by_priority(RuleNode(rule), None)
-        for parent in parents:
-            rule.category = parent.rule.category
-            self._insert_node_by_priority(RuleNode(rule), parent)
+            self._insert_node_by_priority(node, None)
+            node = next(root for root in self._roots if root.rule.info.id == parsed_rule.id)
+        else:
+            rule.category = parents[-1].rule.category
+            self._assign_layer(parsed_rule, rule, parents)
+            self._note_silence(parsed_rule, node, max(parent.rule.info.level for parent in parents))
+        for parent in dict.fromkeys(parents):
+            self._insert_node_by_priority(node, parent)
+        self._by_id[parsed_rule.id] = node
         self._texts.setdefault(parsed_rule.id, parsed_rule)
         rule.search = self._set_up_correlation_search(parsed_rule, rule)
         return True
+
+    def _assign_layer(self, parsed_rule: RuleText, rule: Rule, parents: list[RuleNode]) -> None:
+        is_shipped, decoders = is_starter_ruleset_file(parsed_rule.path), self._site_decoders
+        needs_starter_decoder = (
+            decoders is not None
+            and rule.decoded_as is not None
+            and rule.decoded_as not in decoders
+            and parents[0].rule.info.id < ROOT_IDS
+        )
+        rule.is_starter = (
+            is_shipped or needs_starter_decoder or all(parent.rule.is_starter for parent in parents)
+        )
+        rule.keeps_responses = "adds_alert" in parsed_rule.options or any(
+            parent.rule.keeps_responses for parent in parents
+        )
+        rule.min_gain = -MAX_LEVEL if not is_shipped else 1 if rule.keeps_responses else MIN_GAIN
+
+    def _note_silence(self, parsed_rule: RuleText, node: RuleNode, former_level: int) -> None:
+        """Decide if the site wrote this rule to silence events, which would have `former_level` without it."""
+        path, level = parsed_rule.path, parsed_rule.level
+        self._quiet.discard(node)
+        if is_set_member(path) or is_starter_ruleset_file(path):
+            return
+        if not parsed_rule.overwrites and is_stock_rule(parsed_rule.id, path):
+            return
+        node.rule.silences_starter = "no_log" in parsed_rule.options or level < ALERT_LEVEL <= former_level
+        if level == 0:
+            self._quiet.add(node)
 
     def _find_parents(self, parsed_rule: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
         """Return the nodes under which a rule belongs, by `if_sid`, `if_level`, `if_group` or category, in that
@@ -176,11 +249,8 @@ class TreeBuilder:
 
         Warn and return an empty list if none exists.
         """
-        sids, group = parsed_rule.if_sid, parsed_rule.if_group
-        if sids is None and group is None and parsed_rule.matched_group is not None:
-            group = parsed_rule.matched_group
-        if sids is None and group is None and parsed_rule.matched_sid is not None:
-            sids = (parsed_rule.matched_sid,)
+        sids = _list_parent_ids(parsed_rule)
+        group = parsed_rule.matched_group if parsed_rule.if_group is None else parsed_rule.if_group
         spot = parsed_rule.parent_spot
         if parsed_rule.id < ROOT_IDS:
             return []
@@ -188,7 +258,7 @@ class TreeBuilder:
             return self._find_parents_by_rule_id(parsed_rule, sids, report)
         if parsed_rule.if_level is not None:
             min_weight = parsed_rule.if_level * 100
-            nodes = _prefer_non_fallback_nodes(
+            nodes = self._prefer_first_layer(
                 [node for node in self._nodes if self._weights[node.rule.number] >= min_weight > 0]
             )
             if not nodes:
@@ -197,7 +267,7 @@ class TreeBuilder:
                 )
             return nodes
         if group is not None:
-            nodes = _prefer_non_fallback_nodes(self._nodes_in_group(group))
+            nodes = self._prefer_first_layer(self._nodes_in_group(group))
             if not nodes:
                 reason = f"no earlier rule has a group like {printable_excerpt(group)!r}"
                 report.warn_rule_skipped(
@@ -218,15 +288,18 @@ class TreeBuilder:
         matches = osmatch.compile_word_match(group_pattern)
         matching += filter(matches, islice(self._nodes_by_groups, seen, None))
         self._matching_groups[group_pattern] = len(self._nodes_by_groups), matching
-        numbered_nodes: list[tuple[int, RuleNode]] = []
-        for groups in matching:
-            numbered_nodes += self._nodes_by_groups[groups].items()
-        return [node for _, node in sorted(numbered_nodes, key=itemgetter(0))]
+        nodes = [node for groups in matching for node in self._nodes_by_groups[groups]]
+        return sorted(nodes, key=lambda node: node.rule.number)
+
+    def _prefer_first_layer(self, nodes: list[RuleNode]) -> list[RuleNode]:
+        if self._site_decoders is None:
+            return nodes
+        return [node for node in nodes if not node.rule.is_starter] or nodes
 
     def _find_parents_by_rule_id(
         self, parsed_rule: RuleText, parent_ids: tuple[int, ...], report: DiagnosticReport
     ) -> list[RuleNode]:
-        parents = [node for sid in parent_ids for node in self._find_reachable_nodes_of_rule(sid)]
+        parents = [self._by_id[sid] for sid in parent_ids if sid in self._by_id]
         missing = [sid for sid in parent_ids if sid not in self._by_id and sid not in self._broken]
         if missing:
             several = "s" if len(missing) > 1 else ""
@@ -239,35 +312,10 @@ class TreeBuilder:
             (report.warn if parents else report.warn_rule_skipped)(parsed_rule.parent_spot, problem, expected)
         return parents
 
-    def _find_reachable_nodes_of_rule(self, rule_id: int) -> list[RuleNode]:
-        """Return the tree nodes of a rule, which has one node under each of its parents.
-
-        Omit nodes that Wazuh's search by rule id would miss.
-        """
-        nodes = self._by_id.get(rule_id, [])
-        return nodes if len(nodes) < 2 else [node for node in nodes if self._is_found_by_rule_id_search(node)]
-
-    def _is_found_by_rule_id_search(self, node: RuleNode) -> bool:
-        """Return True if Wazuh's search by rule id would find this tree node.
-
-        The search misses the node if an earlier sibling of the node, or of an ancestor, has the same rule id.
-        """
-        sid, step = node.rule.info.id, node
-        while True:
-            siblings, parent = self._places[id(step)]
-            for sibling in siblings:
-                if sibling is step:
-                    break
-                if sibling.rule.info.id == sid:
-                    return False
-            if parent is None:
-                return True
-            step = parent
-
     def _insert_node_by_priority(self, node: RuleNode, parent: RuleNode | None) -> None:
         siblings = self._roots if parent is None else parent.children
         weight = self._weights[node.rule.number]
-        if self._has_new_weights:
+        if parent in self._unsorted:
             lighter = (
                 index for index, sibling in enumerate(siblings) if self._weights[sibling.rule.number] < weight
             )
@@ -279,10 +327,6 @@ class TreeBuilder:
                 siblings, -weight, key=lambda sibling: -self._weights[sibling.rule.number]
             )
         siblings.insert(position, node)
-        self._places[id(node)] = (siblings, parent)
-        self._nodes_by_groups.setdefault(node.rule.info.groups, {})[len(self._nodes)] = node
-        self._nodes.append(node)
-        self._by_id.setdefault(node.rule.info.id, []).append(node)
 
     # -- composite rules ----------------------------------------------------------------------------------------------
 
@@ -292,24 +336,68 @@ class TreeBuilder:
         window: int | None = None
         if parsed_rule.matched_sid is not None:
             window = self._get_or_create_if_matched_sid_window(parsed_rule.matched_sid)
-            if parsed_rule.matched_sid in self._by_id:
-                self._counted_by_id.add((parsed_rule.matched_sid, is_starter_ruleset_file(parsed_rule.path)))
+            is_shipped = is_starter_ruleset_file(parsed_rule.path)
+            stops_groups = is_shipped or self._is_strict or is_stock_rule(parsed_rule.id, parsed_rule.path)
+            if stops_groups and parsed_rule.matched_sid in self._by_id:
+                self._counted_by_id.add((parsed_rule.matched_sid, is_shipped))
         elif parsed_rule.matched_group is not None:
             window = self._create_correlation_window(parsed_rule.id, b"group " + parsed_rule.matched_group)
             if is_starter_ruleset_file(parsed_rule.path):
                 self._starter_windows.add(window)
             matches = osmatch.compile_match(parsed_rule.matched_group).test
-            counted = [earlier for earlier in self.rules if matches(earlier.info.groups)]
-            for earlier in counted:
-                if rule.is_fallback or not earlier.is_fallback:
-                    nodes = sum(node.rule is earlier for node in self._by_id.get(earlier.info.id, []))
-                    self._feeds[earlier.number] += [window] * nodes
+            counts_starter = rule.is_starter or self._site_decoders is None
+            for groups in filter(matches, self._nodes_by_groups):
+                for node in self._nodes_by_groups[groups]:
+                    if (counts_starter or not node.rule.is_starter) and self._links <= MAX_LINKS:
+                        copies = min(self._count_copies(node), max(parsed_rule.frequency or 0, MAX_COPIES))
+                        self._feeds[node.rule.number] += [window] * copies
+                        self._links += copies
         self._searched[rule.number] = window
         return (
             self._builder.build_correlation_search(parsed_rule, window)
             if parsed_rule.searches_earlier_events
             else None
         )
+
+    def _count_copies(self, node: RuleNode, *, by_id: bool = False) -> int:
+        """Return the number of the rule's copies in Wazuh's tree, at most MAX_FREQUENCY. A count by group counts an
+        event once for each.
+
+        With `by_id`, only those copies count that an `if_sid` finds.
+        """
+        parents = self._parents[node]
+        by_id = by_id and len(parents) > 1
+        if (node, by_id) not in self._copies:
+            copies = 0 if parents else 1
+            for parent in parents:
+                copies += self._count_copies(parent, by_id=node in self._placed_by_id)
+            if by_id:
+                copies = min(copies, self._count_ways_before_itself(node))
+            self._copies[node, by_id] = min(copies, MAX_FREQUENCY)
+        return self._copies[node, by_id]
+
+    def _count_ways_before_itself(self, target: RuleNode) -> int:
+        """Return the number of ways down to `target` on which it is no earlier sibling of any rule.
+
+        Wazuh's search by id leaves a list of siblings at the first hit.
+        """
+        hidden = {
+            parent: set(parent.children[parent.children.index(target) + 1 :])
+            for parent in self._parents[target]
+        }
+        ways: dict[RuleNode, int] = {}
+
+        def count(node: RuleNode) -> int:
+            if node not in ways:
+                parents = self._parents[node]
+                self._links += len(parents)
+                ways[node] = 0 if parents else 1
+                for parent in dict.fromkeys(parents) if node is target else parents:
+                    if node not in hidden.get(parent, ()):
+                        ways[node] += count(parent)
+            return ways[node]
+
+        return count(target)
 
     def _get_or_create_if_matched_sid_window(self, rule_id: int) -> int | None:
         if rule_id not in self._sid_windows:
@@ -327,14 +415,18 @@ class TreeBuilder:
     def _overwrite_existing_rule(
         self, parsed_rule: RuleText, cdb_lookups: tuple[Test, ...], report: DiagnosticReport
     ) -> None:
-        nodes = self._by_id[parsed_rule.id]
-        old, first = nodes[0].rule, self._texts[parsed_rule.id]
+        node = self._by_id[parsed_rule.id]
+        old, first = node.rule, self._texts[parsed_rule.id]
         self._weights[old.number] = evaluation_priority(parsed_rule)
-        self._has_new_weights = True
+        self._unsorted.update(self._parents[node])
         rule = self._builder.build_rule(
             parsed_rule, old.number, cdb_lookups, old, shows_frequency=old.number in self._searched
         )
-        rule.is_fallback = old.is_fallback
+        rule.is_starter, rule.min_gain, rule.keeps_responses = (
+            old.is_starter,
+            old.min_gain,
+            old.keeps_responses,
+        )
         if old.number in self._searched and parsed_rule.searches_earlier_events:
             rule.search = self._builder.build_correlation_search(parsed_rule, self._searched[old.number])
         for name in _NOT_OVERWRITTEN:
@@ -347,19 +439,19 @@ class TreeBuilder:
                     f"{word} cannot be overwritten: the rule keeps its parents",
                     expected,
                 )
-        for node in nodes:
-            node.rule = rule
-        self.rules[old.number] = rule
-        moved = self._nodes_by_groups.get(old.info.groups, {})
-        for number in [number for number, node in moved.items() if node.rule is rule]:
-            self._nodes_by_groups.setdefault(rule.info.groups, {})[number] = moved.pop(number)
+        node.rule = self.rules[old.number] = rule
+        self._note_silence(parsed_rule, node, max(first.level, old.info.level))
+        self._nodes_by_groups[old.info.groups].remove(node)
+        self._nodes_by_groups.setdefault(rule.info.groups, []).append(node)
 
-    def link_rules_to_correlation_windows(self) -> None:
-        """Assign to each rule the correlation windows that record its matches. Call this after all rules are added.
+    def finish(self) -> None:
+        """Assign to each rule the windows that record its matches, and mark the silences. Call this last.
 
-        As in Wazuh 4.x, `if_matched_group` ignores the matches of a rule that some `if_matched_sid` refers to. This
-        applies separately to the site's rules and to the starter rules, so that neither can disable the other's counts.
+        As in Wazuh 4.x, `if_matched_group` ignores the matches of a rule that some `if_matched_sid` refers to. Here
+        that holds only if a stock rule refers to it, and apart from that within the starter rules.
         """
+        for node in self._quiet:
+            node.rule.silences_starter |= not node.children
         for rule in self.rules:
             sid_window = self._sid_windows.get(rule.info.id)
             group_windows = tuple(
@@ -373,50 +465,21 @@ class TreeBuilder:
                     self._windows[sid_window][0],
                     blake2b(rule.definition, digest_size=8).digest(),
                 )
+                if group_windows:
+                    self.private_windows.add(sid_window)
 
-    def split_off_fallback_roots(self, site_decoders: Container[bytes]) -> list[RuleNode]:
-        """Move the starter rules out of the main tree into a separate fallback tree, and return its roots.
-
-        The fallback tree also includes those top-level site rules that may match events from the starter's decoders.
-        Such a rule names a starter decoder, or tests fields without naming a decoder.
-        """
-        roots = []
-        for root in self._roots:
-            children = [
-                child
-                for child in root.children
-                if child.rule.is_fallback or _may_match_starter_decoder_events(child.rule, site_decoders)
-            ]
-            root.children = [child for child in root.children if not child.rule.is_fallback]
-            roots.append(RuleNode(root.rule, children))
-        return roots
-
-    def roots_without_generic_rules(self) -> list[RuleNode]:
-        """Return copies of the root nodes without the generic starter rules.
-
-        A generic rule, such as the one for error keywords, applies to events of any decoder.
-        """
-
-        def is_general(rule: Rule) -> bool:
-            return (
-                is_starter_ruleset_file(rule.info.path)
-                and rule.decoded_as is None
-                and rule.category == "syslog"
-            )
-
-        return [
-            RuleNode(root.rule, [node for node in root.children if not is_general(node.rule)])
+    def select_roots(self, has_top_rule: Callable[[Rule], bool]) -> list[RuleNode]:
+        """Return the roots of one layer, with the children that `has_top_rule` accepts."""
+        roots = [
+            RuleNode(root.rule, [child for child in root.children if has_top_rule(child.rule)])
             for root in self._roots
         ]
+        return [root for root in roots if root.children or not root.rule.is_silent]
 
 
-def _may_match_starter_decoder_events(rule: Rule, site_decoders: Container[bytes]) -> bool:
-    if rule.decoded_as is not None:
-        return rule.decoded_as not in site_decoders
-    subjects = (condition.subject for condition in rule.conditions)
-    return any(isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user") for subject in subjects)
-
-
-def _prefer_non_fallback_nodes(nodes: list[RuleNode]) -> list[RuleNode]:
-    """Return the nodes whose rules are not fallback (starter) rules, or all `nodes` if there are no others."""
-    return [node for node in nodes if not node.rule.is_fallback] or nodes
+def _list_parent_ids(parsed_rule: RuleText) -> tuple[int, ...] | None:
+    """Return the ids that name the rule's parents; None if a level, a group or the category does."""
+    has_group = parsed_rule.if_group is not None or parsed_rule.matched_group is not None
+    if parsed_rule.if_sid is not None or has_group or parsed_rule.matched_sid is None:
+        return parsed_rule.if_sid
+    return (parsed_rule.matched_sid,)

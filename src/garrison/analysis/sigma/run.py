@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from garrison.analysis.event import Event, MitreMark, RuleInfo, Verdict
+from garrison.analysis.event import SIGMA, Event, MitreMark, RuleInfo, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.patterns.prefilter import LogScanner
 from garrison.analysis.sigma.correlation import CorrelationGroups
@@ -116,6 +116,7 @@ class SigmaMatcher:
             is_mailed=info.is_mailed,
             previous=tuple([item[2] for item in evidence]),
         )
+        verdict.layer, verdict.is_added = SIGMA, True
         verdict.counted_senders = tuple([item[1] for item in evidence])
         verdict.log_span_s = memory.groups.log_span_s if shows_evidence else 0
         return verdict

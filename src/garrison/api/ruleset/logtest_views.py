@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from garrison.analysis.event import SIGMA, STARTER
 from garrison.api.http import envelope
 from garrison.api.http.errors import build_api_error
 from garrison.api.http.routes import Call
@@ -55,7 +56,7 @@ def extract_explained_result(data: Mapping[str, Any]) -> Item:
         "alert": data["alert"],
         "messages": data.get("messages", []),
         "explain": data.get("trace"),
-        **({"sigma": data["sigma"]} if "sigma" in data else {}),
+        **{layer: data[layer] for layer in (STARTER, SIGMA) if layer in data},
     }
 
 

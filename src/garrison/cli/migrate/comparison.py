@@ -175,7 +175,8 @@ class VerdictComparison:
         last = verdicts[
             -1
         ]  # on a stock manager, a count across agents answers in place of the event's own rule
-        return last if last.rule is not None and self._detector.is_shared(last.rule.id) else verdicts[0]
+        is_shared = last.rule is not None and self._detector.is_shared(last.rule.id)
+        return last if is_shared and not last.responds_by_id_only else verdicts[0]
 
     def _find_present_match(self, stored: RuleMatch) -> RuleMatch | None:
         rule = self._rules.get(stored.id)

@@ -8,10 +8,9 @@ If the other verdict lies elsewhere in the tree, no memory explains it.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from typing import NamedTuple
 
-from garrison.analysis.program import Program, Rule, rule_paths
+from garrison.analysis.program import Program, Rule, find_ancestors, map_rule_parents
 from garrison.history.rehearsal.stored_verdicts import reads_memory
 
 
@@ -31,15 +30,17 @@ class MemoryUses:
     """The uses of the memory by all rules of one program."""
 
     def __init__(self, program: Program) -> None:
-        self._uses: dict[int, set[MemoryUse]] = defaultdict(set)
-        self._ancestors: dict[int, set[int]] = defaultdict(set)
-        for path in rule_paths(program.list_root_rules()):
-            self._ancestors[path[-1].info.id].update(rule.info.id for rule in path)
-            for depth, rule in enumerate(path):
-                if reads_memory(rule):
-                    anchor = path[depth - 1] if depth else None
-                    anchor_id = None if anchor is None or anchor.is_silent else anchor.info.id
-                    self._uses[path[-1].info.id].add(_describe_use(anchor_id, path[depth:]))
+        self._parents = map_rule_parents(program.list_root_rules())
+        self._rules = {rule.info.id: rule for rule in reversed(self._parents)}
+        self._ancestor_ids: dict[int, set[int]] = {}
+        self._uses: dict[int, list[MemoryUse]] = {}
+        for rule, parents in self._parents.items():
+            uses = [use for parent in parents for use in self._uses[parent.info.id]]
+            if reads_memory(rule):
+                anchor_ids = [None if parent.is_silent else parent.info.id for parent in parents] or [None]
+                uses += [MemoryUse(anchor_id, 0, False) for anchor_id in anchor_ids]
+            extended = sorted({_extend_use(use, rule) for use in uses}, key=_measure_use)
+            self._uses[rule.info.id] = list({use.anchor_id: use for use in extended}.values())
 
     def find_explanation(self, stored_id: int | None, new_id: int | None) -> MemoryUse | None:
         """Return the use that looks back furthest among those that explain both verdicts, or None.
@@ -52,18 +53,26 @@ class MemoryUses:
             for use in self._uses.get(new_id or 0, ())
             if stored_id is None or self._is_below(stored_id, use)
         ]
-        return max(
-            uses, key=lambda use: (use.span_s is None, use.span_s or 0, use.crosses_agents), default=None
-        )
+        return max(uses, key=_measure_use, default=None)
 
     def _is_below(self, rule_id: int | None, use: MemoryUse) -> bool:
-        return use.anchor_id is None or use.anchor_id in self._ancestors.get(rule_id or 0, ())
+        if use.anchor_id is None or rule_id is None or rule_id not in self._rules:
+            return use.anchor_id is None
+        if rule_id not in self._ancestor_ids:
+            ancestors = find_ancestors(self._parents, [self._rules[rule_id]])
+            self._ancestor_ids[rule_id] = {rule.info.id for rule in ancestors}
+        return use.anchor_id in self._ancestor_ids[rule_id]
 
 
-def _describe_use(anchor_id: int | None, rules: tuple[Rule, ...]) -> MemoryUse:
-    span_s = sum(rule.ignore_s + (rule.search.timeframe_s if rule.search else 0) for rule in rules)
-    return MemoryUse(
-        anchor_id,
-        None if any(rule.keeps_difference or rule.asks_first_seen for rule in rules) else span_s,
-        any(rule.ignore_s or (rule.search and rule.search.correlation.crosses_agents) for rule in rules),
-    )
+def _measure_use(use: MemoryUse) -> tuple[bool, int, bool]:
+    return use.span_s is None, use.span_s or 0, use.crosses_agents
+
+
+def _extend_use(use: MemoryUse, rule: Rule) -> MemoryUse:
+    """Return the use of a path that goes on to `rule`."""
+    search = rule.search
+    span_s = None
+    if use.span_s is not None and not (rule.keeps_difference or rule.asks_first_seen):
+        span_s = use.span_s + rule.ignore_s + (search.timeframe_s if search else 0)
+    crosses_agents = bool(rule.ignore_s or (search and search.correlation.crosses_agents))
+    return MemoryUse(use.anchor_id, span_s, use.crosses_agents or crosses_agents)

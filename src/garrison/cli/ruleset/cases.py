@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.event import STARTER, Arrival, Event, Verdict
 from garrison.analysis.program import Program
 from garrison.analysis.rules.conditions import field_getter
 from garrison.analysis.run import Analyzer
@@ -26,7 +26,7 @@ class RuleCase(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A ruleset test case: logs that are analyzed in one session, and the expected result.
 
     The expected alert and level are checked against all logs together. The expected rule, program and fields are
-    checked against the last log only.
+    checked against the last log only, in the first layer or in the starter layer.
     """
 
     log: str | Annotated[list[str], msgspec.Meta(min_length=1)]
@@ -70,9 +70,22 @@ def find_failed_test_expectations(compiled_ruleset: Program, test_case: RuleCase
     verdicts = analyze_logs(compiled_ruleset, logs, test_case.queue, test_case.location)
     if len(verdicts) < len(logs):
         return [f"a log is no valid event of queue {test_case.queue!r}"]
-    last = verdicts[-1]
+    added = [verdict.find_further(STARTER) for verdict in verdicts]
+    last_layers = [verdict for verdict in (verdicts[-1], added[-1]) if verdict is not None]
+    failures = min((_compare_last_verdict(test_case, verdict) for verdict in last_layers), key=len)
+    verdicts += [verdict for verdict in added if verdict is not None and verdict.is_alert]
+    if (is_alert := any(verdict.is_alert for verdict in verdicts)) != test_case.expected_alert:
+        failures.insert(0, f"alert is {is_alert!r}, expected {test_case.expected_alert!r}")
+    level = max(verdict.level for verdict in verdicts)
+    if not test_case.expected_min_level <= level <= test_case.expected_max_level:
+        failures.append(
+            f"level is {level}, expected {test_case.expected_min_level} to {test_case.expected_max_level}"
+        )
+    return failures
+
+
+def _compare_last_verdict(test_case: RuleCase, last: Verdict) -> list[str]:
     compared: list[tuple[str, object, object]] = [
-        ("alert", test_case.expected_alert, any(verdict.is_alert for verdict in verdicts)),
         ("rule", test_case.expected_rule, last.rule.id if last.rule else None),
         ("program", test_case.expected_program, _read_event_field(last.event, "program_name")),
         *(
@@ -80,17 +93,11 @@ def find_failed_test_expectations(compiled_ruleset: Program, test_case: RuleCase
             for name, value in (test_case.expected_fields or {}).items()
         ),
     ]
-    failures = [
+    return [
         f"{name} is {actual!r}, expected {expected!r}"
         for name, expected, actual in compared
         if expected is not None and actual != expected
     ]
-    level = max(verdict.level for verdict in verdicts)
-    if not test_case.expected_min_level <= level <= test_case.expected_max_level:
-        failures.append(
-            f"level is {level}, expected {test_case.expected_min_level} to {test_case.expected_max_level}"
-        )
-    return failures
 
 
 def _read_event_field(event: Event, name: str) -> str | None:

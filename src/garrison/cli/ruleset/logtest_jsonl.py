@@ -3,7 +3,8 @@
     {"id", "log", "location", "queue"}
         ->  {"id", "decoder", "rule_id", "level", "answers": [{"alert": true, "output": {...}}, ...]}
 
-The logs of one line share a session; each line starts a new one.
+The logs of one line share a session; each line starts a new one. The verdict of a later layer is a member
+of its answer, `starter` or `sigma`, with its own `alert` and `output`.
 """
 
 from __future__ import annotations
@@ -141,11 +142,7 @@ def _build_response(verdict: Verdict | None, timestamp: int) -> dict[str, Any]:
         "alert": verdict.is_alert,
         "output": build_logtest_object(verdict, LOCAL_CONTEXT, f"{timestamp}.0"),
     }
-    return (
-        response
-        if verdict.sigma is None
-        else {**response, "sigma": _build_response(verdict.sigma, timestamp)}
-    )
+    return response | {further.layer: _build_response(further, timestamp) for further in verdict.further}
 
 
 def _extract_decoder_rule_id_and_level(verdict: Verdict | None) -> dict[str, Any]:

@@ -42,6 +42,17 @@ def format_phases(
     return "\n".join(lines)
 
 
+def format_starter_verdict(result: Mapping[str, Any]) -> str:
+    """Format the `starter` member of a logtest reply."""
+    rule = result["output"]["rule"]
+    lines = [
+        "",
+        "**Starter layer:",
+        _format_field_line(f"{rule['id']} (level {rule['level']})", rule["description"]),
+    ]
+    return "\n".join(lines + ["**Alert to be generated."] * result["alert"])
+
+
 def format_sigma_matches(sigma_result: Mapping[str, Any]) -> str:
     """Format the matching Sigma rules from the `sigma` field of a logtest reply."""
     lines = ["", "**Sigma rules:"]

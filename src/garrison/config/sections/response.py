@@ -106,6 +106,9 @@ class ResponseOptions(Options):
         ),
         "Rules whose groups match start the response.",
     )
+    added_alerts: bool = option(
+        False, FLAG, "Lets `level` and `rules_group` select [added alerts](layers.md#responses) too."
+    )
     timeout_s: int = option(
         0, integer_type(0, MAX_TIMEOUT_S), "Seconds after which the action is undone; 0: never."
     )
@@ -282,6 +285,7 @@ def _read_active_response_section(
         level=level,
         rules_group=group,
         rules_id=rule_ids,
+        takes_added_alerts=options.added_alerts,
     )
 
 

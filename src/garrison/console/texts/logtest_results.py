@@ -47,6 +47,8 @@ class LogTestResult:
     groups: tuple[str, ...] = ()
     is_alert: bool = False
     messages: tuple[str, ...] = ()
+    starter_rule: Mapping[str, Any] | None = None
+    is_starter_alert: bool = False
     sigma_matches: Items = ()
     is_sigma_alert: bool = False
     way: Items = ()
@@ -82,6 +84,8 @@ def parse_logtest_result(log: str, response: Mapping[str, Any]) -> LogTestResult
         groups=tuple(get_nested(output, "rule", "groups") or ()),
         is_alert=bool(response.get("alert")),
         messages=tuple(text for text in response.get("messages", ()) if not text.startswith("INFO")),
+        starter_rule=get_nested(response, "starter", "output", "rule"),
+        is_starter_alert=bool(get_nested(response, "starter", "alert")),
         sigma_matches=get_nested(response, "sigma", "output", "rule", "sigma") or (),
         is_sigma_alert=bool(get_nested(response, "sigma", "alert")),
         way=matched_path,

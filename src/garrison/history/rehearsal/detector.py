@@ -86,11 +86,7 @@ class Detector:
             )
         except Suspended:
             return None
-        verdicts = [verdict]
-        if verdict.exploited is not None:
-            verdicts.append(verdict.exploited)
-        if verdict.sigma is not None:
-            verdicts.append(verdict.sigma)
+        verdicts = [verdict, *verdict.further]
         if sharing is not None and sharing.facts and self._counting is not None and access != "counted":
             if access == "refused":
                 return None

@@ -19,11 +19,15 @@ from msgspec import Meta
 
 from garrison.analysis.decoders.tree import INTERNAL_NAMES
 from garrison.analysis.event import STATIC_FIELDS
-from garrison.analysis.program import Program, Rule, rule_paths
+from garrison.analysis.program import Program, Rule, map_rule_parents
 from garrison.analysis.run import DROPPED_FIELDS, REPLACED
 from garrison.analysis.sharing import find_shared_rules
+from garrison.analysis.starter import ROOT_IDS
 from garrison.core.log import printable
 from garrison.history.rehearsal.period import JobValue
+
+MAX_PATHS = 16
+"""The ways to one rule that its children continue. Their number can double with each rule."""
 
 _Fields = frozenset[str | bytes] | None
 """Names of static fields as text, and of dynamic fields as bytes. None stands for any field."""
@@ -63,11 +67,14 @@ def list_rule_positions(program: Program) -> tuple[RulePosition, ...]:
     """
     fields, shared = _collect_fields_by_decoder(program), find_shared_rules(program)
     positions = []
-    for path in rule_paths(program.list_root_rules()):
+    for path in _list_rule_paths(program):
         rule = path[-1]
         decoder = next((path_rule.decoded_as for path_rule in reversed(path) if path_rule.decoded_as), None)
         has_alias = any(path_rule.aliases for path_rule in path[:-1])  # an alias above may produce any field
-        available_fields = None if has_alias else fields.get(decoder or path[0].category, frozenset())
+        is_cut = path[0].info.id >= ROOT_IDS
+        available_fields = (
+            None if has_alias or is_cut else fields.get(decoder or path[0].category, frozenset())
+        )
         can_alert = rule.info.is_logged and rule.info.level > 0 and not rule.is_silent
         position = RulePosition(
             path=tuple(path_rule.info.id for path_rule in path),
@@ -79,6 +86,28 @@ def list_rule_positions(program: Program) -> tuple[RulePosition, ...]:
         )
         positions.append(position)
     return tuple(positions)
+
+
+def _list_rule_paths(program: Program) -> list[tuple[Rule, ...]]:
+    """Return the ways from the roots to each rule, parents first. Below a rule with too many, they begin at that rule."""
+    paths: list[tuple[Rule, ...]] = []
+    starts: dict[Rule, list[tuple[Rule, ...]]] = {}
+    for rule, parents in map_rule_parents(program.list_root_rules()).items():
+        starts[rule] = [(*path, rule) for parent in parents for path in starts[parent]] or [(rule,)]
+        paths += starts[rule]
+        if len(starts[rule]) > MAX_PATHS:
+            starts[rule] = [(rule,)]
+            paths.append((rule,))
+    return paths
+
+
+def _find_reached_rules(paths: Sequence[tuple[int, ...]], matched_rule_ids: Collection[int]) -> set[int]:
+    """Return the matched rules and all rules above them."""
+    reached = set(matched_rule_ids)
+    for path in reversed(paths):
+        if path[-1] in reached:
+            reached.update(path)
+    return reached
 
 
 def _collect_fields_by_decoder(program: Program) -> dict[str | bytes, _Fields]:
@@ -123,7 +152,7 @@ def find_rules_that_cannot_fire(
     `matched_rule_ids` and `matched_decoders` are the rules and decoders that matched at least one event in the period.
     """
     by_path = {position.path: position for position in positions}
-    reached = {rule for path in by_path if path[-1] in matched_rule_ids for rule in path}
+    reached = _find_reached_rules(list(by_path), matched_rule_ids)
 
     def has_parent_rule_never_matched(parent: RulePosition) -> bool:
         leaves_trace = not parent.is_silent or (
@@ -166,7 +195,7 @@ def find_rules_with_data(
     all is in neither this result nor that of `find_rules_that_cannot_fire`.
     """
     by_path = {position.path: position for position in positions}
-    reached = {rule for path in by_path if path[-1] in matched_rule_ids for rule in path}
+    reached = _find_reached_rules(list(by_path), matched_rule_ids)
 
     def has_data(path: tuple[int, ...]) -> bool:
         for depth in range(len(path), 0, -1):

@@ -399,9 +399,11 @@ def _hash_settings(order: ProcessOrder) -> str:
     """Return a digest that is equal on all nodes that give the same verdicts."""
     ruleset = order.ruleset
     texts = [file.text for file in (*ruleset.decoders, *ruleset.rules)], sorted(ruleset.lists.items())
-    thresholds: tuple[int, ...] = ruleset.thresholds.log_alert_level, ruleset.thresholds.timeframe_s
-    if ruleset.thresholds.is_strict:  # the digest of other rulesets must equal that on a node of 0.4.0
-        thresholds += (True,)
+    thresholds = (
+        ruleset.thresholds.log_alert_level,
+        ruleset.thresholds.timeframe_s,
+        ruleset.thresholds.is_strict,
+    )
     return hashlib.sha256(encode((texts, thresholds, order.ignores_each_agent))).hexdigest()
 
 

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from garrison.analysis.compile import compile_ruleset_pair
 from garrison.analysis.event import Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
-from garrison.analysis.program import Program, rule_paths
+from garrison.analysis.program import Program, Rule, map_rule_parents
 from garrison.analysis.run import Analyzer, DecodedEvent, decoding_order
 from garrison.analysis.sharing import SharingAnalyzer
 from garrison.analysis.source import Source, is_set_member
@@ -221,11 +221,16 @@ class RulesetReplay:
         Call this method directly after analyzing the event, because the sample's explanation uses the analyzer's
         current correlation state.
         """
-        new, own_verdict = _to_outcome(verdicts), verdicts[0]
+        new = _to_outcome(verdicts)
         sample_keys = _find_rules_with_changed_alerts(old, new)
-        if own_verdict.rule is not None:
-            watched = self._watched.get(own_verdict.rule.id, set()).difference(_matched_rule_ids(new))
-            sample_keys += [(rule, "missed") for rule in watched]
+        near = {
+            rule: verdict
+            for verdict in (*verdicts[0].further, verdicts[0])
+            if verdict.rule is not None and not verdict.rule.matches
+            for rule in self._watched.get(verdict.rule.id, ())
+            if rule not in _matched_rule_ids(new)
+        }
+        sample_keys += [(rule, "missed") for rule in near]
         sample_keys = [key for key in sample_keys if len(self._samples[key]) < MAX_SAMPLES]
         if not sample_keys or self._sample_characters > MAX_SAMPLE_CHARACTERS:
             return
@@ -234,7 +239,7 @@ class RulesetReplay:
             if rule in self._sigma_ids:
                 lines = _describe_sigma_matches(new)
             else:
-                verdict = _pick_explaining_verdict(rule, verdicts, detector)
+                verdict = _pick_explaining_verdict(rule, near.get(rule, verdicts[0]), verdicts, detector)
                 if verdict not in traces:
                     traces[verdict] = self._tracer.reconstruct_trace(
                         arrival, verdict, detector.count_correlated_events
@@ -319,13 +324,15 @@ def _to_outcome(verdicts: list[Verdict]) -> _Outcome:
     return tuple((verdict.rule, verdict.is_alert) for verdict in verdicts if verdict.rule is not None)
 
 
-def _pick_explaining_verdict(rule_id: int, verdicts: list[Verdict], detector: Detector) -> Verdict:
-    """Return the rule's own verdict, else for a shared rule that of another shared rule, else the event's own."""
+def _pick_explaining_verdict(
+    rule_id: int, nearest: Verdict, verdicts: list[Verdict], detector: Detector
+) -> Verdict:
+    """Return the rule's own verdict, else for a shared rule that of another shared rule, else `nearest`."""
     by_rule = {verdict.rule.id: verdict for verdict in verdicts if verdict.rule is not None}
     if rule_id in by_rule:
         return by_rule[rule_id]
     shared = [verdict for number, verdict in by_rule.items() if detector.is_shared(number)]
-    return shared[0] if shared and detector.is_shared(rule_id) else verdicts[0]
+    return shared[0] if shared and detector.is_shared(rule_id) else nearest
 
 
 def _describe_sigma_matches(outcome: _Outcome) -> list[str]:
@@ -415,13 +422,15 @@ def _map_rules_to_near_miss_edited_rules(
     An edited rule counts as almost matched if the event matched its parent, but not the edited rule itself.
     """
     watched = set(edited_rule_ids[:MAX_NEAR_MISS_RULES])
-    paths = [[rule.info.id for rule in path] for path in rule_paths(program.list_root_rules())]
-    children: dict[int, set[int]] = defaultdict(set)
-    for path in paths:
-        if path[-1] in watched and len(path) > 2:  # every event comes close to the child of a root
-            children[path[-2]].add(path[-1])
-    edited_by_rule: dict[int, set[int]] = defaultdict(set)
-    for path in paths:
-        for parent in children.keys() & path:
-            edited_by_rule[path[-1]] |= children[parent].difference(path)
+    parents = map_rule_parents(program.list_root_rules())
+    children: dict[Rule, set[int]] = defaultdict(set)
+    for rule in parents:
+        if rule.info.id in watched:
+            for parent in parents[rule]:
+                if parents[parent]:  # every event comes close to the child of a root
+                    children[parent].add(rule.info.id)
+    edited_by_rule: dict[int, set[int]] = {}
+    for rule in parents:
+        above = (edited_by_rule[parent.info.id] for parent in parents[rule])
+        edited_by_rule[rule.info.id] = children[rule].union(*above) - {rule.info.id}
     return edited_by_rule

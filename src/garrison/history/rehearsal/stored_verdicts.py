@@ -7,19 +7,20 @@
 
 A stored verdict tells which rules the search may have tried. The verdict holds for both rulesets if these rules are the
 same in both, in the same order, and if none of them uses the memory of detection. Every doubt leads to a replay.
+The history has no added verdicts, so an event with a rule in the first layer is replayed, unless it is silenced.
 The caller must know that the present ruleset gave the verdict. Source: docs/decisions/057-start-and-rehearsal.md.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from garrison.analysis.decoders.plugins import CATEGORY_PLUGINS, ENVELOPE
 from garrison.analysis.event import FROM_NETWORK, RuleInfo
 from garrison.analysis.modules import windows_event
-from garrison.analysis.program import Program, Rule, RuleNode
+from garrison.analysis.program import Program, Rule, RuleNode, find_ancestors, map_rule_parents
 
 _LOG_QUEUES = ("1", FROM_NETWORK)
 _WINDOWS_QUEUE = "f"
@@ -68,7 +69,7 @@ def _identify(tried: TriedRule) -> tuple[int, int, bytes]:
 
 def reads_memory(rule: Rule) -> bool:
     """Return True if earlier events decide whether the rule answers."""
-    return rule.search is not None or rule.keeps_difference or rule.asks_first_seen or rule.ignore_s > 0
+    return rule.remembers_events() or rule.ignore_s > 0
 
 
 class _ProgramSearches:
@@ -78,13 +79,8 @@ class _ProgramSearches:
         self._program = program
         self._categories = _map_decoders_to_categories(program)
         self._counts_all_events = any(rule.search and rule.search.window is None for rule in program.rules)
-        fallback = program.fallback
         self._tree = _RuleTree(program.roots)
-        self._other_tree = (
-            None
-            if fallback is None
-            else _RuleTree(fallback.roots if fallback.is_apart else fallback.first_roots)
-        )
+        self._starter_tree = _RuleTree(program.starter.open_roots if program.starter else ())
         self._site_decoders = sorted(
             {
                 node.info.name
@@ -109,20 +105,26 @@ class _ProgramSearches:
         elif queue not in _LOG_QUEUES or categories is None:
             return None
         tried = list(self._tree.iter_tried_rules(decoder, categories or (), rule_id, stops_at_rule=True))
-        fallback, other_tree = self._program.fallback, self._other_tree
-        if fallback is None or other_tree is None:
+        layer, starter_tree = self._program.starter, self._starter_tree
+        if layer is None:
             return tried
-        if fallback.is_apart:  # the starter rules come second, and their verdict hides the site's decoder
-            return None if rule_id is None or rule_id in other_tree else tried
-        if decoder is None or queue == _WINDOWS_QUEUE:
-            return tried
-        if rule_id is None and decoder in self._site_decoders:  # this may hide a starter rule of level 0
+        if (rule := self._tree.rules.get(rule_id)) is not None:
+            is_last = rule.silences_starter and rule_id not in starter_tree.rules
+            return tried if is_last else None
+        if not layer.is_base or decoder in self._site_decoders:  # the event may have had two decodings
             return None
-        for name in self._site_decoders:  # any of them may have decoded the event first
-            if name not in self._categories:
+        for name in self._site_decoders if queue in _LOG_QUEUES and decoder is not None else ():
+            if name not in self._categories:  # any of them may have decoded the event first
                 return None
-            tried += other_tree.iter_tried_rules(name, self._categories[name], rule_id, stops_at_rule=False)
-        return tried
+            trees = [self._tree]
+            if name in layer.decoder_names or self._categories[name] != {"syslog"}:
+                trees.append(starter_tree)
+            for tree in trees:
+                tried += tree.iter_tried_rules(name, self._categories[name], rule_id, stops_at_rule=False)
+        return [
+            *tried,
+            *starter_tree.iter_tried_rules(decoder, categories or (), rule_id, stops_at_rule=True),
+        ]
 
 
 def _map_decoders_to_categories(program: Program) -> dict[bytes | None, set[str]]:
@@ -148,16 +150,8 @@ class _RuleTree:
 
     def __init__(self, roots: Sequence[RuleNode]) -> None:
         self._roots = roots
-        self._parents: dict[RuleNode, RuleNode] = {}
-        self._nodes_by_id: dict[int, list[RuleNode]] = defaultdict(list)
-        nodes = list(roots)
-        for node in nodes:  # the list grows while it is read
-            self._nodes_by_id[node.rule.info.id].append(node)
-            self._parents.update(dict.fromkeys(node.children, node))
-            nodes += node.children
-
-    def __contains__(self, rule_id: int) -> bool:
-        return rule_id in self._nodes_by_id
+        self._parents = map_rule_parents(roots)
+        self.rules: dict[int | None, Rule] = {rule.info.id: rule for rule in reversed(self._parents)}
 
     def iter_tried_rules(
         self, decoder: bytes | None, categories: Collection[str], rule_id: int | None, *, stops_at_rule: bool
@@ -166,23 +160,18 @@ class _RuleTree:
 
         With `stops_at_rule`, the search is known to end at one of that rule's places, if the tree has it.
         """
-        path = set(self._iter_nodes_and_ancestors(rule_id))
+        path = find_ancestors(self._parents, [self.rules[rule_id]] if rule_id in self.rules else [])
+        visited: set[RuleNode] = set()
 
         def visit(nodes: Sequence[RuleNode], depth: int, is_last: bool) -> Iterator[TriedRule]:
             nodes = [node for node in nodes if node.rule.decoded_as in (None, decoder)]
-            last = next((node for node in reversed(nodes) if node in path), None) if is_last else None
+            last = next((node for node in reversed(nodes) if node.rule in path), None) if is_last else None
             for node in nodes:
                 yield TriedRule(depth, node.rule)
-                if node in path or node.rule.is_silent:
+                if (node.rule in path or node.rule.is_silent) and node not in visited:
+                    visited.add(node)
                     yield from visit(node.children, depth + 1, node is last)
                 if node is last:
                     return
 
         return visit([root for root in self._roots if root.rule.category in categories], 0, stops_at_rule)
-
-    def _iter_nodes_and_ancestors(self, rule_id: int | None) -> Iterable[RuleNode]:
-        nodes = [] if rule_id is None else list(self._nodes_by_id.get(rule_id, ()))
-        for node in nodes:  # grows too
-            if node in self._parents:
-                nodes.append(self._parents[node])
-        return nodes

@@ -314,6 +314,7 @@
     <field name="vulnerability.status" type="pcre2">^Active$</field>
     <field name="vulnerability.kev" type="pcre2">^\d{4}-</field>
     <options>no_full_log</options>
+    <options>adds_alert</options>
     <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve), which attackers exploit.</description>
     <mitre>
       <id>T1190</id>
