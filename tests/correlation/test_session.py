@@ -166,7 +166,7 @@ async def test_a_restricted_node_reports_only_its_own_agents_within_its_budget(
 @played
 async def test_a_fact_about_a_rule_that_the_master_lacks_is_counted_as_a_gap() -> None:
     clock = FakeClock()
-    other_rules = replace(compile_rules(has_stock_rules=False), roots=[], fallback=None, rules=[])
+    other_rules = replace(compile_rules(has_stock_rules=False), roots=[], starter=None, rules=[])
     worker, master = Session("w", clock), Session("m", clock, other_rules).load(SHARED)
     worker.send("001", "probed")
     await exchange(worker, master)

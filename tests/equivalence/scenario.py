@@ -21,7 +21,7 @@ from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, apply_ruleset_file_changes
 from garrison.ruleset import FOLDER
 from tests.sigma import lab as sigma
-from tests.support.reference import ROOT
+from tests.support.reference import with_stock_set
 
 AGENTS = [f"{number:03d}" for number in range(1, 10)]
 SYSLOG = ["192.0.2.1", "192.0.2.2"]
@@ -93,8 +93,8 @@ class Line:
 
 
 def load_ruleset(*, has_stock_rules: bool) -> Source:
-    """Return the scenario's rules with the starter ruleset, or with the stock ruleset of the reference data."""
-    source = load_ruleset_from_folder(ROOT / "ruleset/full" if has_stock_rules else FOLDER)
+    """Return the scenario's rules with the starter ruleset, and perhaps with the stock set as the first layer."""
+    source = with_stock_set() if has_stock_rules else load_ruleset_from_folder(FOLDER)
     source = apply_ruleset_file_changes(source, {"etc/decoders/zz.xml": DECODERS, "etc/rules/zz.xml": RULES})
     sigma_set: SourceFile = sigma.set_file(sigma.converted(*SIGMA))
     return replace(source, rules=(*source.rules, sigma_set))

@@ -16,6 +16,8 @@ import pytest
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.source import Source, apply_ruleset_file_changes
+from garrison.ruleset import FOLDER
 
 ROOT = Path(os.environ.get("GARRISON_REFERENCE", Path(__file__).resolve().parents[3] / "shared"))
 ABSENT = "needs the reference data (GARRISON_REFERENCE); a table of its cases counts as one test"
@@ -33,6 +35,21 @@ def reference_path(relative: str) -> Path:
 def full_program() -> Program:
     """The full reference ruleset, compiled once a process; skips the calling test where it is absent."""
     return compile_program(load_ruleset_from_folder(reference_path("ruleset/full")))
+
+
+@cache
+def with_stock_set() -> Source:
+    """The starter ruleset with the unchanged stock files, as after `garrison ruleset add stock`."""
+    folder = reference_path("ruleset")
+    files = {
+        f"ruleset/{kind}/stock/{path.name}": path.read_bytes()
+        for kind in ("rules", "decoders")
+        for path in (folder / kind).glob("*.xml")
+        if path.name != "0215-policy_rules.xml"  # the stock configuration leaves it out
+    }
+    lists = (path for path in (folder / "lists").rglob("*") if path.is_file())
+    files |= {f"etc/{path.relative_to(folder)}": path.read_bytes() for path in lists}
+    return apply_ruleset_file_changes(load_ruleset_from_folder(FOLDER), files)
 
 
 def vectors(relative: str) -> Any:

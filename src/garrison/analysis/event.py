@@ -340,7 +340,10 @@ class Verdict:
         is_recorded: bool = False,
         is_alert: bool = False,
         is_mailed: bool = False,
+        further: tuple[Verdict, ...] = (),
+        layer: str = "",
         is_added: bool = False,
+        responds_by_id_only: bool = False,
         counted_senders: tuple[bytes, ...] = (),
         correlation_key: bytes = b"",
         log_span_s: int = 0,
@@ -354,9 +357,9 @@ class Verdict:
         self.is_recorded = is_recorded
         self.is_alert = is_alert
         self.is_mailed = is_mailed
-        self.further = ()
-        self.layer = ""
-        self.responds_by_id_only = False
+        self.further = further
+        self.layer = layer
+        self.responds_by_id_only = responds_by_id_only
         self.is_added = is_added
         self.counted_senders = counted_senders
         self.correlation_key = correlation_key

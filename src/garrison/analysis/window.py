@@ -227,6 +227,8 @@ class EarlierEvents:
         feeds = matched_rule.feeds
         for parent in parents:
             feeds += tuple([window for window in parent.feeds if window not in feeds])
+        if first_rule is not None and not matched_rule.is_starter:
+            return []  # the rule stands in both layers, and only the first feeds its counts
         if first_rule is not None and first_rule.info.level > 0:
             feeds = tuple([window for window in feeds if window not in first_rule.feeds])
         plans: list[WindowPlan] = []

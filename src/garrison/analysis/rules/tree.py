@@ -15,7 +15,7 @@ from itertools import islice
 
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import osmatch
-from garrison.analysis.program import MIN_GAIN, Rule, RuleNode, Search, Test
+from garrison.analysis.program import Rule, RuleNode, Search, Test
 from garrison.analysis.rules.cdb import CdbList
 from garrison.analysis.rules.file import MAX_FREQUENCY, MAX_LEVEL
 from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
@@ -229,7 +229,10 @@ class TreeBuilder:
         rule.keeps_responses = "adds_alert" in parsed_rule.options or any(
             parent.rule.keeps_responses for parent in parents
         )
-        rule.min_gain = -MAX_LEVEL if not is_shipped else 1 if rule.keeps_responses else MIN_GAIN
+        if rule.is_starter and not is_shipped:
+            rule.min_gain = -MAX_LEVEL
+        elif rule.keeps_responses:
+            rule.min_gain = 1
 
     def _note_silence(self, parsed_rule: RuleText, node: RuleNode, former_level: int) -> None:
         """Decide if the site wrote this rule to silence events, which would have `former_level` without it."""

@@ -1,0 +1,334 @@
+"""The starter layer adds to the verdict of the site's tree, and no rule set takes an alert away."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cache
+
+import pytest
+
+from garrison.alerts.line import AlertLineEncoder
+from garrison.alerts.record import Context, build_alert_object
+from garrison.alerts.response import ActiveResponseSelector
+from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.explain import explain_as_lines
+from garrison.analysis.memory_table import Key
+from garrison.analysis.parsed_files import PARSED_FILES_CACHE
+from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer
+from garrison.analysis.sharing import SharingAnalyzer, Suspended
+from garrison.analysis.source import Source, Thresholds, apply_ruleset_file_changes
+from garrison.analysis.state import new_state
+from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
+from garrison.cli.ruleset.cases import analyze_logs, find_failed_test_expectations, parse_rule_test_case
+from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
+from garrison.config.model import RespondingConfig, ResponseConfig
+from garrison.demo.break_in import ATTACKER, HOSTS, list_attack_steps
+from garrison.history.rehearsal.detector import Detector
+from garrison.incidents.grouping.signals import collect_signals
+from garrison.ruleset import FOLDER
+from tests.analysis.lab import AT, child, rule
+from tests.incidents.lab import Site
+from tests.sigma import lab as sigma
+from tests.support.json_lines import read_rows
+from tests.support.reference import reference_path, with_stock_set
+from tests.support.starter import starter_program
+
+HEAD = "Nov 25 10:00:00 gate "
+GUESS = HEAD + "sshd[9]: Failed password for till from 203.0.113.9 port 4242 ssh2"
+"""The starter rule 200104 has level 5, and 200110 counts eight of them at level 10."""
+ROOT = rule(1, "<category>syslog</category>", 'level="0" noalert="1"')
+STOCK_FILE, OWN_FILE = "ruleset/rules/stock/0095-sshd_rules.xml", "etc/rules/local_rules.xml"
+STRICT = Thresholds(is_strict=True)
+LOCATION = b"[001] (gate) any->/var/log/auth.log"
+
+
+def takes(level: int, number: int = 5700, more: str = "") -> str:
+    return rule(number, f"<program_name>^sshd</program_name>{more}", f'level="{level}"')
+
+
+def add_rules(source: Source, files: Mapping[str, str]) -> Source:
+    texts = {path: f'<group name="site,">{rules}</group>'.encode() for path, rules in files.items() if rules}
+    return apply_ruleset_file_changes(source, texts)
+
+
+def layered(stock: str, own: str = "", *, path: str = STOCK_FILE) -> Program:
+    """The starter ruleset behind a small stand-in for the stock set."""
+    source = add_rules(load_ruleset_from_folder(FOLDER), {path: stock and ROOT + stock, OWN_FILE: own})
+    program = compile_program(source, filters=False, parsed=PARSED_FILES_CACHE)
+    assert not program.warnings
+    return program
+
+
+@cache
+def stock_program() -> Program:
+    return compile_program(with_stock_set(), parsed=PARSED_FILES_CACHE)
+
+
+def judge(program: Program, logs: Iterable[str]) -> list[Verdict]:
+    """The verdicts of all layers, as a node gives them."""
+    analyzer = SharingAnalyzer(program, host_name=b"m", state=new_state(program))
+    detector, verdicts = Detector(analyzer, analyzer, analyzer), []
+    for number, log in enumerate(logs):
+        decoded = analyzer.decode(Arrival("1", LOCATION, log.encode(), AT + number / 10))
+        assert decoded is not None
+        verdicts += detector.detect(decoded, "open") or []
+    return verdicts
+
+
+def alerts(program: Program, *logs: str) -> list[int]:
+    return [verdict.rule.id for verdict in judge(program, logs) if verdict.rule and verdict.is_alert]
+
+
+@pytest.mark.parametrize(
+    ("level", "expected"), [(0, [200110]), (2, [200110]), (7, [5700, 200110]), (8, [5700]), (12, [5700])]
+)
+def test_starter_layer_adds_an_alert_if_the_event_has_none_or_one_three_levels_lower(
+    level: int, expected: list[int]
+) -> None:
+    verdicts = judge(layered(takes(level)), [GUESS] * 8)[-2:]
+    assert [verdict.rule.id for verdict in verdicts if verdict.is_alert] == expected
+
+
+def test_one_failed_login_is_one_alert() -> None:
+    assert alerts(layered(takes(5)), GUESS) == [5700]
+    assert alerts(layered(takes(0)), GUESS) == [200104]
+
+
+def test_an_added_alert_names_its_layer_and_the_first_alert_does_not() -> None:
+    context = Context(manager_name="m")
+    first, added = judge(layered(takes(5)), [GUESS] * 8)[-2:]
+    (alone,) = judge(layered(rule(5700, "<match>never</match>")), [GUESS])
+    (base,) = judge(starter_program(), [GUESS])
+    encoder = AlertLineEncoder(context)
+    for verdict, layer in ((first, None), (added, "starter"), (alone, "starter"), (base, None)):
+        alert = json.loads(encoder.encode_alert(verdict, "1.0"))
+        assert alert == build_alert_object(verdict, context, "1.0") and alert["rule"].get("layer") == layer
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        child(100001, "<match>till</match>", 'level="0"', parent="5700"),
+        child(100001, "<match>till</match>", 'level="2"', parent="5700"),
+        child(100001, "<match>till</match><options>no_log</options>", 'level="1"', parent="5700"),
+        child(100001, "", 'level="0"', parent="5700") + child(100002, "<match>root</match>", parent="100001"),
+        takes(0, 100001),
+        takes(0).replace("level", 'overwrite="yes" level') + child(100002, "<match>root</match>", parent="5700"),
+    ],
+    ids=["level 0", "level 2", "silence", "with an exception", "top rule", "overwrite"],
+)
+def test_a_rule_that_the_site_wrote_to_silence_an_event_silences_the_starter_layer(own: str) -> None:
+    assert alerts(layered(takes(5), own), *[GUESS] * 8) == []
+
+
+@pytest.mark.parametrize(
+    ("path", "stock", "own"),
+    [
+        (STOCK_FILE, takes(0), ""),
+        ("etc/rules/0095-sshd_rules.xml", takes(0), ""),
+        ("ruleset/rules/pack/ssh.xml", takes(0, 100001), ""),
+        (STOCK_FILE, takes(5), takes(0, 100001) + child(100002, "<match>ticket</match>", parent="100001")),
+        (STOCK_FILE, "", takes(0, 100001) + child(100002, "<match>ticket</match>", parent="100001")),
+        (STOCK_FILE, "", takes(2, 100001)),
+    ],
+    ids=["stock set", "imported home", "pack", "parent", "parent without stock", "quiet top rule"],
+)
+def test_other_quiet_rules_take_no_alert_away(path: str, stock: str, own: str) -> None:
+    assert alerts(layered(stock, own, path=path), *[GUESS] * 8) == [200104, 200110]
+
+
+def test_site_rules_below_starter_rules_alert_and_silence_beside_the_stock_rule() -> None:
+    below = child(100001, "<user>^till$</user>", parent="200104")
+    assert alerts(layered(takes(5), below), GUESS) == [5700, 100001]
+    silence = child(119000, "<options>no_log</options>", 'level="1"', parent="200110")
+    assert alerts(layered(takes(5), silence), *[GUESS] * 8) == [5700] * 8
+
+
+def test_a_rule_with_parents_in_both_layers_answers_and_counts_once() -> None:
+    both = child(100001, "<match>till</match>", 'level="6"', parent="5700, 200104")
+    count = rule(100002, "<if_matched_sid>100001</if_matched_sid>", 'level="9" frequency="4"')
+    assert alerts(layered(takes(5), both + count), *[GUESS] * 4) == [*[100001] * 3, 100002]
+
+
+def test_a_count_by_group_counts_an_event_of_both_layers_once() -> None:
+    own = takes(5, 100001, "<group>authentication_failed,</group>")
+    count = rule(100002, "<if_matched_group>authentication_failed</if_matched_group>", 'level="9" frequency="5"')
+    assert alerts(layered("", own + count), *[GUESS] * 5) == [*[100001] * 4, 100002]
+
+
+def test_a_count_of_the_first_layer_hides_the_starter_count_only_for_its_address() -> None:
+    count = rule(5712, "<if_matched_sid>5700</if_matched_sid>", 'level="10" frequency="5" ignore="600"')
+    other = GUESS.replace("113.9", "113.7").replace("till", "ana")
+    raised = alerts(layered(takes(5) + count), *[GUESS] * 12, *[other] * 8)
+    assert [rule_id for rule_id in raised if rule_id != 5700] == [5712, 200110]
+    assert raised[-1] == 200110
+
+
+@pytest.mark.parametrize(
+    ("binding", "expected"),
+    [
+        ({"level": 10}, False),
+        ({"rules_group": "authentication_failures"}, False),
+        ({"level": 10, "takes_added_alerts": True}, True),
+        ({"rules_id": (200110,)}, True),
+    ],
+)
+def test_a_new_alert_orders_responses_by_level_or_group_only_if_the_site_allows_it(
+    binding: dict[str, object], expected: bool
+) -> None:
+    response = ResponseConfig(name="drop0", executable="drop", on_sender=True, **binding)
+    select = ActiveResponseSelector(RespondingConfig(responses=(response,)), "").find_triggered_responses
+    assert bool(select(judge(layered(takes(5)), [GUESS] * 8)[-1])) == expected
+    assert select(judge(layered(rule(5700, "<match>never</match>")), [GUESS] * 8)[-1])
+
+
+def test_a_count_across_hosts_sees_the_events_of_stock_rules_and_orders_no_response_by_level() -> None:
+    guesses = [GUESS.replace("gate", f"host{number}") for number in range(5)]
+    (spray,) = (verdict for verdict in judge(layered(takes(5)), guesses) if verdict.correlation_key)
+    assert (spray.rule.id, spray.layer, spray.responds_by_id_only) == (204910, "starter", True)
+
+
+class LateGate:
+    """A gate that lets each `if_fts` question wait once, as a worker does."""
+
+    def __init__(self) -> None:
+        self.asked: set[bytes] = set()
+
+    def open_memory(self, event: Event) -> bool:
+        return True
+
+    def is_first_seen(self, event: Event, line: bytes) -> bool:
+        if line not in self.asked:
+            self.asked.add(line)
+            raise Suspended
+        return True
+
+    def starts_ignore_period(self, event: Event, key: Key, period_s: int) -> bool:
+        raise AssertionError("no rule has ignore")
+
+
+def test_the_first_layer_counts_an_event_once_if_the_starter_layer_waits_for_the_master() -> None:
+    count = rule(502, "<if_matched_sid>501</if_matched_sid>", 'level="9" frequency="4"')
+    program = layered(rule(501, "<match>Agent started</match>", 'level="3"') + count)
+    analyzer, gate = SharingAnalyzer(program, host_name=b"m", state=new_state(program)), LateGate()
+    verdicts = []
+    for number in range(4):
+        location = b"[001] (gate) any->start%d" % number
+        decoded = analyzer.decode(Arrival("1", location, b"ossec: Agent started: 'gate->any'.", AT))
+        with pytest.raises(Suspended):
+            analyzer.evaluate(decoded, gate, None)
+        verdicts.append(analyzer.evaluate(decoded, gate, analyzer.progress))
+    assert [(verdict.rule.id, verdict.fired_times) for verdict in verdicts] == [
+        (501, 1), (501, 2), (501, 3), (502, 1)
+    ]  # fmt: skip
+    assert {verdict.further[0].rule.id for verdict in verdicts} == {201502}
+
+
+def test_the_log_test_shows_and_explains_every_layer() -> None:
+    program = layered(takes(2))
+    answer = analyze_logs_in_new_session(program, [GUESS], "stdin")["answers"][0]
+    assert (answer["alert"], answer["starter"]["alert"]) == (False, True)
+    assert answer["starter"]["output"]["rule"]["id"] == "200104"
+    verdict, trace = TracingAnalyzer(program, host_name=b"m").analyze_traced(
+        Arrival("1", b"x", GUESS.encode(), AT)
+    )
+    assert format_debug_lines(trace)[-1] == "*Rule 5700 matched"
+    assert explain_as_lines(verdict, trace)[-1] == "  path: 1 > 200100 > 200104"
+    for rule_id in (5700, 200104):
+        case = {"log": GUESS, "expected_alert": True, "expected_rule": rule_id}
+        assert find_failed_test_expectations(program, parse_rule_test_case(case)) == []
+
+
+def test_the_strict_setting_leaves_the_first_layer_and_the_audit_events() -> None:
+    source = add_rules(load_ruleset_from_folder(FOLDER), {STOCK_FILE: ROOT + takes(2)})
+    sigma_set = sigma.set_file(sigma.converted(sigma.rule("{Kind: a}")))
+    program = compile_program(replace(source, rules=(*source.rules, sigma_set), thresholds=STRICT))
+    assert alerts(program, *[GUESS] * 8, HEAD + "useradd[9]: new user: name=x, UID=0, GID=0") == []
+    assert 201601 in program.find_audit_rules() and not program.sigma.rules
+    assert [warning.found for warning in program.warnings] == ["its Sigma rules are off"]
+
+
+# -- with the real stock ruleset
+
+
+@pytest.mark.parametrize("name", ["logs-of-today.jsonl", "logs-of-servers.jsonl"])
+def test_the_stock_set_takes_no_wanted_alert_of_the_starter_ruleset_away(name: str) -> None:
+    wanted = 0
+    for case in read_rows(reference_path(f"cases/{name}")):
+        logs = [case["log"]] if isinstance(case["log"], str) else case["log"]
+        alone, beside = (
+            [
+                verdict.level
+                for first in analyze_logs(program, logs, case.get("queue", "1"), case["location"])
+                for verdict in (first, *first.further)
+                if verdict.is_alert
+            ]
+            for program in (starter_program(), stock_program())
+        )
+        if case["expected_alert"] and alone:
+            wanted += 1
+            assert beside and max(beside) > max(alone) - 3, case["id"]
+    assert wanted > 10
+
+
+@pytest.mark.parametrize("failures", [12, 100])
+def test_a_brute_force_gets_only_the_alerts_of_the_stock_set(failures: int) -> None:
+    lines = [
+        f"{HEAD}sshd[{number}]: {text}"
+        for number in range(failures)
+        for text in (
+            f"Invalid user u{number} from 203.0.113.9 port 4",
+            f"Failed password for invalid user u{number} from 203.0.113.9 port 4 ssh2",
+            f"Connection closed by invalid user u{number} 203.0.113.9 port 4 [preauth]",
+        )
+    ]
+    verdicts = judge(stock_program(), lines)
+    counts = [verdict for verdict in verdicts if verdict.level >= 10]
+    assert {verdict.layer for verdict in counts} == {"", "starter"}
+    assert [verdict.rule.id for verdict in counts if verdict.is_alert] == [5712]
+    assert not any(verdict.layer for verdict in verdicts if verdict.is_alert)
+
+
+def test_the_break_in_of_the_demo_is_one_incident_with_and_without_the_stock_set() -> None:
+    def group(program: Program) -> tuple[object, ...]:
+        analyzer, site = Analyzer(program, host_name=b"m"), Site()
+        addresses = {"001": "10.0.0.11", "002": "10.0.0.12"}
+        encoder, at = AlertLineEncoder(Context(manager_name="m", agent_ip=addresses.get)), AT
+        steps_with_alerts = []
+        for step in list_attack_steps(HOSTS, datetime.fromtimestamp(AT, UTC)):
+            location = f"[00{step.host + 1}] ({HOSTS[step.host]}) any->/var/log/x".encode()
+            lines = []
+            for log in step.lines:
+                at += 1
+                first = analyzer.analyze(Arrival("1", location, log.encode(), at))
+                raised = [verdict for verdict in (first, *first.further) if verdict.is_alert]
+                lines += [encoder.encode_alert(verdict, f"{int(at)}.0") for verdict in raised]
+            steps_with_alerts.append({json.loads(line)["rule"]["id"] for line in lines})
+            for signal in collect_signals(lines)[0]:
+                site.grouper.add(signal)
+        (incident,) = site.queue()
+        rules = {activity.rule_id for activity in incident.activities}
+        return (
+            {activity.host.name for activity in incident.activities},
+            ATTACKER in {activity.address for activity in incident.activities},
+            [not rules.isdisjoint(raised) for raised in steps_with_alerts],
+            rules >= {"205502", "205505"},
+        )
+
+    assert group(stock_program()) == group(starter_program()) == (set(HOSTS), True, [True] * 6, True)
+
+
+@pytest.mark.long
+def test_a_count_of_the_site_stops_a_stock_count_by_group_only_with_the_strict_setting() -> None:
+    folder = reference_path("cases/sites/23-own-count-stops-a-stock-count")
+    files = {OWN_FILE: (folder / "rules/local_rules.xml").read_bytes()}
+    source = apply_ruleset_file_changes(with_stock_set(), files)
+    (case,) = map(parse_rule_test_case, read_rows(folder / "tests/cases.jsonl"))
+    assert find_failed_test_expectations(compile_program(source), case) == []
+    assert find_failed_test_expectations(compile_program(replace(source, thresholds=STRICT)), case)
