@@ -231,8 +231,8 @@ def test_every_supported_rule_option_is_covered_by_a_test_case() -> None:
         *conditions.COMPILED_RULE_TESTS,
     }
     tables = (CONDITIONS, CHOICES, COMPARISONS, GEOIP, SEQUENCES, PROPERTIES, WITHOUT_EFFECT)
-    assert known.difference(*tables) == {"options", "throttle"}, (
-        "PROPERTIES and a test of its own have these two"
+    assert known.difference(*tables) == {"options", "throttle", "adds_alert"}, (
+        "PROPERTIES and tests of their own have these"
     )
 
 

@@ -37,7 +37,7 @@ EQUAL = [
         '<rule id="101" level="10" frequency="3"><if_matched_group>g</if_matched_group>'
         "<description>a</description></rule>"
         + rule(102, "<if_matched_sid>100</if_matched_sid><srcip>9.9.9.9</srcip>", 'level="10" frequency="3"'),
-        "100*8",
+        "100 100 101 100 100 101 100 100",  # Wazuh gives 100*8: see docs/differences.md
     ),
     (
         counted(101, 'level="8" frequency="3"') + child(102, "", parent="101"),

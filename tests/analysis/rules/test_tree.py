@@ -144,8 +144,14 @@ def test_if_matched_group_selects_the_parent_rules_when_if_matched_sid_is_also_s
 def test_a_child_rule_is_attached_under_each_tree_position_of_its_parent() -> None:
     two = child(101, "", parent="100,200") + child(102, "", parent="101")
     assert sorted(places(Lab(two), 102)) == [[1, 100, 101], [1, 200, 101]]
-    twice = child(101, "", parent="100, 100") + child(102, "", parent="101")
-    assert (len(places(Lab(twice), 101)), len(places(Lab(twice), 102))) == (2, 1)
+    twice = child(101, "", parent="100, 100")
+    assert (count_copies(twice, 101), count_copies(twice + child(102, "", parent="101"), 102)) == (2, 1)
+
+
+def count_copies(rules: str, number: int) -> int:
+    """Return the number of a rule's copies in Wazuh's tree, which a count by group shows."""
+    count = rule(999, "<if_sid>200</if_sid><if_matched_group>g</if_matched_group>", 'level="9" frequency="9"')
+    return len(next(each for each in Lab(rules + count).program.rules if each.info.id == number).feeds)
 
 
 def test_parent_rule_lookup_stops_at_the_first_match_and_skips_the_subtrees_of_later_siblings() -> None:
@@ -155,11 +161,9 @@ def test_parent_rule_lookup_stops_at_the_first_match_and_skips_the_subtrees_of_l
         + rule(101, "<if_sid>100, 103</if_sid>", 'level="7"')
         + child(102, "", parent="101")
     )
-    lab = Lab(rules)
-    assert sorted(places(lab, 101)) == [[1, 100], [1, 100, 103]]
-    assert places(lab, 102) == [[1, 100, 101]]
-    before = rules.replace('id="101" level="7"', 'id="101" level="2"')
-    assert sorted(places(Lab(before), 102)) == [[1, 100, 101], [1, 100, 103, 101]]
+    assert sorted(places(Lab(rules), 101)) == [[1, 100], [1, 100, 103]]
+    assert (count_copies(rules, 101), count_copies(rules, 102)) == (2, 1)
+    assert count_copies(rules.replace('id="101" level="7"', 'id="101" level="2"'), 102) == 2
 
 
 def test_a_duplicate_rule_id_is_skipped_with_a_warning() -> None:

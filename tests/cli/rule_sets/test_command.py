@@ -219,22 +219,22 @@ def test_update_keeps_a_file_excluded_until_it_is_included(home: Path, stock: st
     assert main([*update, "--include", "0095-door.xml"]) == 0 and loaded_ids(home) == {5710, 5712, 5800}
 
 
-def test_rules_and_responses_that_depend_on_displaced_starter_rules_are_named(
+def test_responses_that_select_only_starter_rules_by_group_are_named(
     home: Path, stock: str, capsys: Capture
 ) -> None:
     starter_file = min(name for name in NAMES if "sshd" in name and (FOLDER / "rules" / name).exists())
     own = child(100001, "", parent="200104") + rule(100002, "<match>x</match>")
-    write_folder(home, {f"ruleset/rules/{starter_file}": group(rule(200104, "<match>y</match>"))})
+    write_folder(home, {f"ruleset/rules/{starter_file}": group(rule(200104, "<match>y</match><group>guess,</group>"))})
     write_folder(home, {"etc/rules/own.xml": group(own)})
-    for name, ids in (("a", "200104"), ("b", "200104,5710")):
+    for name, selection in (("a", "<rules_group>guess</rules_group>"), ("b", "<rules_id>200104</rules_id>")):
         append_config(
             home,
             f"<command><name>{name}</name><executable>b</executable></command><active-response>"
-            f"<command>{name}</command><location>local</location><rules_id>{ids}</rules_id></active-response>",
+            f"<command>{name}</command><location>local</location>{selection}</active-response>",
         )
     assert main(["check-rules"]) == 0 and "starter" not in capsys.readouterr().err
     for words in (["ruleset", "add", "stock", "--from", stock], ["check-rules"]):
-        assert main(words) == 0 and "(response a0, rule 100001)" in capsys.readouterr().err
+        assert main(words) == 0 and "(response a0)" in capsys.readouterr().err
 
 
 def test_lists_of_equal_names_are_named(home: Path, stock: str, tmp_path: Path, capsys: Capture) -> None:

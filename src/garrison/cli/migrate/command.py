@@ -134,6 +134,7 @@ def _format_report(report: MigrationReport) -> Iterator[str]:
     yield f"Verdicts: {report.same:,} the same, {different:,} different, {not_compared:,} not compared."
     sections: dict[str, Iterable[str]] = {
         "Different verdicts": (line for one in report.differences for line in _format_difference(one)),
+        "Added alerts": (line for one in report.added_alerts for line in _format_difference(one)),
         "Sources that would go unread": report.unread_sources,
         "Scripts that would fail": report.failing_scripts,
         "Problems of the import": report.import_problems,

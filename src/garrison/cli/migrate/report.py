@@ -86,6 +86,8 @@ class MigrationReport(Struct, kw_only=True):
     records: int = 0
     same: int = 0
     differences: list[Difference] = []
+    added_alerts: list[Difference] = []
+    """The alerts that later layers add to the verdict `before`."""
     unread_sources: list[str] = []
     failing_scripts: list[str] = []
     import_problems: list[str] = []
@@ -97,8 +99,9 @@ class MigrationReport(Struct, kw_only=True):
     def conclude(self) -> None:
         """Sort the findings, and set `has_differences` and `is_complete`."""
         self.differences.sort(key=lambda difference: -difference.count)
+        self.added_alerts.sort(key=lambda difference: -difference.count)
         self.not_compared.sort(key=lambda group: -group.count)
         self.has_differences = bool(
-            self.differences or self.unread_sources or self.failing_scripts or self.import_problems
+            self.differences or self.added_alerts or self.unread_sources or self.failing_scripts or self.import_problems
         )
         self.is_complete = not (self.not_compared or self.gaps or self.errors)
