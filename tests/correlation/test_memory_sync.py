@@ -45,7 +45,9 @@ def simulate(
             node.store.close()
     assert not cluster.loop.failures
     return [
-        verdict.rule.id for verdict in cluster.verdicts if verdict.rule and verdict.rule.id >= BRUTE_FORCE and verdict.is_alert
+        verdict.rule.id
+        for verdict in cluster.verdicts
+        if verdict.rule and verdict.rule.id >= BRUTE_FORCE and verdict.is_alert
     ]
 
 

@@ -22,6 +22,7 @@ from garrison.registry.model import Agent
 from tests.node.cluster.test_drain import enroll
 from tests.node.test_api import client_of
 from tests.node.test_own_host import read_alerts
+from tests.node.test_responding import configure, program, told
 from tests.support.api.client import first_password
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
@@ -246,3 +247,48 @@ def test_cloud_logs_a_linked_program_guesses_among_traffic_and_a_script_alert_on
         assert rule_ids == [200104, *[100050] * 7, 200110, 100050]
         answer = nodes.wait(lambda: read_alerts(nodes, "m1", 100040), what="the script's answer")[0]
         assert (answer["agent"]["id"], answer["agent"]["name"]) == (guessed.id, guessed.name)
+
+
+@pytest.mark.long
+def test_a_worker_adds_the_starter_alerts_to_the_stock_set_and_orders_each_response_once(
+    tmp_path: Path,
+) -> None:
+    guide = (Path(__file__).parents[2] / "docs/layers.md").read_text().splitlines()
+    refusal = next(line for line in guide if "kubelet[411]" in line)
+    guesses = [
+        f"Nov 25 10:00:00 host{number} sshd[9]: Failed password for root from 203.0.113.9 port 4 ssh2"
+        for number in range(5)
+    ]
+    responses = "".join(
+        f"<active-response><command>note</command><location>server</location>{selection}</active-response>"
+        for selection in ("<level>6</level>", "<rules_id>202034,1002,204910</rules_id>")
+    )
+    with cluster(tmp_path, workers=1, start=False) as nodes:
+        configure(nodes, responses)
+        records = [program(node.home) for node in nodes.nodes.values()]
+        nodes.start()
+        added = nodes.garrison(
+            "m1", "ruleset", "add", "stock", "--from", str(reference_path("ruleset")), "--yes"
+        )
+        assert added.returncode == 0, added
+        wait_for_rules(nodes, "m1", "m1", "w1")
+        (agent,) = enroll(nodes, 1)
+        alerts = raise_alerts(nodes, "w1", agent, [f"1:/var/log/x:{log}" for log in (refusal, *guesses)])
+        assert [(alert["rule"]["id"], alert["rule"].get("layer")) for alert in alerts] == [
+            ("202034", "starter"), *[("5760", None)] * 5
+        ]  # fmt: skip
+        (spray,) = nodes.wait(lambda: read_alerts(nodes, "m1", 204910), what="the count across hosts")
+        assert spray["rule"]["layer"] == "starter"
+        nodes.wait(lambda: all(map(told, records)), what="the responses")
+        ordered = [order["parameters"]["alert"]["rule"]["id"] for record in records for order in told(record)]
+        assert sorted(ordered) == ["1002", "204910"]
+        shown = subprocess.run(
+            [nodes["w1"].home / "bin/wazuh-logtest"],
+            input=refusal,
+            capture_output=True,
+            text=True,
+            timeout=120,
+        )
+        assert set(guide[guide.index("**Starter layer:") :][:3]) <= set(
+            (shown.stdout + shown.stderr).splitlines()
+        )

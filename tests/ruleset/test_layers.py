@@ -119,7 +119,8 @@ def test_an_added_alert_names_its_layer_and_the_first_alert_does_not() -> None:
         child(100001, "<match>till</match><options>no_log</options>", 'level="1"', parent="5700"),
         child(100001, "", 'level="0"', parent="5700") + child(100002, "<match>root</match>", parent="100001"),
         takes(0, 100001),
-        takes(0).replace("level", 'overwrite="yes" level') + child(100002, "<match>root</match>", parent="5700"),
+        takes(0).replace("level", 'overwrite="yes" level')
+        + child(100002, "<match>root</match>", parent="5700"),
     ],
     ids=["level 0", "level 2", "silence", "with an exception", "top rule", "overwrite"],
 )
@@ -158,7 +159,9 @@ def test_a_rule_with_parents_in_both_layers_answers_and_counts_once() -> None:
 
 def test_a_count_by_group_counts_an_event_of_both_layers_once() -> None:
     own = takes(5, 100001, "<group>authentication_failed,</group>")
-    count = rule(100002, "<if_matched_group>authentication_failed</if_matched_group>", 'level="9" frequency="5"')
+    count = rule(
+        100002, "<if_matched_group>authentication_failed</if_matched_group>", 'level="9" frequency="5"'
+    )
     assert alerts(layered("", own + count), *[GUESS] * 5) == [*[100001] * 4, 100002]
 
 

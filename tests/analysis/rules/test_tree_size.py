@@ -22,7 +22,9 @@ from tests.analysis.lab import AT, DECODERS, Lab, child, faults, rule, source
 COUNT = 40
 
 
-def below_own_group(count: int, attributes: str = 'level="5"', condition: str = "<match>note {}:</match>") -> str:
+def below_own_group(
+    count: int, attributes: str = 'level="5"', condition: str = "<match>note {}:</match>"
+) -> str:
     return "".join(
         rule(1000 + number, f"<if_group>g</if_group>{condition.format(number)}", attributes)
         for number in range(count)
@@ -56,7 +58,9 @@ def test_a_count_by_group_counts_an_event_once_for_each_copy_of_its_rule_as_wazu
 
 
 @pytest.mark.parametrize(("is_strict", "is_counted"), [(False, True), (True, False)])
-def test_a_frequent_count_by_id_leaves_the_events_to_a_count_by_group(is_strict: bool, is_counted: bool) -> None:
+def test_a_frequent_count_by_id_leaves_the_events_to_a_count_by_group(
+    is_strict: bool, is_counted: bool
+) -> None:
     rules = child(101, "<match>x</match><group>counted,</group>")
     rules += rule(102, "<if_matched_group>counted</if_matched_group>", 'level="10" frequency="8"')
     rules += rule(100001, "<if_matched_sid>101</if_matched_sid>", 'level="10" frequency="3"')
@@ -64,7 +68,9 @@ def test_a_frequent_count_by_id_leaves_the_events_to_a_count_by_group(is_strict:
     assert (100001 in ids, 102 in ids) == (True, is_counted)
 
 
-def test_too_many_links_are_one_error_at_the_rule_that_passes_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_too_many_links_are_one_error_at_the_rule_that_passes_the_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(tree, "MAX_LINKS", 50)
     (fault,) = faults(below_own_group(COUNT).replace("</rule>", "</rule>\n"))
     assert (fault.path, fault.line, fault.is_warning) == ("my.xml", 8, False)

@@ -198,3 +198,13 @@ def test_a_stock_home_has_no_difference_from_the_answers_of_a_stock_manager(
     assert report.differences == [] and list(list_reasons(report)) == ["earlier_state"]
     assert report.records == len(lines) and report.same > 0.99 * len(lines)
     assert (report.import_problems, report.errors) == ([], [])
+
+
+def test_the_alerts_of_the_starter_layer_are_listed_beside_an_equal_verdict(home: FormerHome) -> None:
+    log = "Mar  3 10:00:00 web sshd[9]: quiet: authentication failure"
+    home.store([Stored(0, log, 102), Stored(1, "knock", 100)], "archives.json")
+    report = home.check()
+    (added,) = report.added_alerts
+    assert (report.same, added.count, added.before.id, added.after.level) == (2, 1, 102, 5)
+    report.conclude()
+    assert report.has_differences and not report.differences

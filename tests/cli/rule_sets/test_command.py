@@ -224,7 +224,9 @@ def test_responses_that_select_only_starter_rules_by_group_are_named(
 ) -> None:
     starter_file = min(name for name in NAMES if "sshd" in name and (FOLDER / "rules" / name).exists())
     own = child(100001, "", parent="200104") + rule(100002, "<match>x</match>")
-    write_folder(home, {f"ruleset/rules/{starter_file}": group(rule(200104, "<match>y</match><group>guess,</group>"))})
+    write_folder(
+        home, {f"ruleset/rules/{starter_file}": group(rule(200104, "<match>y</match><group>guess,</group>"))}
+    )
     write_folder(home, {"etc/rules/own.xml": group(own)})
     for name, selection in (("a", "<rules_group>guess</rules_group>"), ("b", "<rules_id>200104</rules_id>")):
         append_config(

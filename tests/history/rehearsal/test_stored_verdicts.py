@@ -192,7 +192,9 @@ def test_random_changes_of_random_rulesets_give_the_same_report_both_ways(first_
         print("seed", seed)
         present, changed, events = draw_case(seed)
         skipped += count_skipped_events(present, changed, events, analyze_live(present, events))
-    assert skipped > (100 if first_seed == 3 else 200)  # beside own roots, only silenced events need no replay
+    assert skipped > (
+        100 if first_seed == 3 else 200
+    )  # beside own roots, only silenced events need no replay
 
 
 def draw_further_decoders(chance: random.Random, text: str) -> str:

@@ -30,7 +30,7 @@ from garrison.analysis.starter import (
 )
 
 MAX_LINKS = 1_000_000
-"""The links from all rules to their parents and to the counts that they feed. The stock ruleset has about 6,000."""
+"""The links from all rules to their parents and to the counts that they feed. The stock ruleset has about 7,000."""
 MAX_DEPTH = 200
 """The rules on one way down from a root. The search of an event needs stack space for each."""
 MAX_COPIES = 100

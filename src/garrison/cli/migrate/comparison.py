@@ -78,6 +78,7 @@ class VerdictComparison:
         self._rules = {rule.info.id: rule.info for rule in reversed(program.rules)}
         self._agent_ids: dict[bytes, int] = {}
         self._differences: dict[_Change, Difference] = {}
+        self._added: dict[_Change, Difference] = {}
         self._not_compared: dict[Reason, NotCompared] = {}
         self._last_at = since
         self._period: tuple[float, float] | None = None
@@ -120,6 +121,7 @@ class VerdictComparison:
             self._add_difference(record, after)
         report, state = self._report, self._analyzer.state
         report.differences = list(self._differences.values())
+        report.added_alerts = list(self._added.values())
         report.not_compared = list(self._not_compared.values())
         if self._period is not None:
             report.first, report.last = map(format_time, self._period)
@@ -157,7 +159,7 @@ class VerdictComparison:
             self._unarchived += not record.is_archived
 
     def _replay(self, record: StoredRecord) -> Verdict | None:
-        """Return the verdict that stands for the event, or None if its decoder refuses it."""
+        """Return the verdict that stands for the event, or None if its decoder refuses it. Count its added alerts."""
         location, log, queue = record.location, record.log or b"", _choose_queue(record)
         if record.agent:
             number = self._agent_ids.setdefault(record.agent, len(self._agent_ids) + 1)
@@ -172,11 +174,15 @@ class VerdictComparison:
             decoded.hits = None
         verdicts = self._detector.detect(decoded, "open")
         assert verdicts is not None
-        last = verdicts[
-            -1
-        ]  # on a stock manager, a count across agents answers in place of the event's own rule
-        is_shared = last.rule is not None and self._detector.is_shared(last.rule.id)
-        return last if is_shared and not last.responds_by_id_only else verdicts[0]
+        for verdict in verdicts[1:]:
+            if verdict.rule is not None and not verdict.layer and self._detector.is_shared(verdict.rule.id):
+                verdicts[0] = (
+                    verdict  # on a stock manager, a count across agents answers in place of the rule
+                )
+            elif verdict.rule is not None and verdict.is_alert and record.at >= self._since:
+                added = RuleMatch(verdict.rule.id, verdict.rule.level)
+                _count_change(self._added, record, added, verdict.rule.description, "")
+        return verdicts[0]
 
     def _find_present_match(self, stored: RuleMatch) -> RuleMatch | None:
         rule = self._rules.get(stored.id)
@@ -210,22 +216,8 @@ class VerdictComparison:
         self._unpaired[sender, (record.rule, after)] = record
 
     def _add_difference(self, record: StoredRecord, after: RuleMatch | None) -> None:
-        time_text = format_time(record.at)
-        difference = self._differences.get((record.rule, after))
-        if difference is None:
-            description = record.description or (self._rules[after.id].description if after else b"")
-            difference = self._differences[record.rule, after] = Difference(
-                before=record.rule,
-                after=after,
-                description=printable(description),
-                cause=self._name_cause(record.rule, after),
-                first=time_text,
-                last=time_text,
-            )
-        difference.count += 1
-        difference.first, difference.last = min(difference.first, time_text), max(difference.last, time_text)
-        if len(difference.samples) < MAX_SAMPLES:
-            difference.samples.append(_to_sample(record))
+        description = record.description or (self._rules[after.id].description if after else b"")
+        _count_change(self._differences, record, after, description, self._name_cause(record.rule, after))
 
     def _name_cause(self, before: RuleMatch | None, after: RuleMatch | None) -> str:
         if before is not None and (present := self._find_present_match(before)) != before:
@@ -246,6 +238,30 @@ class VerdictComparison:
 def format_time(at: float) -> str:
     """Return a Unix time as local time with its zone, in a form that `--since` accepts."""
     return datetime.fromtimestamp(at).astimezone().isoformat(timespec="seconds")
+
+
+def _count_change(
+    changes: dict[_Change, Difference],
+    record: StoredRecord,
+    after: RuleMatch | None,
+    description: bytes,
+    cause: str,
+) -> None:
+    time_text = format_time(record.at)
+    difference = changes.get((record.rule, after))
+    if difference is None:
+        difference = changes[record.rule, after] = Difference(
+            before=record.rule,
+            after=after,
+            description=printable(description),
+            cause=cause,
+            first=time_text,
+            last=time_text,
+        )
+    difference.count += 1
+    difference.first, difference.last = min(difference.first, time_text), max(difference.last, time_text)
+    if len(difference.samples) < MAX_SAMPLES:
+        difference.samples.append(_to_sample(record))
 
 
 def _find_obstacle_to_replay(record: StoredRecord) -> Reason | None:

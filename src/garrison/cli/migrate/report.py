@@ -102,6 +102,10 @@ class MigrationReport(Struct, kw_only=True):
         self.added_alerts.sort(key=lambda difference: -difference.count)
         self.not_compared.sort(key=lambda group: -group.count)
         self.has_differences = bool(
-            self.differences or self.added_alerts or self.unread_sources or self.failing_scripts or self.import_problems
+            self.differences
+            or self.added_alerts
+            or self.unread_sources
+            or self.failing_scripts
+            or self.import_problems
         )
         self.is_complete = not (self.not_compared or self.gaps or self.errors)
