@@ -13,7 +13,7 @@ import shutil
 import socket
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, chdir
-from itertools import groupby
+from itertools import groupby, product
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +36,7 @@ SETTINGS = """<ossec_config>
     <connection>syslog</connection><port>{port}</port><protocol>udp</protocol>
     <allowed-ips>127.0.0.9</allowed-ips>
   </remote>
-  <ruleset>{lists}</ruleset>
+  <ruleset><compatibility>{mode}</compatibility>{lists}</ruleset>
 </ossec_config>"""
 FILES = {"archives": "logs/archives/archives.json", "alerts": "logs/alerts/alerts.json"}
 NOT_RECORDED = (
@@ -44,13 +44,19 @@ NOT_RECORDED = (
 )  # fmt: skip
 
 HEADERS = "Log headers that only Garrison reads"
+SENDER = "`<hostname>` tests the address"
+STARTER = "the rule and the fields of the [starter layer]"
+EXTENSIONS = (HEADERS, SENDER, STARTER)
+"""A strict ruleset lacks these differences."""
 HEADER_PARTS = ("/predecoder/program_name", "/predecoder/timestamp")
 ANY_MEMBER = ("",)
 DIFFERENCES: list[tuple[str, str, Iterable[int], tuple[str, ...]]] = [
     # the words of docs/differences.md, the run, its messages, and the members that differ
-    (HEADERS, "b", (*range(407, 422), 583, 587, 615, 617, 618, 629, 635, 654), HEADER_PARTS),
+    (HEADERS, "b", (*range(409, 418), 419, 420, 583, 618, 629, 654), HEADER_PARTS),
     (HEADERS, "c", (1186, 1187, 1190, 1203, 1216, 1217), HEADER_PARTS),
-    (HEADERS, "b", (593, *range(599, 608), 616, 648, 653), ANY_MEMBER),
+    (HEADERS, "b", (593, *range(599, 608), 616, 653), ANY_MEMBER),
+    ("names its host twice", "b", (648,), ("/data/srcip", "/predecoder/program_name")),
+    (STARTER, "b", (24, *range(409, 418), 419, 420), ("/decoder", "/data/a")),  # its decoder, and no rule
     (HEADERS, "b", (656, 1777), ("/rule/", "/previous_output", "/log_span_seconds")),  # they count such lines
     ("`log_span_seconds`", "b", (1047,), ("/log_span_seconds",)),
     ("`log_span_seconds`", "c", (1889,), ("/log_span_seconds",)),
@@ -63,7 +69,7 @@ DIFFERENCES: list[tuple[str, str, Iterable[int], tuple[str, ...]]] = [
         ("/rule/mitre/current_id",),
     ),
     ("A firewall event", "c", (*range(726, 732), 1616), ("archives count",)),
-    ("`<hostname>` tests the address", "d", (5,), ("/rule/", "alerts count")),
+    (SENDER, "d", (5,), ("/rule/", "alerts count")),
     ("A syslog message loses", "d", (29,), ("/full_log", "/data/srcport")),
 ]  # fmt: skip
 REAL_HOSTS = "HOSTNAME XXX.XXX.XXX.XXX ether fw1 fw1.example.org host host1 localhost mx1 srv srv-1 vc1 web-1 web1 zuse"
@@ -79,16 +85,21 @@ def read_run(run: str) -> list[Any]:
         return [row for row in map(json.loads, file) if row["run"] == run]
 
 
-def install_ruleset(home: Path, further_rules: str, syslog_port: int) -> None:
+def install_ruleset(home: Path, further_rules: str, syslog_port: int, mode: str) -> None:
     full = reference_path("ruleset/full")
     for folder in ("rules", "decoders"):
-        shutil.rmtree(home / "ruleset" / folder)
-        shutil.copytree(full / folder, home / "ruleset" / folder)
+        shutil.copytree(
+            full / folder, home / "ruleset" / folder, dirs_exist_ok=True
+        )  # beside the starter ruleset
     shutil.copytree(full / "lists", home / "etc/lists", dirs_exist_ok=True)
     (home / "etc/rules/local_rules.xml").write_text(further_rules + MARK_RULE)
     names = json.loads((full / "ruleset.json").read_text())["lists"]
     with (home / "etc/ossec.conf").open("a") as file:
-        file.write(SETTINGS.format(port=syslog_port, lists="".join(f"<list>{name}</list>" for name in names)))
+        file.write(
+            SETTINGS.format(
+                port=syslog_port, mode=mode, lists="".join(f"<list>{name}</list>" for name in names)
+            )
+        )
 
 
 async def send_all(nodes: Cluster, rows: list[Any], labels: dict[str, str], syslog_port: int) -> None:
@@ -129,14 +140,14 @@ def count_marks(path: Path) -> int:
 
 
 def split_at_marks(path: Path) -> Iterator[list[Any]]:
-    """Yield the objects of each message, without the alerts that further layers add."""
+    """Yield the objects of each message."""
     objects: list[Any] = []
     for line in path.read_bytes().split(b"\n")[:-1]:
         record = json.loads(line.decode("utf-8", "surrogateescape"))
         if record.get("full_log") == MARK.decode():
             yield objects
             objects = []
-        elif "layer" not in record.get("rule", {}):
+        else:
             if record["agent"]["id"] == "000":
                 assert record["agent"]["name"] == record["manager"]["name"]
                 record["agent"]["name"] = "manager"
@@ -165,25 +176,29 @@ def compare(kind: str, stock: list[Any], own: list[Any]) -> dict[str, tuple[Any,
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("run", "abcd")
+@pytest.mark.parametrize(("run", "mode"), [*product("abcd", ["extended"]), *product("bd", ["strict"])])
 def test_recorded_messages_give_the_stock_objects(
-    run: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    run: str, mode: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     head, *rows = read_run(run)
     monkeypatch.setenv("TZ", "UTC")
     with cluster(tmp_path, start=False) as nodes:
         home, (syslog_port,) = nodes["m1"].home, free_ports(1)
-        install_ruleset(home, head["rules"], syslog_port)
+        install_ruleset(home, head["rules"], syslog_port, mode)
         stop_clock(nodes["m1"])
         nodes.start()
         asyncio.run(send_all(nodes, rows, head["labels"], syslog_port))
     found: dict[int, dict[str, tuple[Any, Any]]] = {}
     for kind, path in FILES.items():
         for row, own in zip(rows, split_at_marks(home / path), strict=True):
-            if differences := compare(kind, row[kind], own):
+            first_layer = [one for one in own if "layer" not in one.get("rule", {})]
+            if mode == "extended" and kind == "archives" and own != first_layer:
+                assert len(own) == 1 and "rule" not in row[kind][0], row["n"]
+            elif differences := compare(kind, row[kind], first_layer):
                 found[row["n"]] = differences | found.get(row["n"], {})
-    for numbers, members in (entry[2:] for entry in DIFFERENCES if entry[1] == run):
-        for number in numbers:
+    for words, of_run, numbers, members in DIFFERENCES:
+        applies = of_run == run and not (mode == "strict" and words in EXTENSIONS)
+        for number in numbers if applies else ():
             assert number in found, f"message {number} no longer differs"
             found[number] = {
                 path: pair for path, pair in found[number].items() if not path.startswith(members)

@@ -91,6 +91,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         private_windows=frozenset(tree.private_windows),
         moved_ids=order.moved_ids,
         lacks_stock=order.lacks_stock,
+        reads_more_headers=order.lacks_stock or not source.thresholds.is_strict,
         left_out=left_out + exceptions.left_out + sum(diagnostic.drops_rule for diagnostic in sigma.faults),
         windows=tree.windows,
         log_alert_level=source.thresholds.log_alert_level,

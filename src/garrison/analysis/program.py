@@ -275,6 +275,8 @@ class Program:
     rules_by_info: Mapping[RuleInfo, Rule] = field(default_factory=dict)
     lacks_stock: bool = False
     """True if only the starter ruleset has root rules, so the stock ruleset is not loaded."""
+    reads_more_headers: bool = True
+    """False for a strict ruleset with stock rules, which reads only the log headers that Wazuh 4.x reads."""
     moved_ids: Mapping[int, int] = field(default_factory=dict)
     """Maps the original id of each renumbered starter rule to its new id.
 

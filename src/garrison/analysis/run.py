@@ -156,8 +156,10 @@ class Analyzer:
                 node, hits = self._decode_inner_log(event, node, event_decoder)
                 _add_docker_fields(event)
             elif (
-                node is None or event.program_name is None or event.full_log[0] < 0x41
-            ) and not _has_standard_syslog_header(event, node):
+                (node is None or event.program_name is None or event.full_log[0] < 0x41)
+                and self.program.reads_more_headers
+                and not _has_standard_syslog_header(event, node)
+            ):
                 if event.full_log[10:11] == b"T" and not is_unwrapped:
                     unwrapped = self._decode_cri_line(arrival, event, node, event_decoder)
                     if unwrapped is not None:
@@ -422,7 +424,7 @@ class Analyzer:
         elif hostname is None:
             hostname = self._short_name
             if raw_event.queue == FROM_NETWORK:
-                hostname = location
+                hostname = location if self.program.reads_more_headers else hostname
                 header_host = None if header.timestamp is None else location
         log = header.log
         event = Event(  # by position, because keywords double the time of this call
