@@ -30,9 +30,10 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.decoders.predecode import Header, split_syslog_header
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Event
+from garrison.analysis.modules.stored_windows_event import is_agent_message, to_agent_message
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer, get_build_variant
+from tests.support.reference import load_full_ruleset
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
 ALERTING = 0.58
@@ -81,7 +82,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 2
     program, cpu_s = _timed(
-        lambda: compile_program(load_ruleset_from_folder(wanted.reference / "ruleset/full"))
+        lambda: compile_program(load_full_ruleset(wanted.reference))
     )
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     print(f"the analysis is {get_build_variant()}")
@@ -109,7 +110,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def read_streams(reference: Path, program: Program) -> list[tuple[str, list[bytes]]]:
     """The mixed corpus first, then the corpus alone, then each real log; by name."""
     cases = map(json.loads, (reference / "ruleset/cases.jsonl").read_text("utf-8").splitlines())
-    corpus = [log.encode("utf-8", "surrogateescape") for case in cases for log in case["logs"]]
+    corpus = [to_agent_message(log.encode("utf-8", "surrogateescape")) for case in cases for log in case["logs"]]
     logs = [
         (path.name, path.read_bytes().splitlines()) for path in sorted((reference / "logs").glob("*.log"))
     ]
@@ -133,8 +134,13 @@ def mixed(corpus: list[bytes], logs: list[tuple[str, list[bytes]]], program: Pro
     return stream + fillers
 
 
+def choose_queue(log: bytes) -> str:
+    """Return the queue on which an agent sends this log."""
+    return "f" if is_agent_message(log) else "1"
+
+
 def _alerts(analyzer: Analyzer, log: bytes) -> bool:
-    verdict = analyzer.analyze(Arrival(queue="1", location=b"/var/log/x", message=log, at=1.7e9))
+    verdict = analyzer.analyze(Arrival(choose_queue(log), b"/var/log/x", log, 1.7e9))
     return verdict is not None and verdict.is_alert
 
 
@@ -148,7 +154,7 @@ def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Resu
     """The stream judged `rounds` times, and once more for the shares."""
     logs = logs * max(1, -(-MIN_EVENTS // len(logs)))
     arrivals = [
-        Arrival(queue="1", location=b"/var/log/x", message=log, at=1.7e9 + number / A_SECOND)
+        Arrival(choose_queue(log), b"/var/log/x", log, 1.7e9 + number / A_SECOND)
         for number, log in enumerate(logs)
     ]
     analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLineEncoder(CONTEXT)

@@ -12,11 +12,11 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.analysis import read_streams
+from benchmarks.analysis import choose_queue, read_streams
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
+from tests.support.reference import load_full_ruleset
 
 AGENTS, ADDRESSES = 500, 50_000
 ADDRESS, RARE_WORD, RARE_NUMBER = "198.51.100.77", "zanzibar", "80417265"
@@ -30,12 +30,12 @@ _VARIABLE = re.compile(
 
 def day_of_events(reference: Path, begin: float, count: int) -> Iterator[tuple[Arrival, Verdict]]:
     """Yield `count` events of the 24 hours from `begin`; a third of them raise an alert."""
-    program = compile_program(load_ruleset_from_folder(reference / "ruleset/full"))
+    program = compile_program(load_full_ruleset(reference))
     analyzer, chance = Analyzer(program, host_name=b"manager"), random.Random(1)
     pools: tuple[list[bytes], list[bytes]] = ([], [])
     for _, logs in read_streams(reference, program)[1:]:
         for log in logs:
-            if verdict := analyzer.analyze(Arrival("1", b"/var/log/x", log, begin - 86400)):
+            if verdict := analyzer.analyze(Arrival(choose_queue(log), b"/var/log/x", log, begin - 86400)):
                 pools[verdict.is_alert].append(log)
     alerts = 0
     for number in range(count):
@@ -47,7 +47,7 @@ def day_of_events(reference: Path, begin: float, count: int) -> Iterator[tuple[A
         else:
             log = _varied(chance.choice(pools[alerts * 3 < number]), at, chance)
         agent = chance.randint(1, AGENTS)
-        arrival = Arrival("1", b"[%03d] (host-%d) any->/var/log/syslog" % (agent, agent), log, at)
+        arrival = Arrival(choose_queue(log), b"[%03d] (host-%d) any->/var/log/syslog" % (agent, agent), log, at)
         if verdict := analyzer.analyze(arrival):
             alerts += verdict.is_alert
             yield arrival, verdict

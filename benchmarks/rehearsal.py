@@ -16,7 +16,6 @@ from pathlib import Path
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
 from garrison.analysis.memory_table import DEFAULT_BYTES
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer, decoding_order, get_build_variant
 from garrison.analysis.source import Source
 from garrison.core.garbage import reduce_gc_frequency
@@ -33,6 +32,7 @@ from garrison.history.rehearsal.orders import (
     describe_job_task,
 )
 from garrison.history.rehearsal.period import ReplayPeriod
+from tests.support.reference import load_full_ruleset
 
 RULE = b"""<group name="local,"><rule id="109000" level="12" frequency="3" timeframe="600">
 <if_matched_sid>5710</if_matched_sid><same_srcip/><global_frequency/>
@@ -98,7 +98,7 @@ def main(logs: str, reference: str, since: str, until: str) -> None:
     reduce_gc_frequency()
     given = (
         Path(logs),
-        load_ruleset_from_folder(Path(reference) / "ruleset/full"),
+        load_full_ruleset(Path(reference)),
         ReplayPeriod(since=float(since), until=float(until)),
     )
     chance = random.Random(1)

@@ -23,12 +23,11 @@ from typing import Any, cast
 
 import uvloop
 
-from benchmarks.analysis import CONTEXT, read_streams
+from benchmarks.analysis import CONTEXT, choose_queue, read_streams
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.bench.load.sealing import MessageEncryptor
 from garrison.config.model import InternalOptions, RemoteConfig
@@ -43,6 +42,7 @@ from garrison.ingest.tcp_peer import TcpPeer
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
 from garrison.wire.event_line import format_agent_location
+from tests.support.reference import load_full_ruleset
 
 READS_A_TURN = 32
 """Connections with data in each turn of the event loop."""
@@ -142,7 +142,7 @@ def _alone(analyzer: Analyzer, outputs: AlertSink, logs: list[bytes], rounds: in
     """The analysis without and with the outputs' `write`."""
     arrivals = [
         Arrival(
-            queue="1",
+            queue=choose_queue(log),
             location=format_agent_location("001", "host-1", "any", b"/var/log/x"),
             message=log,
             at=time.time(),
@@ -176,7 +176,7 @@ async def _connected(
     return [
         (
             peers[number % len(peers)][0],
-            peers[number % len(peers)][1].encrypt_and_frame(b"1:/var/log/x:" + log),
+            peers[number % len(peers)][1].encrypt_and_frame(choose_queue(log).encode() + b":/var/log/x:" + log),
         )
         for number, log in enumerate(logs)
     ]
@@ -192,7 +192,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--profile", action="store_true")
     wanted = parser.parse_args(arguments)
-    program = compile_program(load_ruleset_from_folder(wanted.reference / "ruleset/full"))
+    program = compile_program(load_full_ruleset(wanted.reference))
     print(f"the analysis is {get_build_variant()}")
     logs = read_streams(wanted.reference, program)[0][1] * REPEATED
     uvloop.run(measure(program, logs, wanted.agents, wanted.rounds, profiles=wanted.profile))

@@ -14,12 +14,10 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.bench.load.lines import to_event_messages
 from garrison.core.errors import Refused
-from tests.support.reference import ROOT
+from tests.support.reference import ROOT, WINDOWS_BASE_RULES
 
 FULL_RULESET = ROOT / "ruleset/full"
 FLEET_SCRIPT = "tools/spikes/streams.py"
-WINDOWS_BASE_RULES = "0575-win-base_rules.xml"
-"""The full ruleset has a form of this file for tests, which accepts no real Windows event."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,17 +57,16 @@ def to_message(event: Arrival) -> bytes:
 
 def write_stream(name: str, folder: Path, fleet_events: int) -> Stream:
     """Write the stream `mixed` or `fleet` into `folder`."""
-    ruleset = FULL_RULESET
+    ruleset = shutil.copytree(FULL_RULESET, folder / f"{name}-ruleset", copy_function=shutil.copyfile)
+    for path in (ruleset, *ruleset.rglob("*")):
+        path.chmod(0o700)
+    shutil.copyfile(ROOT / "ruleset/rules" / WINDOWS_BASE_RULES, ruleset / "rules" / WINDOWS_BASE_RULES)
     if name == "mixed":
         logs = read_streams(ROOT, compile_program(load_ruleset_from_folder(ruleset)))[0][1]
         messages = to_event_messages([log for log in logs if b"\n" not in log])
     else:
         messages = [to_message(event) for event in read_fleet(fleet_events)]
         assert not any(b"\n" in message for message in messages)
-        ruleset = shutil.copytree(FULL_RULESET, folder / "ruleset", copy_function=shutil.copyfile)
-        for path in (ruleset, *ruleset.rglob("*")):
-            path.chmod(0o700)
-        shutil.copyfile(ROOT / "ruleset/rules" / WINDOWS_BASE_RULES, ruleset / "rules" / WINDOWS_BASE_RULES)
     path = folder / f"{name}.messages"
     path.write_bytes(b"\n".join(messages))
     return Stream(name, path, ruleset)

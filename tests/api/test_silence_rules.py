@@ -9,9 +9,13 @@ from typing import Any
 import pytest
 
 from garrison.alerts.record import Context, build_alert_object
+from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
+from garrison.analysis.run import Analyzer
+from garrison.analysis.source import Source, SourceFile
 from garrison.api.ruleset.silence_conditions import Condition, list_offered_conditions, parse_condition
 from garrison.api.ruleset.silence_rules import (
+    SILENCE_PATH,
     SILENCE_RULE_IDS,
     Silence,
     append_silence,
@@ -192,3 +196,29 @@ def test_new_silence_gets_an_id_unused_in_both_the_file_and_the_ruleset() -> Non
 def test_an_impossible_date_as_end_is_refused_with_examples_of_dates() -> None:
     with pytest.raises(ValueError, match="is not a time; write 2028-03-01"):
         parse_end_time("2027-02-30", AT)
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        'data.win.eventdata.commandLine=C:\\a.exe "x" > b &&\tc',
+        "data.win.eventdata.commandLine*=> b &&",
+        "data.win.eventdata.commandLine*=&gt; b",
+        'log*="C:\\\\a.exe',
+    ],
+)
+def test_a_silence_matches_the_plain_form_of_a_windows_value(typed: str) -> None:
+    others = [replace(silence_of(f"data.win.eventdata.commandLine={n}"), id=119001 + n) for n in range(20)]
+    silences = "".join(map(render_silence, (silence_of(typed), *others)))
+    base = '<rule id="100" level="5"><category>ossec</category><description>x</description></rule>'
+    files = {
+        "etc/rules/a.xml": f'<group name="g,">{base.replace("100", "7")}{base}</group>',
+        SILENCE_PATH: silences,
+    }
+    source = Source(rules=tuple(SourceFile(path=path, text=text.encode()) for path, text in files.items()))
+    analyzer = Analyzer(compile_program(source), host_name=b"m")
+    verdicts = [
+        analyzer.analyze(Arrival("f", b"EventChannel", windows(CommandLine=command).encode(), AT))
+        for command in ('C:\\a.exe "x" > b &&\tc', "C:\\b.exe")
+    ]
+    assert [verdict and verdict.rule and verdict.rule.id for verdict in verdicts] == [119000, 100]

@@ -186,3 +186,20 @@ def test_a_ruleset_that_does_not_load_reports_its_errors() -> None:
 def test_response_explains_the_rule_match_when_the_explain_option_is_set() -> None:
     data = process(sessions(), "0000000a", options={"explain": True})["data"]
     assert data["explain"][0].startswith("Rule 100 (level 5) matches: Bad.")
+
+
+@pytest.mark.parametrize(
+    ("log_format", "log", "is_windows_event"),
+    [
+        ("syslog", '{"win":{"system":{"eventID":"1"}}}', True),
+        ("eventchannel", '{"Message":"a \\"b\\"","Event":"<Event><System/></Event>"}', True),
+        ("json", '{"win":{"system":{"eventID":"1"}}}', False),
+    ],
+)
+def test_a_windows_event_passes_the_decoder_of_live_events_unless_the_format_is_json(
+    log_format: str, log: str, is_windows_event: bool
+) -> None:
+    data = process(sessions(), "0000000a", event=log, log_format=log_format)["data"]
+    assert (data["output"]["decoder"] == {"name": "windows_eventchannel"}) is is_windows_event
+    assert data["output"]["location"] == ("EventChannel" if is_windows_event else "stdin")
+    assert data["messages"][-1].startswith("NOTE") and "log format" in data["messages"][-1]

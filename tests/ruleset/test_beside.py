@@ -22,7 +22,7 @@ from garrison.analysis.trace import TracingAnalyzer
 from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
-from tests.support.reference import full_program, reference_path
+from tests.support.reference import full_program, full_source, reference_path
 
 ROOTS = "8001-roots.xml"
 GUESS = "sshd[9]: Failed password for till from 203.0.113.9 port 4242 ssh2"
@@ -40,7 +40,7 @@ def by_name(files: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
 @cache
 def both() -> Program:
     """The reference rules with ours beside them, as two folders in `<ruleset>` give."""
-    brought, ours = load_ruleset_from_folder(reference_path("ruleset/full")), load_ruleset_from_folder(FOLDER)
+    brought, ours = full_source(), load_ruleset_from_folder(FOLDER)
     decoders, rules = by_name(brought.decoders + ours.decoders), by_name(brought.rules + ours.rules)
     return compile_program(dataclasses.replace(brought, decoders=decoders, rules=rules))
 

@@ -21,6 +21,11 @@ LONG = "Write-Host 'some harmless words'\n" * 1_500
     [
         ("{A: '-'}", "-", "x"),
         ("{A: null}", "-", "x"),
+        ("{A|contains: '-'}", "-", ""),
+        ("{A|startswith: '-'}", "-", "x-"),
+        ("{A|re: '^-$'}", "-", ""),
+        (r"""{A: 'C:\new "a" > b && c'}""", r'C:\new "a" > b && c', r'C:\\new "a" > b && c'),
+        (r"{A|endswith: '\a.exe'}", "C:\\a.exe\r\n", "C:\\ba.exe"),
         ("{A|exists: true}", "x", "-"),
         ("{A|exists: false}", "", "x"),
         ("{A: 0x1010}", "0x1010", "4112"),

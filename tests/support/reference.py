@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from garrison.analysis.source import Source, apply_ruleset_file_changes
 from garrison.ruleset import FOLDER
 
 ROOT = Path(os.environ.get("GARRISON_REFERENCE", Path(__file__).resolve().parents[3] / "shared"))
+WINDOWS_BASE_RULES = "0575-win-base_rules.xml"
 ABSENT = "needs the reference data (GARRISON_REFERENCE); a table of its cases counts as one test"
 
 
@@ -31,10 +33,26 @@ def reference_path(relative: str) -> Path:
     return path
 
 
+def load_full_ruleset(root: Path = ROOT) -> Source:
+    """The full reference ruleset with the unchanged rule 60000. Its own form of that rule takes no real Windows event."""
+    source = load_ruleset_from_folder(root / "ruleset/full")
+    text = (root / "ruleset/rules" / WINDOWS_BASE_RULES).read_bytes()
+    rules = (
+        replace(file, text=text) if file.path.endswith(WINDOWS_BASE_RULES) else file for file in source.rules
+    )
+    return replace(source, rules=tuple(rules))
+
+
+def full_source() -> Source:
+    """The result of `load_full_ruleset`; skips the calling test where the data is absent."""
+    reference_path("ruleset/full")
+    return load_full_ruleset()
+
+
 @cache
 def full_program() -> Program:
     """The full reference ruleset, compiled once a process; skips the calling test where it is absent."""
-    return compile_program(load_ruleset_from_folder(reference_path("ruleset/full")))
+    return compile_program(full_source())
 
 
 @cache

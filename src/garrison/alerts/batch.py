@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from datetime import tzinfo
 
 from garrison.alerts.line import AlertLineEncoder
+from garrison.alerts.plain_alert import ESCAPES_MARK
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, decode_log_text
 from garrison.alerts.render import (
@@ -109,6 +110,8 @@ class RecordBatch:
     def _add_alert(self, verdict: Verdict, event_id: bytes) -> bytes:
         alert_id = _format_alert_id(verdict, self._offset)
         alert = self._lines.encode_alert(verdict, alert_id)
+        if verdict.event.list_plain_fields() != verdict.event.dynamic:
+            alert = b'%b,"%b":true}\n' % (alert[:-2], ESCAPES_MARK.encode())
         if event_id:
             alert = b'%b,"event_id":"%b"}\n' % (alert[:-2], event_id)
         if verdict.log_span_s:

@@ -14,6 +14,7 @@ import orjson
 from garrison.alerts import record
 from garrison.alerts.json_text import encode_json, encode_json_fallback
 from garrison.alerts.line import MAX_AGENT_BYTES, MAX_CACHE_ENTRIES
+from garrison.alerts.plain_alert import replace_values
 from garrison.alerts.render import should_archive
 from garrison.alerts.spool_record import (
     AGE_FIELD,
@@ -26,7 +27,7 @@ from garrison.alerts.spool_record import (
     pick_json_column_values,
 )
 from garrison.alerts.stored_text import PlainTexts, encode_plain_texts, pack_length, to_duckdb_text
-from garrison.analysis.event import LOCAL_AGENT, Arrival, Event, RuleInfo, Verdict
+from garrison.analysis.event import FROM_WINDOWS, LOCAL_AGENT, Arrival, Event, RuleInfo, Verdict
 
 FULL_RECORD_BYTES: Final = 512 << 10
 """A record ends when its long texts have this size. So its line stays below the limit of the history's readers."""
@@ -87,7 +88,7 @@ class SpoolEncoder:
             packed_verdict = _pack(
                 (
                     None if rule is None else rules.get(rule) or self._encode_rule(verdict, rule),
-                    None if rule is None else verdict.description,
+                    None if rule is None else _make_description_plain(verdict),
                     arrival.queue.encode(),
                     event.program_name,
                     None if decoder is None else decoder.name,
@@ -123,9 +124,9 @@ class SpoolEncoder:
         return SpoolColumns(times_us, texts, encode_plain_texts(messages), plain_fields)
 
     def _merge_fields(self, event: Event, age_s: float) -> dict[str, bytes]:
-        """Return all decoded fields. The first value of a name counts, as in an alert."""
+        """Return all decoded fields. The first value of a name counts, as in an alert. Windows values are plain."""
         fields, names = event.static.copy(), self._names
-        for name, value in event.dynamic:
+        for name, value in event.list_plain_fields():
             fields.setdefault(names.get(name) or self._decode_name(name), value)
         fields.pop(AGE_FIELD, None)  # a log cannot make itself late
         if age_s:
@@ -156,6 +157,15 @@ class SpoolEncoder:
         names = _encode_names(shown["groups"]), None if techniques is None else _encode_names(techniques)
         self._rules[rule] = msgspec.Raw(_pack((b"%d" % rule.id, rule.level, *names)))
         return self._rules[rule]
+
+
+def _make_description_plain(verdict: Verdict) -> bytes:
+    event, description = verdict.event, verdict.description
+    if event.queue != FROM_WINDOWS or (b"\\" not in description and b"&" not in description):
+        return description
+    decode, pairs = record.decode_log_text, zip(event.dynamic, event.list_plain_fields(), strict=True)
+    changed = {decode(own[1]): decode(plain[1]) for own, plain in pairs if own != plain}
+    return replace_values(decode(description), changed).encode("utf-8", "surrogateescape")
 
 
 def _encode_names(names: list[str]) -> list[bytes]:

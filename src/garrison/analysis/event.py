@@ -12,10 +12,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from garrison.core.windows_values import unescape_field
+
 LOCAL_AGENT: Final = b"000"
 
 FROM_NETWORK: Final = "2"
 """Queue id of events from agentless syslog senders. The location of such an event is the sender's address."""
+
+FROM_WINDOWS: Final = "f"
+"""Queue id of the Windows event channel. The fields `win.*` of its events are escaped (`core.windows_values`)."""
 
 OTLP_LOCATION: Final = b"otlp/"
 """Prefix of the location of events received over OTLP. The names of their source follow the prefix."""
@@ -145,6 +150,8 @@ class Event:
     """True if fields were dropped because the log exceeds the maximum number of fields per event."""
     refusal: str | None = None
     """The reason why the matching decoder could not read the log; None without an error."""
+    dashed_names: tuple[bytes, ...] = ()
+    """The names of a Windows event's values that are `-`. They become no fields, but Sigma rules see them."""
 
     def __init__(
         self,
@@ -195,6 +202,7 @@ class Event:
         self.replaced = 0
         self.lacks_fields = False
         self.refusal = None
+        self.dashed_names = ()
 
     @property
     def read_at(self) -> float:
@@ -214,6 +222,12 @@ class Event:
         instead.
         """
         return self.location if self.agent_id == LOCAL_AGENT and self.is_from_network() else self.agent_id
+
+    def list_plain_fields(self) -> list[tuple[bytes, bytes]]:
+        """Return the dynamic fields, with the plain form of a Windows event's values."""
+        if self.queue != FROM_WINDOWS:
+            return self.dynamic
+        return [(name, unescape_field(name, value)) for name, value in self.dynamic]
 
     def copy(self) -> Event:
         """Return a copy of the event with separate field containers, because `<alias>` and `<throttle>` add fields."""
@@ -240,7 +254,7 @@ class Event:
             is_first_seen=self.is_first_seen,
         )
         copy.replaced, copy.lacks_fields, copy.refusal = self.replaced, self.lacks_fields, self.refusal
-        copy.age_s, copy.log_span_s = self.age_s, self.log_span_s
+        copy.age_s, copy.log_span_s, copy.dashed_names = self.age_s, self.log_span_s, self.dashed_names
         return copy
 
 

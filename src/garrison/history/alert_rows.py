@@ -19,6 +19,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from garrison.alerts.plain_alert import to_plain_line
 from garrison.alerts.stored_text import encode_plain_texts, to_duckdb_text
 from garrison.history.columns import (
     COALESCED_COLUMNS,
@@ -161,9 +162,9 @@ def _pop_batches(lines_by_rule: dict[bytes, list[bytes]], batch_bytes: int) -> I
 
 
 def parse_alerts(lines: Sequence[bytes]) -> Rows:
-    """Return the alerts of JSON lines as a batch for ALERT_COLUMNS."""
+    """Return the alerts of JSON lines as a batch for ALERT_COLUMNS. Only `record` keeps escaped Windows values."""
     records = [line.strip() if line.isascii() else to_duckdb_text(line.strip()) for line in lines]
-    alerts = list(map(_decode_any_alert, records))
+    alerts = list(map(_decode_any_alert, map(to_plain_line, records)))
     times = [
         _parse_time_us(text) if (text := alert.timestamp) and len(text) < 64 else None for alert in alerts
     ]

@@ -55,7 +55,13 @@ def hash_ruleset(logs: Path, ruleset: Source, host_name: str) -> str:
 
 @cache
 def _hash_analysis_code() -> bytes:
-    paths = sorted([*(_PACKAGE / "analysis").rglob("*.py"), _PACKAGE / "core/osregex.py"])
+    paths = sorted(
+        [
+            *(_PACKAGE / "analysis").rglob("*.py"),
+            _PACKAGE / "core/osregex.py",
+            _PACKAGE / "core/windows_values.py",
+        ]
+    )
     return hashlib.sha256(version.GARRISON.encode() + b"".join(path.read_bytes() for path in paths)).digest()
 
 

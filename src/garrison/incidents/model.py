@@ -15,6 +15,8 @@ MAX_TECHNIQUES = 8
 """ATT&CK techniques of one rule. Further ones do not count."""
 MAX_ACCOUNTS = 8
 """Accounts that one activity names. The alerts have the others."""
+MAX_COMPUTERS = 12
+"""Computers behind one agent that one activity names. The alerts have the others."""
 MAX_ACTIVITIES = 300
 """Activities that one incident lists. Beyond it, the least severe ones are only counted, in `unlisted_count`."""
 
@@ -31,6 +33,12 @@ class Host(Struct, frozen=True, order=True, array_like=True):
     name: Text
 
 
+def name_computer(computer: str, host: Host) -> str:
+    """Return the `win.system.computer` of an event if it names another computer than its host, and else ""."""
+    is_same = computer.lower().partition(".")[0] == host.name.lower().partition(".")[0]
+    return "" if is_same else computer[:MAX_TEXT_CHARS]
+
+
 class Activity(Struct, kw_only=True):
     """The alerts of one rule on one host from one source address, within one incident."""
 
@@ -43,11 +51,18 @@ class Activity(Struct, kw_only=True):
     """The description of the first alert."""
     techniques: Annotated[tuple[Text, ...], Meta(max_length=MAX_TECHNIQUES)] = ()
     accounts: Annotated[tuple[Text, ...], Meta(max_length=MAX_ACCOUNTS)] = ()
+    computers: Annotated[tuple[Text, ...], Meta(max_length=MAX_COMPUTERS)] = ("",)
+    """The result of `name_computer` for the alerts. The groups follow the agent, because a log can invent these names."""
     first_at: Moment
     last_at: Moment
     count: Amount = 0
     is_routine: bool = False
     """True if these alerts are usual on this host. They complete the story, but add nothing to the score."""
+
+    @property
+    def named_hosts(self) -> list[Host]:
+        """The computers on which the alerts occurred, each with the id of the agent that sent them."""
+        return [Host(self.host.agent_id, name or self.host.name) for name in self.computers]
 
     @property
     def span_ms(self) -> tuple[int, int]:
@@ -116,6 +131,12 @@ class Incident(Struct, kw_only=True):
         """The hosts, in the order of their first alerts."""
         ordered = sorted(self.activities, key=lambda activity: activity.first_at)
         return list(dict.fromkeys(activity.host for activity in ordered))
+
+    @property
+    def named_hosts(self) -> list[Host]:
+        """The hosts as people read them: a collector of Windows events gives way to the computers behind it."""
+        ordered = sorted(self.activities, key=lambda activity: activity.first_at)
+        return list(dict.fromkeys(host for activity in ordered for host in activity.named_hosts))
 
     @property
     def title_rule_id(self) -> str:

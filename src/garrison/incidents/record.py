@@ -31,7 +31,7 @@ def make_record_id(incident: Incident, work: Work) -> str:
 
 def build_record(change: str, incident: Incident, work: Work, at: datetime, host_name: str) -> Document:
     """Return the record for the present state of an incident. `host_name` is that of the master."""
-    activities, hosts = incident.activities, incident.hosts
+    activities, hosts = incident.activities, incident.named_hosts
     lists = {
         "host_names": [host.name for host in hosts],  # a query cannot look into the list `hosts`
         "addresses": [activity.address for activity in activities],
@@ -63,7 +63,7 @@ def build_record(change: str, incident: Incident, work: Work, at: datetime, host
             "groups": ["incident"],
             "mail": True,
         },
-        "agent": {"id": hosts[0].agent_id, "name": hosts[0].name}
+        "agent": {"id": hosts[0].agent_id, "name": incident.hosts[0].name}
         if hosts
         else {"id": "000", "name": host_name},
         "manager": {"name": host_name},

@@ -10,6 +10,7 @@ from typing import Any
 import orjson
 
 from garrison.alerts.json_text import encode_json
+from garrison.alerts.plain_alert import make_alert_plain
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
 from garrison.history.search.hints import format_missing_field_hint
@@ -36,6 +37,7 @@ class OutgoingAlert:
     line: bytes
     """The JSON text to send: valid UTF-8, without repeated keys and without a newline."""
     decoded: dict[str, Any] | None = None
+    _plain_fields: dict[str, Any] | None = None
 
     @property
     def fields(self) -> dict[str, Any]:
@@ -46,6 +48,14 @@ class OutgoingAlert:
         if self.decoded is None:
             self.decoded = orjson.loads(self.line)
         return self.decoded
+
+    @property
+    def plain_fields(self) -> dict[str, Any]:
+        """The alert as a dict with plain Windows values, as searches and common fields read it."""
+        if self._plain_fields is None:
+            is_windows = b'"win":' in self.line
+            self._plain_fields = make_alert_plain(orjson.loads(self.line)) if is_windows else self.fields
+        return self._plain_fields
 
     def field_text(self, path: str) -> str:
         """Return the alert's field at a dotted path such as `rule.id` as a string, or "" if it is missing.
@@ -153,7 +163,7 @@ class QueryPredicate:
         self._tested += 1
         if self._unseen:
             self._unseen = [field for field in self._unseen if not get_field_texts(alert.fields, field)]
-        return self._matches(alert.fields)
+        return self._matches(alert.plain_fields)
 
     @property
     def unseen_field_hint(self) -> str:

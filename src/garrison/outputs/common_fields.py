@@ -54,11 +54,11 @@ def get_first_nonempty_field(alert: OutgoingAlert, *paths: str) -> str:
 
     Return "" if there is none.
 
-    Values from Windows events are unescaped.
+    Values from Windows events are plain.
     """
     for path in paths:
-        if (text := alert.field_text(path)) and text != "-":
-            return re.sub(r'\\([\\"])', r"\1", text) if alert.field_text("data.win.system.eventID") else text
+        if (text := ",".join(get_field_texts(alert.plain_fields, path))) and text != "-":
+            return text
     return ""
 
 

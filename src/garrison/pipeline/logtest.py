@@ -12,6 +12,7 @@ Source: docs/protocol/alerts.md 8.
 
 from __future__ import annotations
 
+import re
 import string
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
@@ -20,8 +21,13 @@ from typing import Any
 
 from garrison.alerts.record import Context, build_logtest_object
 from garrison.analysis.decoders import cjson
-from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.event import FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.explain import explain_as_dict, explain_as_lines
+from garrison.analysis.modules.stored_windows_event import (
+    is_agent_message,
+    rebuild_agent_message,
+    to_agent_message,
+)
 from garrison.analysis.program import Program
 from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
 from garrison.config.model import RuleTestConfig
@@ -39,6 +45,16 @@ NOT_JSON, BAD_FIELD, UNKNOWN_COMMAND, BAD_TOKEN, TOO_LONG = 1, 2, 3, 4, 5
 
 _HEX = frozenset(string.hexdigits)
 
+_STOCK_WINDOWS_RULE = 60_000
+_READ_AS_WINDOWS_EVENT = (
+    "NOTE: The log was tested as an event of the Windows event channel, so rule 60000 needs no change. "
+    "The log format json tests it as a line of a file."
+)
+_READ_AS_JSON = (
+    "NOTE: The log looks like a Windows event, but was tested as a line of a file. "
+    "The log format eventchannel tests it as an agent sends it."
+)
+
 
 @dataclass(frozen=True, slots=True)
 class BadRequest(Exception):
@@ -54,6 +70,7 @@ class Process:
 
     log: bytes
     location: bytes
+    log_format: str = "syslog"
     token: str | None = None
     wants_debug: bool = False
     wants_explanation: bool = False
@@ -134,12 +151,26 @@ def _parse_log_processing_request(parameters: cjson.Members) -> Process:
     return Process(
         log=_encode_utf8(log),
         location=_encode_utf8(texts["location"]),
+        log_format=texts["log_format"],
         token=token,
         wants_debug=_parse_boolean_option(options, "rules_debug", "7006", warnings),
         wants_explanation=_parse_boolean_option(options, "explain", "7006", warnings),
         wants_trace=_parse_boolean_option(options, "trace", "7006", warnings),
         warnings=tuple(warnings),
         token_warnings=tuple(token_warnings),
+    )
+
+
+def is_windows_event(log: bytes, program: Program) -> bool:
+    """Return True if a tested log is an agent's Windows event, or the stored form of one.
+
+    The stored form is ordinary JSON for a ruleset whose rule 60000 was changed to take it.
+    """
+    return is_agent_message(log) or (
+        rebuild_agent_message(log) is not None
+        and not any(
+            rule.info.id == _STOCK_WINDOWS_RULE and rule.decoded_as == b"json" for rule in program.rules
+        )
     )
 
 
@@ -309,6 +340,11 @@ class LogTestSessions:
         first = session.messages[:]
         session.messages.clear()
         arrival = Arrival(queue="1", location=request.location, message=request.log, at=timestamp)
+        if is_windows_event(request.log, session.analyzer.program):
+            first.append(_READ_AS_JSON if request.log_format == "json" else _READ_AS_WINDOWS_EVENT)
+            if request.log_format != "json":
+                location = re.sub(rb"(^|->)stdin\Z", rb"\1EventChannel", request.location)
+                arrival = Arrival(FROM_WINDOWS, location, to_agent_message(request.log), timestamp)
         verdict, trace = session.analyzer.analyze_traced(arrival)
         if verdict is None:
             messages = [*first, *request.warnings, "ERROR: (7312): Failed to process the event"]

@@ -15,6 +15,7 @@ from functools import lru_cache
 from typing import Any
 
 from garrison.core.times import parse_duration, parse_iso_time
+from garrison.core.windows_values import escape_value
 from garrison.query.networks import MAPPED_PREFIX, is_network
 from garrison.query.syntax import SEARCH, Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
@@ -127,14 +128,15 @@ def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, current_ti
 def list_alternative_spellings(value: str, op: str) -> tuple[str, ...]:
     """Return all forms in which a query value may appear in alerts or events.
 
-    Windows events double each backslash, and write IPv4 addresses as IPv4-mapped IPv6 addresses.
+    Windows events have escapes, and write IPv4 addresses as IPv4-mapped IPv6 addresses.
     """
     if op == "=" and _IPV4.fullmatch(value):
         return value, MAPPED_PREFIX + value
-    backslash = "\\\\" if op == "like" else "\\"
-    if op not in _REVERSED and backslash in value:
-        return value, value.replace(backslash, backslash * 2)
-    return (value,)
+    if op in _REVERSED:
+        return (value,)
+    if op == "like":
+        return tuple(dict.fromkeys((value, value.replace("\\" * 2, "\\" * 4))))
+    return tuple(dict.fromkeys((value, value.replace("\\", "\\" * 2), escape_value(value))))
 
 
 def split_like_pattern(pattern: str, escape_literal: Callable[[str], str], any_character: str) -> list[str]:

@@ -5,33 +5,18 @@ from __future__ import annotations
 import json
 import random
 import time
-from dataclasses import replace
-from functools import cache
 from typing import Any
 
 import pytest
 
 from garrison.alerts.record import Context, build_alert_object
-from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.dispatch import MAX_SEEN_TEXTS, SeenTexts
-from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
-from tests.support.reference import full_program, reference_path
+from tests.support.reference import full_program
 
 AGENT = b"[001] (web01) 10.0.0.5->"
 CONTEXT = Context(manager_name="vm", cluster_name=None, node_name=None)
-
-
-@cache
-def stock_program() -> Program:
-    """The stock rules for Windows as installed, because the corpus changes their base rule."""
-    files = load_ruleset_from_folder(reference_path("ruleset"))
-    rules = tuple(
-        file for file in files.rules if any(part in file.path for part in ("-rules_config", "-win"))
-    )
-    return compile_program(replace(files, rules=rules))
 
 
 def analyzer() -> Analyzer:
@@ -316,7 +301,7 @@ def channel(xml: str, message: str = MESSAGE) -> bytes:
 
 
 def test_a_failed_windows_logon_gives_alert_60122() -> None:
-    shown = alert(channel(FAILED_LOGON), b"EventChannel", "f", Analyzer(stock_program(), host_name=b"vm"))
+    shown = alert(channel(FAILED_LOGON), b"EventChannel", "f")
     assert (shown["rule"]["id"], shown["rule"]["level"]) == ("60122", 5) and "full_log" not in shown
     assert json.dumps(shown["data"]) == json.dumps({"win": {
         "system": {"providerName": "Microsoft-Windows-Security-Auditing",
@@ -351,20 +336,24 @@ def test_the_windows_event_decoder_extracts_unnamed_data_elements_and_audit_poli
     [
         b"{}", b'{"Event":7}', channel("<Event>"), channel(""), channel("<a>" * 100 + "</a>" * 100),
         channel("<Event>" + "<x/>" * 5_000 + "</Event>"),
-        channel('<!DOCTYPE a [<!ENTITY b "cc"><!ENTITY d "&b;&b;">]><Event>&d;</Event>'),
+        channel("<Event><System></Event></System>"), channel("</Event>"),
     ],
 )  # fmt: skip
 def test_a_windows_event_with_unsafe_or_oversized_xml_is_dropped(text: bytes) -> None:
     assert judged(text, b"EventChannel", "f") is None
 
 
+def test_the_entities_of_a_document_type_are_not_resolved() -> None:
+    xml = '<!DOCTYPE a [<!ENTITY d "cc">]>' + FAILED_LOGON.replace(">eve<", ">&d;<")
+    assert alert(channel(xml), b"EventChannel", "f")["data"]["win"]["eventdata"]["targetUserName"] == "&d;"
+
+
 REFUSED_CHARACTERS = [
     # as it is in the XML, as it is kept, how many were replaced
-    ("e\x0bve", "e\ufffdve", "1"),
-    ("e&#x1F;v&#0;e", "e\ufffdv\ufffde", "2"),
-    ("e&#xD83D;&#56832;&#9999999;ve&#x1f600;", "e\ufffd\ufffd\ufffdve\U0001f600", "3"),
+    ("e\x0bve", r"e\u000bve", None),
+    ("e&#x1F;v&#0;e&#xD83D;&#9999999;", "e&#x1F;v&#0;e&#xD83D;&#9999999;", None),
     ("e\ud800ve", "e\ufffdve", "1"),
-    ("e\uffffve", "e\ufffdve", "1"),
+    ("e\uffffve", "e\uffffve", None),
     ("e\x00ve", "e\ufffdve", "1"),
     ("e & v < e &nbsp;", "e & v < e &nbsp;", None),
 ]
@@ -375,7 +364,7 @@ def test_a_windows_event_with_an_invalid_xml_character_is_still_fully_decoded(
     written: str, kept: str, count: str | None
 ) -> None:
     text = channel(FAILED_LOGON.replace(">eve<", f">{written}<"))
-    shown = alert(text, b"EventChannel", "f", Analyzer(stock_program(), host_name=b"vm"))
+    shown = alert(text, b"EventChannel", "f")
     assert shown["rule"]["id"] == "60122"
     assert shown["data"]["win"]["eventdata"]["targetUserName"] == kept
     assert shown["data"]["win"]["eventdata"]["ipAddress"] == "203.0.113.9"

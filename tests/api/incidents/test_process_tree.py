@@ -56,3 +56,17 @@ def test_guids_find_the_parent_although_its_pid_has_a_newer_owner() -> None:
 
 def test_processes_that_name_each_other_as_parent_form_no_loop() -> None:
     assert draw(sysmon(10, "A", "B", 1, 2, "9"), sysmon(10, "B", "A", 2, 1, "9")) == ["2 B!", "-1 A!"]
+
+
+def test_the_process_ids_of_two_computers_behind_one_collector_do_not_mix() -> None:
+    def forwarded(computer: str, pid: int, ppid: int, rule_id: str = "") -> ProcessRecord:
+        fields = {"newProcessId": hex(pid), "processId": hex(ppid), "newProcessName": computer}
+        win = {"system": {"eventID": "4688", "computer": computer}, "eventdata": fields}
+        return ProcessRecord(HOST, pid, {"data": {"win": win}}, rule_id)
+
+    tree = ProcessTree([forwarded("pc1", 2, 1), forwarded("pc2", 3, 2, "9")])
+    assert [(item.host.name, item.pid, item.executable) for item in tree.list_items()] == [
+        ("pc2", 2, ""),
+        ("pc2", 3, "pc2"),
+    ]
+    assert tree.list_hosts() == [HOST]

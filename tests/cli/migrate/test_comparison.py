@@ -208,3 +208,15 @@ def test_the_alerts_of_the_starter_layer_are_listed_beside_an_equal_verdict(home
     assert (report.same, added.count, added.before.id, added.after.level) == (2, 1, 102, 5)
     report.conclude()
     assert report.has_differences and not report.differences
+
+
+def test_a_windows_record_that_no_message_of_an_agent_gives_is_not_compared(home: FormerHome) -> None:
+    logs = [
+        '{"win":{"system":{"eventID":"4625"},"eventdata":{"image":"C:\\\\\\\\a &amp; b"}}}',
+        '{"win":{"system":{"eventID":"4625"},"eventdata":{"image":"-"}}}',
+        '{"win":{"system":{"eventID":"4625"}},"srcip":"192.0.2.1"}',
+        '{"win":{"system":{"eventID":"46',
+    ]
+    home.store([Stored(second, log, 104, "EventChannel") for second, log in enumerate(logs)], "archives.json")
+    report = home.check()
+    assert (report.same, list_reasons(report), report.is_complete) == (1, {"windows_event": 3}, False)

@@ -45,7 +45,9 @@ def test_each_kind_of_alert_begins_with_its_main_fact(
     assert expected.items() <= facts_of(evidence).items()
 
 
-def test_a_windows_command_line_loses_the_escapes_of_the_agent() -> None:
+def test_a_windows_value_is_shown_as_the_api_gives_it() -> None:
+    share = {"data": {"win": {"eventdata": {"commandLine": r"dir \\files\new"}}}}
+    assert facts_of(build_evidence(share))["Command line"] == r"dir \\files\new"
     command = facts_of(build_evidence(samples.SYSMON))["Command line"]
     assert command.startswith(r'"C:\Windows\System32') and command.endswith("//[203.0.113.9]/a.ps1')\" 2>&1")
 

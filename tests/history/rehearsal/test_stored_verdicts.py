@@ -42,7 +42,7 @@ from tests.history.rehearsal.past import (
     rule_file,
 )
 from tests.history.written import seal_all
-from tests.support.reference import reference_path
+from tests.support.reference import full_source, reference_path
 
 PROGRAMS, WORDS = ("door", "lift", "pump", "bell", "lamp"), ("red", "green", "blue", "black", "white")
 VARIABLE = b'<var name="WORD">red</var>'
@@ -275,7 +275,7 @@ def test_a_rule_for_a_site_decoder_replays_the_events_that_a_starter_decoder_too
 def load_real_case(name: str) -> tuple[Source, list[Arrival], list[StoredVerdict | None]]:
     from benchmarks.release.streams import read_fleet
 
-    ruleset = load_ruleset_from_folder(FOLDER if name == "starter" else reference_path("ruleset/full"))
+    ruleset = load_ruleset_from_folder(FOLDER) if name == "starter" else full_source()
     reference_path("tools/spikes/streams.py")
     events = read_fleet(4_000)
     return ruleset, events, analyze_live(ruleset, events)

@@ -357,13 +357,13 @@ def _push_object_tokens(
     for index in range(len(members) - 1, -1, -1):
         name, member = members[index]
         stack.append((member, depth + 1))
-        stack.append((f"{',' + line if index else ''}{tabs}{_quote_string(name)}{colon}", _PREFORMATTED))
+        stack.append((f"{',' + line if index else ''}{tabs}{quote_string(name)}{colon}", _PREFORMATTED))
     stack.append(("{" + line, _PREFORMATTED))
 
 
 def _format_scalar(value: Any) -> str:
     if isinstance(value, str):
-        return _quote_string(value)
+        return quote_string(value)
     if value is None:
         return "null"
     if isinstance(value, bool):
@@ -371,7 +371,8 @@ def _format_scalar(value: Any) -> str:
     return _format_json_number(float(value))
 
 
-def _quote_string(text: str) -> str:
+def quote_string(text: str) -> str:
+    """Return the text as a JSON string."""
     try:
         return orjson.dumps(text).decode()
     except TypeError:  # invalid UTF-8

@@ -55,23 +55,6 @@ def replace_fields(event: Event, names: frozenset[bytes], fields: dict[bytes, by
     event.by_name.update(fields)
 
 
-def add_prefixed_fields(event: Event, prefix: str, members: dict[str, str]) -> None:
-    """Append each entry of `members` as a dynamic field named `prefix` plus its key, up to MAX_DYNAMIC_FIELDS.
-
-    All strings must be valid Unicode.
-    """
-    cached_names, dynamic, by_name = FIELD_NAMES.names_with_prefix(prefix), event.dynamic, event.by_name
-    for name, text in members.items():
-        if len(dynamic) >= MAX_DYNAMIC_FIELDS:
-            event.lacks_fields = True
-            return
-        raw, lowered = cached_names.get(name) or FIELD_NAMES.encode_and_cache(cached_names, prefix, name)
-        value = text.encode()
-        dynamic.append((raw, value))
-        if lowered not in by_name:
-            by_name[lowered] = value
-
-
 def to_original_bytes(text: str) -> bytes:
     """Encode a string as UTF-8, restoring the invalid bytes that `surrogateescape` preserved."""
     try:

@@ -60,7 +60,9 @@ _NAMES: dict[int, tuple[str, int, list[str]]] = {
 
 CATEGORIES = {f"%%{number}": name for number, (name, _, _) in _NAMES.items()}
 SUBCATEGORIES = {
-    f"%%{first + place}": name for _, first, names in _NAMES.values() for place, name in enumerate(names)
+    (f"%%{category}", f"%%{first + place}"): name
+    for category, (_, first, names) in _NAMES.items()
+    for place, name in enumerate(names)
 }
 CHANGES = {
     "%%8448": "Success removed",

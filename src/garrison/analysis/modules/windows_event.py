@@ -3,28 +3,23 @@
     {"Message":"An account ...","Event":"<Event ...><System>...</System><EventData>...</EventData></Event>"}
         ->  {"win":{"system":{"providerName":...,"eventID":"4625",...},"eventdata":{"targetUserName":"eve",...}}}
 
-The converted JSON becomes the event's log, and its members become the fields. The XML comes from an agent, so document
-types and entities are refused, and the nesting depth and element count are limited.
-Source: docs/protocol/alerts.md 7.6.
+The converted JSON becomes the event's log, and its members become the fields. The values have the escaped form of
+`core.windows_values`, so the reader of the XML resolves no entity. The XML comes from an agent, so the nesting depth
+and the element count are limited. Source: docs/protocol/alerts.md 7.6.
 """
 
 from __future__ import annotations
 
 import re
-import sys
 from typing import Final
-from xml.etree.ElementTree import Element, TreeBuilder
-from xml.parsers import expat
-
-import orjson
 
 from garrison.analysis.decoders import cjson
-from garrison.analysis.decoders.fields import add_prefixed_fields
 from garrison.analysis.decoders.plugins import decode_json
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import NoEvent, encode_text, get_member, parse_json_object
 from garrison.analysis.modules.windows_audit import CATEGORIES, CHANGES, SUBCATEGORIES
 from garrison.analysis.program import DecoderNode
+from garrison.core.windows_values import escape_xml_text
 
 MAX_LEVELS: Final = 16
 MAX_ELEMENTS: Final = 2_000
@@ -33,22 +28,39 @@ MAX_ELEMENTS: Final = 2_000
 INFO = DecoderInfo(name=b"windows_eventchannel")
 _NODE = DecoderNode(info=INFO, written_name=INFO.name)
 
-_ATTRIBUTES = {
+ATTRIBUTES: Final = {
     "Provider": {"Name": "providerName", "Guid": "providerGuid", "EventSourceName": "eventSourceName"},
     "TimeCreated": {"SystemTime": "systemTime"},
     "Execution": {"ProcessID": "processID", "ThreadID": "threadID"},
 }
+"""The field names for the attributes of the elements in `System`."""
 _DROPPED = frozenset({"Correlation", "Security"})
+_KEPT_IF_EMPTY = frozenset({"Channel", "Level", "Keywords"})
 _LEVELS = {"1": "CRITICAL", "2": "ERROR", "3": "WARNING", "4": "INFORMATION", "5": "VERBOSE"}
 _AUDIT_FAILURE, _AUDIT_SUCCESS = 0x10000000000000, 0x20000000000000
 _EMPTY_VALUES = frozenset({"", "-", "(NULL)"})
-_NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
-"""Characters that XML 1.0 forbids."""
-_REFERENCE = re.compile(r"&#(?:x([0-9a-fA-F]{1,6})|(\d{1,7}));")
-_UNESCAPED_MARKUP = re.compile(r"&(?!(?:amp|lt|gt|quot|apos|#\d{1,7}|#x[0-9a-fA-F]{1,6});)|<(?![A-Za-z_/!?])")
-"""An unescaped `&` or `<` inside text."""
 
-Sections = dict[str, dict[str, str]]
+_TAG = re.compile(r"""<(/?)([^\W\d][^\s<>/]*+)((?:[^<>'"]++|'[^<']*+'|"[^<"]*+")*+)>""")
+"""No part reads beyond the next `<`, so the search takes linear time. Any other `<` is text."""
+_ATTRIBUTE = re.compile(r"""(?<!\S)([^\s=]++)\s*+=\s*+('[^']*+'|"[^"]*+")""")
+_RARE_CONTROL = re.compile(r"[\x00-\x07\x0b\x0e-\x1f]")
+
+Fields = list[tuple[str, str]]
+"""Names and values in the order of the XML. A name may repeat."""
+
+
+class XmlElement:
+    """An element with its `text` as written. Only the text behind the last child counts."""
+
+    def __init__(self, tag: str, attribute_text: str) -> None:
+        self.tag = tag
+        self.attribute_text = attribute_text
+        self.text = ""
+        self.children: list[XmlElement] = []
+
+    def list_attributes(self) -> Fields:
+        """Return the names and the values of the attributes, as written."""
+        return [(name, value[1:-1]) for name, value in _ATTRIBUTE.findall(self.attribute_text)]
 
 
 def decode(event: Event) -> None:
@@ -60,149 +72,93 @@ def decode(event: Event) -> None:
     xml, message_text = get_member(message, "Event"), get_member(message, "Message")
     if not isinstance(xml, str):
         raise NoEvent("no Event")
-    sections, replaced = parse_event_xml(xml, message_text if isinstance(message_text, str) else None)
-    event.replaced += replaced
+    sections, dashed_names = read_sections(xml)
+    if isinstance(message_text, str):
+        text = _RARE_CONTROL.sub(lambda match: escape_xml_text(match[0]), message_text)
+        sections[0][1].append(("message", f'"{text}"'))
+    log = encode_text('{"win":{' + ",".join([_format_section(*section) for section in sections]) + "}}")
     event.timestamp = event.program_name = None
     event.decoder, event.category = INFO, "ossec"
-    try:
-        log = orjson.dumps({"win": sections})
-    except TypeError:  # the message text is not valid UTF-8
-        log = encode_text(cjson.format_compact({"win": sections}))
-        decode_json(event, log, _NODE)
-    else:
-        for name, section in sections.items():
-            add_prefixed_fields(event, f"win.{name}.", section)
     event.full_log = event.log = log
     event.size = len(log)
-
-
-def restore_converted_log(event: Event, log: bytes) -> None:
-    """Give a decoded event the log and the fields of JSON that was converted earlier, as in an archive."""
+    event.dashed_names = tuple([encode_text(name) for name in dashed_names])
     decode_json(event, log, _NODE)
-    event.full_log = event.log = log
-    event.size = len(log)
 
 
-def parse_event_xml(xml: str, message: str | None) -> tuple[Sections, int]:
-    """Parse a Windows event's XML, and return the `win` object and the number of invalid characters replaced.
+def _format_section(name: str, fields: Fields) -> str:
+    members = [f"{cjson.quote_string(field)}:{cjson.quote_string(value)}" for field, value in fields]
+    return f"{cjson.quote_string(name)}:{{{','.join(members)}}}"
 
-    Raises `NoEvent`.
+
+def read_sections(xml: str) -> tuple[list[tuple[str, Fields]], list[str]]:
+    """Return the members of the object `win`, with `system` first, and the names of the values that are `-`.
+
+    All sections but `System` and `EventData` share one object, which is named after their last child. Raises `NoEvent`.
     """
-    root, replaced = _parse_or_repair_xml(xml)
-    return _convert_xml_to_win_fields(root, message), replaced
+    system: Fields = []
+    data: list[tuple[str, XmlElement]] = []
+    others: list[tuple[str, XmlElement]] = []
+    other_name = ""
+    for section in _parse_xml(xml).children:
+        for element in section.children:
+            if section.tag == "System":
+                system += _read_system_element(element)
+            elif section.tag == "EventData":
+                data.append((_name_data_element(element), element))
+            else:
+                other_name = _to_field_name(element.tag)
+                others += [(_to_field_name(child.tag), child) for child in element.children]
+    system_values = dict(system)
+    if "level" in system_values and "keywords" in system_values:
+        system.append(("severityValue", _name_severity(system_values["level"], system_values["keywords"])))
+    sections = [("system", system)]
+    if data_fields := _complete_event_data(_read_values(data)):
+        sections.append(("eventdata", data_fields))
+    if other_name:
+        sections.append((other_name, _read_values(others)))
+    return sections, [name for name, element in data + others if name and element.text == "-"]
 
 
-def _parse_or_repair_xml(text: str) -> tuple[Element, int]:
-    """Parse XML, and return the root element and the number of invalid characters replaced.
-
-    Raises `NoEvent` if the XML is invalid or too large.
-
-    Windows writes some characters that XML forbids. Such events are repaired and parsed again.
-    """
-    try:
-        return _parse_xml_with_size_limits(text.encode()), 0
-    except (expat.ExpatError, UnicodeEncodeError):
-        text = _UNESCAPED_MARKUP.sub(lambda match: "&amp;" if match[0] == "&" else "&lt;", text)
-        repaired, replaced = _NOT_IN_XML.subn(
-            "\ufffd", _REFERENCE.sub(_expand_forbidden_char_reference, text)
-        )
-    try:
-        return _parse_xml_with_size_limits(repaired.encode()), replaced
-    except expat.ExpatError as error:
-        raise NoEvent(f"XML: {error}") from error
-
-
-def _expand_forbidden_char_reference(reference: re.Match[str]) -> str:
-    """Convert an XML character reference such as `&#1;` to its character if XML forbids that character.
-
-    The caller then replaces the character with U+FFFD.
-
-    Return other references unchanged.
-    """
-    code = int(reference[1], 16) if reference[1] else int(reference[2])
-    if code > sys.maxunicode:
-        return "\uffff"
-    return chr(code) if _NOT_IN_XML.match(chr(code)) else reference[0]
-
-
-def _parse_xml_with_size_limits(text: bytes) -> Element:
-    """Parse XML into an element tree, with all text of an element joined in `text`.
-
-    Uses fast C handlers and ignores namespaces.
-    """
-    builder = TreeBuilder()
-    parser = expat.ParserCreate()
-    parser.buffer_text = True
-    parser.StartElementHandler = builder.start
-    parser.EndElementHandler = builder.end
-    parser.CharacterDataHandler = builder.data
-    parser.StartDoctypeDeclHandler = _reject_xml_doctype
-    parser.Parse(text, True)
-    root = builder.close()
-    parents, count = [root], 1
-    for level in range(1, MAX_LEVELS + 1):
-        count += sum(map(len, parents))
-        if count > MAX_ELEMENTS or level == MAX_LEVELS:
-            raise NoEvent("XML with too many elements or levels")
-        if level > 2:  # the text of the root and of its sections is not used
-            for parent in parents:
-                parent.text = "".join([parent.text or "", *[child.tail or "" for child in parent]])
-        parents = [child for parent in parents for child in filter(len, parent)]
-        if not parents:
-            break
-    return root
-
-
-def _reject_xml_doctype(*args: object) -> None:
-    raise NoEvent("XML with a document type")
-
-
-def _convert_xml_to_win_fields(root: Element, message: str | None) -> Sections:
-    sections: Sections = {}
-    for section in root:
-        if section.tag == "System":
-            sections["system"] = _read_system_section(section, message)
-        elif section.tag == "EventData":
-            sections["eventdata"] = _read_event_data_section(section)
+def _parse_xml(xml: str) -> XmlElement:
+    """Return the root element. Raises `NoEvent` if the XML is invalid or too large."""
+    open_elements, count, text_start = [XmlElement("", "")], 0, 0
+    for tag in _TAG.finditer(xml):
+        parent = open_elements[-1]
+        if tag[1]:
+            if tag[2] != parent.tag:
+                raise NoEvent("XML: an end tag does not fit")
+            open_elements.pop().text = xml[text_start : tag.start()]
         else:
-            _add_user_data_section(section, sections)
-    return {name: value for name, value in sections.items() if value}
+            count += 1
+            if count > MAX_ELEMENTS or len(open_elements) > MAX_LEVELS:
+                raise NoEvent("XML with too many elements or levels")
+            parent.children.append(XmlElement(tag[2], tag[3]))
+            if not tag[3].endswith("/"):
+                open_elements.append(parent.children[-1])
+        text_start = tag.end()
+    if not count or len(open_elements) > 1:
+        raise NoEvent("XML: the event is missing or has no end")
+    return open_elements[0].children[0]
 
 
-def _lowercase_first_letter(name: str) -> str:
-    """Return the name with a lower-case first letter."""
-    return name[:1].lower() + name[1:]
+def _to_field_name(name: str) -> str:
+    first = name[:1]
+    return escape_xml_text((first.lower() if first.isascii() else first) + name[1:])
 
 
-_SYSTEM_NAMES: Final = {
-    name: _lowercase_first_letter(name)
-    for name in "EventID Version Level Task Opcode Keywords EventRecordID Channel Computer".split()
-}
+def _read_system_element(element: XmlElement) -> Fields:
+    tag = element.tag
+    if tag in ATTRIBUTES:
+        names, attributes = ATTRIBUTES[tag], element.list_attributes()
+        return [(names[name], escape_xml_text(value)) for name, value in attributes if name in names]
+    if tag in _DROPPED or not (element.text or tag in _KEPT_IF_EMPTY):
+        return []
+    return [(_to_field_name(tag), escape_xml_text(element.text))]
 
 
-def _read_system_section(section: Element, message: str | None) -> dict[str, str]:
-    fields: dict[str, str] = {}
-    for element in section:
-        tag = element.tag
-        if tag in _ATTRIBUTES:
-            for attribute, name in _ATTRIBUTES[tag].items():
-                if value := element.get(attribute):
-                    fields[name] = value
-        elif tag not in _DROPPED and (text := element.text):
-            fields[_SYSTEM_NAMES.get(tag) or _lowercase_first_letter(tag)] = text
-    if "level" in fields and "keywords" in fields:
-        fields["severityValue"] = severity_name(fields["level"], fields["keywords"])
-    if message is not None:
-        fields["message"] = f'"{message}"'
-    return fields
-
-
-def severity_name(level: str, keywords: str) -> str:
-    """Return the severity name, such as `ERROR`, for the numeric level of a Windows event.
-
-    For level 0, the bit mask `keywords` selects `AUDIT_SUCCESS` or `AUDIT_FAILURE`.
-    """
-    if level != "0":
+def _name_severity(level: str, keywords: str) -> str:
+    """Return the severity, such as `ERROR`. For level 0, the bit mask `keywords` tells the result of an audit."""
+    if level not in ("0", ""):
         return _LEVELS.get(level, "UNKNOWN")
     try:
         bits = int(keywords[:20], 16)
@@ -213,51 +169,33 @@ def severity_name(level: str, keywords: str) -> str:
     return "AUDIT_SUCCESS" if bits & _AUDIT_SUCCESS else "UNKNOWN"
 
 
-def _read_event_data_section(section: Element) -> dict[str, str]:
-    fields: dict[str, str] = {}
-    unnamed: list[str] = []
-    for element in section:
-        value = (element.text or "").rstrip()
-        if value in _EMPTY_VALUES:
-            continue
-        if element.tag != "Data":
-            fields[_lowercase_first_letter(element.tag)] = value
-        elif name := element.get("Name"):
-            fields[_lowercase_first_letter(name)] = value
-        else:
-            unnamed.append(value)
-    _add_audit_policy_code_names(fields)
-    if unnamed:
-        fields["data"] = ", ".join(unnamed)
+def _name_data_element(element: XmlElement) -> str:
+    """Return the field name of an element of `EventData`, or "" for a value without a name."""
+    if element.tag != "Data":
+        return _to_field_name(element.tag)
+    attributes = element.list_attributes()
+    return _to_field_name(dict(attributes).get("Name", attributes[0][1])) if attributes else ""
+
+
+def _read_values(elements: list[tuple[str, XmlElement]]) -> Fields:
+    return [
+        (name, escape_xml_text(element.text.rstrip(" ") or " "))
+        for name, element in elements
+        if element.text not in _EMPTY_VALUES
+    ]
+
+
+def _complete_event_data(values: Fields) -> Fields:
+    """Return the named values, then the words for the codes of an audit policy, then the values without a name."""
+    fields = [(f"{name}Id" if name == "auditPolicyChanges" else name, text) for name, text in values if name]
+    codes = dict(values)
+    if "subcategoryId" in codes and (category := CATEGORIES.get(codes.get("categoryId", ""))):
+        fields.append(("category", category))
+        if subcategory := SUBCATEGORIES.get((codes["categoryId"], codes["subcategoryId"])):
+            fields.append(("subcategory", subcategory))
+    changes = codes.get("auditPolicyChanges", "").replace(",", " ").split()
+    if words := [CHANGES[code] for code in changes if code in CHANGES]:
+        fields.append(("auditPolicyChanges", ", ".join(words)))
+    if unnamed := [text for name, text in values if not name]:
+        fields.append(("data", ", ".join(unnamed)))
     return fields
-
-
-def _add_audit_policy_code_names(fields: dict[str, str]) -> None:
-    """Add readable names for the numeric category, subcategory and change codes of a Windows audit policy event."""
-    category = CATEGORIES.get(fields.get("categoryId", ""))
-    if category:
-        fields["category"] = category
-    subcategory = SUBCATEGORIES.get(fields.get("subcategoryId", ""))
-    if subcategory:
-        fields["subcategory"] = subcategory
-    if raw := fields.pop("auditPolicyChanges", None):
-        fields["auditPolicyChangesId"] = raw
-        words = [CHANGES[word] for word in raw.replace(",", " ").split() if word in CHANGES]
-        if words:
-            fields["auditPolicyChanges"] = ", ".join(words)
-
-
-def _add_user_data_section(xml_section: Element, fields_by_section: Sections) -> None:
-    """Add the values of `UserData` or a similar XML section to `fields_by_section`.
-
-    Each inner element with children becomes its own object.
-    """
-    for element in xml_section:
-        if len(element):
-            inner = {_lowercase_first_letter(child.tag): (child.text or "").rstrip() for child in element}
-            fields_by_section[_lowercase_first_letter(element.tag)] = {
-                name: value for name, value in inner.items() if value
-            }
-        elif element.text and element.text.strip():
-            section_fields = fields_by_section.setdefault(_lowercase_first_letter(xml_section.tag), {})
-            section_fields[_lowercase_first_letter(element.tag)] = element.text.rstrip()

@@ -6,15 +6,17 @@ Source: docs/protocol/rules.md 2.3, 7.2.
 from __future__ import annotations
 
 import ipaddress
+import json
 import re
 import time
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from garrison.analysis.event import STATIC_FIELDS, Event
+from garrison.analysis.event import FROM_WINDOWS, STATIC_FIELDS, Event
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.program import Test
+from garrison.core.windows_values import unescape_field, unescape_values
 
 Value = Callable[[Event], bytes | None]
 
@@ -37,6 +39,26 @@ def dynamic_field_getter(name: bytes) -> Value:
     """Return a function that reads the dynamic field `name` from an event, ignoring the case of the name."""
     lowered = name.lower()
     return lambda event: event.by_name.get(lowered)
+
+
+def plain_field_getter(name: bytes) -> Value:
+    """Return a function like that of `field_getter`, which gives the plain form of a Windows event's values."""
+    get_value, lowered = field_getter(name), name.lower()
+
+    def get_plain_value(event: Event) -> bytes | None:
+        value = get_value(event)
+        return unescape_field(lowered, value) if value and event.queue == FROM_WINDOWS else value
+
+    return get_plain_value
+
+
+def get_plain_log(event: Event) -> bytes:
+    """Return the event's log. That of a Windows event is JSON, and gets the plain values."""
+    if event.queue != FROM_WINDOWS:
+        return event.log
+    log = json.loads(event.log.decode("utf-8", "surrogateescape"))
+    unescape_values(log["win"])
+    return json.dumps(log, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogateescape")
 
 
 def get_dst_or_src_user(event: Event) -> bytes | None:

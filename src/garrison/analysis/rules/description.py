@@ -10,7 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from garrison.analysis.event import STATIC_FIELDS, Event
-from garrison.analysis.rules.conditions import Value, dynamic_field_getter, static_field_getter
+from garrison.analysis.rules.conditions import (
+    Value,
+    dynamic_field_getter,
+    plain_field_getter,
+    static_field_getter,
+)
 
 MAX_BYTES = 1024
 """Length limit of a rule description after its `$(field)` placeholders are filled in, as in Wazuh 4.x.
@@ -19,10 +24,10 @@ A description that reaches the limit is shown with its placeholders unfilled.
 """
 
 
-def compile_description(template: bytes) -> Callable[[Event], bytes]:
+def compile_description(template: bytes, *, shows_plain_values: bool = False) -> Callable[[Event], bytes]:
     """Return a function that replaces the `$(field)` placeholders of a rule description with an event's values.
 
-    Missing fields become empty.
+    Missing fields become empty. Windows values are escaped as in 4.x, unless `shows_plain_values` is set.
     """
     parts: list[bytes | Value] = []
     rest = template
@@ -32,7 +37,8 @@ def compile_description(template: bytes) -> Callable[[Event], bytes]:
         if not opened or not closed:
             parts.append(rest)
             break
-        parts += [before, _placeholder_value_getter(name)]
+        is_plain = shows_plain_values and name.startswith(b"win.")
+        parts += [before, plain_field_getter(name) if is_plain else _placeholder_value_getter(name)]
         rest = tail
     if len(parts) == 1:
         return lambda event: template

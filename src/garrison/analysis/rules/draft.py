@@ -6,7 +6,7 @@ Source: docs/protocol/rules.md 2.2, 2.4.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from garrison.analysis.event import MitreMark
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
@@ -26,6 +26,11 @@ PATTERN_ELEMENTS = (
 `match` and `regex` test the log; the others test the field of that name.
 """
 
+SILENCE_FILE_NAME = "zz_silenced.xml"
+"""The file for silences. Its name sorts last, because files load in name order and a rule must load after its parent."""
+
+_FORM_DEPENDENT = re.compile(rb'["&<>]|\\[\\nrst]|\\x(?:[01].|2[267]|3[ce]|5c)', re.IGNORECASE)
+"""The characters of a pattern that the two forms of a Windows value spell differently."""
 _IDS = re.compile(rb"[0-9, ]+")
 _NUMBER = re.compile(rb"[0-9]+")
 
@@ -178,6 +183,8 @@ def finalize_rule(draft: RuleDraft) -> None:
             rule.spot, problem, "use it with <if_matched_sid> or <if_matched_group>, and same_* options"
         )
     _compile_pattern_conditions(draft)
+    if rule.path.endswith(SILENCE_FILE_NAME):
+        rule.conditions = list(map(_accept_plain_windows_values, rule.conditions))
     rule.conditions += draft.single.values()
     _build_ip_address_conditions(draft)
 
@@ -237,6 +244,23 @@ def _compile_pattern_conditions(draft: RuleDraft) -> None:
                 negated=option.negated,
             )
         )
+
+
+def _accept_plain_windows_values(condition: RuleCondition) -> RuleCondition:
+    """Return a condition of a silence that also matches the plain form, because people see and type that form."""
+    subject, pattern, negated = condition.subject, condition.pattern, condition.negated
+    if pattern is None or not _FORM_DEPENDENT.search(condition.text):
+        return condition
+    if subject == "log":
+        get_plain: conditions.Value = conditions.get_plain_log
+    elif isinstance(subject, bytes) and subject.startswith(b"win."):
+        get_plain = conditions.plain_field_getter(subject)
+    else:
+        return condition
+    tests = condition.test, conditions.build_field_predicate(get_plain, pattern, negated=negated)
+    combine = all if negated else any
+    # Without a pattern, no index rejects the rule because of the escaped form.
+    return replace(condition, test=lambda event: combine(test(event) for test in tests), pattern=None)
 
 
 def _build_ip_address_conditions(draft: RuleDraft) -> None:

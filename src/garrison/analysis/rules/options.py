@@ -255,6 +255,12 @@ def _parse_field_element(element: RuleElementNode, draft: RuleDraft) -> None:
     pattern = compile_pattern_or_report_error(
         element.text, language, element.spot, f'<field name="{printable_excerpt(name)}">', report
     )
+    if language != OSMATCH and draft.rule.path.startswith("etc/") and _expects_plain_path(name, element.text):
+        report.warn(
+            element.spot,
+            f'<field name="{printable_excerpt(name)}"> tests a single backslash, but Windows events double each',
+            r"write \\\\ for each backslash of a path",
+        )
     if pattern is not None:
         draft.rule.conditions.append(
             RuleCondition(
@@ -269,6 +275,12 @@ def _parse_field_element(element: RuleElementNode, draft: RuleDraft) -> None:
                 negated=negated,
             )
         )
+
+
+def _expects_plain_path(field_name: bytes, pattern: bytes) -> bool:
+    """Return True if a regular expression for a Windows value has a backslash that no escape explains."""
+    is_escaped = field_name.lower().startswith(b"win.") and field_name.lower() != b"win.system.message"
+    return is_escaped and re.search(rb"(?<!\\)[\w:]\\\\(?![bfnrtu])\w", pattern) is not None
 
 
 def _parse_end_field(element: RuleElementNode, draft: RuleDraft) -> None:
@@ -409,7 +421,8 @@ def _parse_distinct_element(element: RuleElementNode, draft: RuleDraft) -> None:
 
 
 def _build_getters_for_listed_fields(element: RuleElementNode) -> tuple[conditions.Value, ...]:
-    return tuple(conditions.field_getter(name.strip()) for name in element.text.split(b",") if name.strip())
+    names = filter(None, map(bytes.strip, element.text.split(b",")))
+    return tuple(map(conditions.plain_field_getter, names))
 
 
 def _parse_throttle_element(element: RuleElementNode, draft: RuleDraft) -> None:

@@ -16,6 +16,7 @@ from garrison.analysis.rules import cdb
 from garrison.analysis.rules.description import compile_description
 from garrison.analysis.rules.text import ListCondition, RuleText
 from garrison.analysis.source import Thresholds
+from garrison.analysis.starter import is_starter_ruleset_file
 
 MAX_EFFECTIVE_LISTS = 2
 """Only this many `<list>` elements of a rule (the last ones) take effect, as in Wazuh 4.x."""
@@ -58,7 +59,9 @@ class RuleBuilder:
             ignore_s=parsed_rule.ignore_s,
             throttle=parsed_rule.throttle,
             aliases=parsed_rule.aliases,
-            describe=compile_description(description),
+            describe=compile_description(
+                description, shows_plain_values=is_starter_ruleset_file(parsed_rule.path)
+            ),
             definition=(overwritten.definition if overwritten is not None else b"") + parsed_rule.definition,
         )
 

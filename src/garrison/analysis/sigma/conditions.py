@@ -59,7 +59,7 @@ def compile_formula(formula: model.Formula, depth: int = 0, is_negated: bool = F
     key = normalize_field_name(formula.field.encode())
     if isinstance(formula, model.ExistsTest) and is_negated:
         # A rule for empty user agents must not match every line of a log without user agents.
-        return lambda record: bool(record.normalized_text(key)) or key in record.unlogged
+        return lambda record: record.has_value(key) or key in record.unlogged
     return _compile_field_predicate(key, formula)
 
 
@@ -85,7 +85,7 @@ def _compile_field_predicate(field_key: bytes, field_condition: model.FieldTest)
     if isinstance(field_condition, model.TextTest):
         return _compile_substring_test(field_key, search_strings_for(field_condition))
     if isinstance(field_condition, model.ExistsTest):
-        return _compile_substring_test(field_key, [EDGE])
+        return lambda record: record.has_value(field_key)
     if isinstance(field_condition, model.RegexTest):
         return _build_any_field_value_predicate(field_key, _compile_regex_test(field_condition.pattern))
     if isinstance(field_condition, model.NetworkTest):
@@ -94,10 +94,13 @@ def _compile_field_predicate(field_key: bytes, field_condition: model.FieldTest)
         return _build_any_field_value_predicate(field_key, _compile_numeric_comparison(field_condition))
     other = normalize_field_name(field_condition.other.encode())
     before, after = _EDGES[field_condition.relation]
-    return lambda record: any(
-        before + text + after in record.normalized_text(field_key)
-        for text in record.normalized_text(other).split(EDGE)
-        if text
+    return lambda record: (
+        record.has_value(other)
+        and any(
+            before + text + after in record.normalized_text(field_key)
+            for text in record.normalized_text(other).split(EDGE)
+            if text
+        )
     )
 
 

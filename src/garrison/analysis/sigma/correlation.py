@@ -168,5 +168,7 @@ def estimate_group_bytes(entry_count: int, evidence: Evidence) -> int:
 
 def _hash_field_values(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:
     """Return a 16-byte hash of the record's values for `fields`; None if any of them is missing."""
-    values = [record.normalized_text(normalize_field_name(name.encode())) for name in fields]
-    return blake2b(SEPARATOR.join(values), digest_size=16).digest() if all(values) else None
+    keys = [normalize_field_name(name.encode()) for name in fields]
+    if not all(map(record.has_value, keys)):
+        return None
+    return blake2b(SEPARATOR.join(map(record.normalized_text, keys)), digest_size=16).digest()

@@ -63,17 +63,21 @@ class SigmaRecord:
         value = self.values.get(field_key)
         if value is None:
             return b"" if field_key else b"\n".join(self.values.values())
-        return b"" if value == b"-" else value
+        return value
 
     def get_field_values(self, key: bytes) -> list[bytes]:
-        """Return the values of a field as they were logged. The result is empty if the field is missing, empty or `-`."""
+        """Return the values of a field as they were logged. The result is empty if the field is missing or empty."""
         value = self._get_raw_field_value(key)
         return value.split(SEPARATOR) if value else []
+
+    def has_value(self, field_key: bytes) -> bool:
+        """Return False if the field is missing, empty or the placeholder `-`."""
+        return self._get_raw_field_value(field_key) not in (b"", b"-")
 
     def normalized_text(self, field_key: bytes) -> bytes:
         """Return a field's values in lower case, each enclosed in the EDGE delimiter byte.
 
-        Return empty bytes if the field has no value, or has the placeholder `-`.
+        Return empty bytes if the field has no value.
         """
         folded_text = self._folded.get(field_key)
         if folded_text is None:

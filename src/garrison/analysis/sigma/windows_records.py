@@ -13,8 +13,9 @@ from typing import Final
 from garrison.analysis.decoders.fields import MAX_CACHED_NAME_CHARS, MAX_CACHED_NAMES
 from garrison.analysis.event import Event
 from garrison.analysis.modules.module_json import NoEvent
-from garrison.analysis.modules.windows_event import parse_event_xml
+from garrison.analysis.modules.windows_event import read_sections
 from garrison.analysis.sigma.record import RecordReader, SigmaRecord, normalize_field_name
+from garrison.core.windows_values import unescape_value
 
 _CHANNELS: Final = {
     "application": "Application",
@@ -165,7 +166,9 @@ def _convert_windows_event_to_sigma(event: Event) -> list[SigmaRecord]:
     channel = event.by_name.get(b"win.system.channel", b"").lower()
     sources = _SOURCES.get((channel, event_id)) or _SOURCES.get((channel, b""), ("windows",))
     # The event's own data follows the section `system`, so it wins if both have a name, such as ProcessId.
-    values = {_to_sigma_key(name[:MAX_CACHED_NAME_CHARS]): value for name, value in event.dynamic}
+    values = {_to_sigma_key(name[:MAX_CACHED_NAME_CHARS]): value for name, value in event.list_plain_fields()}
+    for name in event.dashed_names:
+        values.setdefault(normalize_field_name(name) or b".", b"-")
     _copy_fields_to_alias_names(values, _COMMON_NAMES)
     if b"auditpolicychangesid" in values:  # rules expect the codes, which the decoder has replaced by words
         values[b"auditpolicychanges"] = values[b"auditpolicychangesid"]
@@ -201,11 +204,11 @@ def _add_sysmon_process_creation_fields(values: dict[bytes, bytes]) -> None:
     """
     _copy_fields_to_alias_names(values, _PROCESS_NAMES)
     values[b"integritylevel"] = _INTEGRITY_LEVELS.get(values.get(b"mandatorylabel", b""), b"")
-    role = b"target" if b"targetusername" in values else b"subject"
+    role = b"subject" if values.get(b"targetusername", b"-") == b"-" else b"target"
     values[b"logonid"] = values.get(role + b"logonid", b"")
     if values.get(role + b"usersid") == b"S-1-5-18":
         values[b"user"] = b"NT AUTHORITY\\SYSTEM"
-    elif role + b"username" in values:
+    elif values.get(role + b"username", b"-") != b"-":
         values[b"user"] = values.get(role + b"domainname", b"") + b"\\" + values[role + b"username"]
 
 
@@ -213,10 +216,11 @@ def _convert_linux_sysmon_event_to_sigma(event: Event) -> list[SigmaRecord]:
     if event.program_name != b"sysmon":
         return []
     try:
-        sections, _ = parse_event_xml(event.log.decode("utf-8", "replace"), None)
+        sections, dashed_names = read_sections(event.log.decode("utf-8", "replace"))
     except NoEvent:  # the program also logs plain sentences
         return []
-    fields = {**sections.get("system", {}), **sections.get("eventdata", {})}
+    fields = dict.fromkeys(dashed_names, "-")
+    fields.update({name: unescape_value(value) for _, section in sections for name, value in section})
     source = _LINUX_EVENTS.get(fields.get("eventID", ""))
     values = {normalize_field_name(name.encode()): value.encode() for name, value in fields.items()}
     return [SigmaRecord((source,), values)] if source else []

@@ -22,7 +22,7 @@ from garrison.core.times import format_iso_time
 from garrison.history.search import export_client, merge
 from garrison.history.search.cluster_client import ClusterSearch, describe_down_node, list_retention_deletions
 from garrison.history.search.coverage import Coverage
-from garrison.history.search.lines import parse_alert_line
+from garrison.history.search.lines import parse_shown_alert
 from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
     MAX_HITS,
@@ -159,7 +159,7 @@ def add_node_name(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
 
 def _build_alert_json(search_hit: MergedAlert) -> dict[str, Any]:
     assert search_hit.hit.line is not None
-    return add_node_name(search_hit.node, parse_alert_line(search_hit.hit.line) or {"id": search_hit.hit.id})
+    return add_node_name(search_hit.node, parse_shown_alert(search_hit.hit.line) or {"id": search_hit.hit.id})
 
 
 def _summarize_search_outcome_by_node(search: ClusterSearch) -> dict[str, Any]:

@@ -63,6 +63,8 @@ class ActivityItem(Struct, frozen=True, kw_only=True):
     """The alerts of one rule on one host from one address."""
 
     host: HostItem
+    computers: Sequence[str] = ()
+    """The computers that forwarded Windows events name, if they differ from the agent's name."""
     rule_id: str
     address: str
     level: int
@@ -249,7 +251,7 @@ def build_activity_item(activity: Activity) -> ActivityItem:
     return ActivityItem(
         **_copy_members(activity, ActivityItem)
         | _format_period(activity.first_at, activity.last_at)
-        | {"host": build_host_item(activity.host)}
+        | {"host": build_host_item(activity.host), "computers": list(filter(None, activity.computers))}
     )
 
 
@@ -267,8 +269,8 @@ def build_detail_item(detail: IncidentDetail, *, may_update: bool) -> DetailItem
         level=ranked[0].level if ranked else 0,
         alert_count=incident.alert_count,
         rule_count=len({activity.rule_id for activity in activities}),
-        host_count=len(incident.hosts),
-        hosts=[build_host_item(host) for host in incident.hosts],
+        host_count=len(incident.named_hosts),
+        hosts=[build_host_item(host) for host in incident.named_hosts],
         addresses=_list_distinct(activity.address for activity in ranked),
         accounts=_list_distinct(account for activity in ranked for account in activity.accounts),
         is_partial=detail.is_partial,

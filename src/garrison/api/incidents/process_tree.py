@@ -11,9 +11,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
+from garrison.api.incidents.conditions import get_text
 from garrison.api.incidents.items import ProcessItem, build_host_item, format_moment
 from garrison.core.rpc import Document
-from garrison.incidents.model import Host
+from garrison.incidents.model import Host, name_computer
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.common_fields import (
     AlertProcess,
@@ -39,10 +40,17 @@ class ProcessRecord:
     fields: Document
     rule_id: str = ""
 
+    @property
+    def named_host(self) -> Host:
+        """The computer of the process. A collector sends the events of many, whose process ids must not mix."""
+        computer = name_computer(get_text(self.fields, "data.win.system.computer"), self.host)
+        return Host(self.host.agent_id, computer or self.host.name)
+
 
 @dataclass(eq=False, slots=True)
 class _Process:
     host: Host
+    named_host: Host
     pid: int
     seen_at: float
     guid: str = ""
@@ -108,19 +116,21 @@ class ProcessTree:
     ) -> _Process:
         """Return the known process that a record names, or else a new one. The record fills its empty members."""
         assert named.pid is not None
-        process = self._by_guid.get((record.host, guid))
+        process = self._by_guid.get((record.named_host, guid))
         if process is None:
-            process = self._by_pid.get((record.host, named.pid))
+            process = self._by_pid.get((record.named_host, named.pid))
             if (
                 process is None
                 or not process.agrees_with(named, guid)
                 or (parent is not None and process.parent is not None and process.parent.pid != parent.pid)
                 or (is_start and record.at - process.seen_at > MAX_START_DELAY_S)
             ):
-                process = self._by_pid[record.host, named.pid] = _Process(record.host, named.pid, record.at)
+                process = self._by_pid[record.named_host, named.pid] = _Process(
+                    record.host, record.named_host, named.pid, record.at
+                )
                 self._processes.append(process)
             if guid:
-                process.guid, self._by_guid[record.host, guid] = guid, process
+                process.guid, self._by_guid[record.named_host, guid] = guid, process
         process.executable = process.executable or named.executable[:MAX_COMMAND_CHARS]
         process.command_line = process.command_line or named.command_line[:MAX_COMMAND_CHARS]
         return process
@@ -154,7 +164,7 @@ class ProcessTree:
 
 def _build_item(process: _Process, depth: int) -> ProcessItem:
     return ProcessItem(
-        host=build_host_item(process.host),
+        host=build_host_item(process.named_host),
         depth=depth,
         pid=process.pid,
         executable=process.executable,

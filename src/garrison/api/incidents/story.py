@@ -53,7 +53,7 @@ from garrison.core.errors import GarrisonError
 from garrison.core.log import printable
 from garrison.core.rpc import Document
 from garrison.core.tasks import run_concurrently
-from garrison.history.search.lines import parse_alert_line
+from garrison.history.search.lines import parse_shown_alert
 from garrison.history.search.messages import AlertFilter
 from garrison.history.segments import Kind
 from garrison.hosts.queries.kinds import INVENTORY_READ, KINDS
@@ -184,7 +184,7 @@ class StoryReader:
             self._add_gap(source, "failed", error)
         records = []
         for row in reversed(page):
-            fields = parse_alert_line(line := row.hit.line or b"")
+            fields = parse_shown_alert(line := row.hit.line or b"")
             if fields is not None and (host := find_host(fields, self._all_hosts)):
                 records.append(_Record(host, row.hit.at_ms / 1000, line, add_node_name(row.node, fields)))
         return records, total > len(page)

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from garrison.analysis.rules.draft import SILENCE_FILE_NAME
 from garrison.analysis.rules.options import END_FIELD
 from garrison.analysis.rules.text import definition_digest
 from garrison.analysis.syntax import RuleElementNode, read_elements
@@ -21,8 +22,6 @@ from garrison.api.ruleset.silence_conditions import (
 )
 from garrison.core.times import format_iso_time, parse_iso_time
 
-SILENCE_FILE_NAME = "zz_silenced.xml"
-"""The file for silences. Its name sorts last, because files load in name order and a rule must load after its parent."""
 SILENCE_PATH = f"etc/rules/{SILENCE_FILE_NAME}"
 SILENCE_RULE_IDS = range(119_000, 120_000)
 """The IDs for silences: the end of the custom rule range, which people fill from 100000 upwards."""

@@ -6,6 +6,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import Any
 
+from garrison.analysis.rules.draft import SILENCE_FILE_NAME
 from garrison.api.alerts.filter import FILTERS, TIMES
 from garrison.api.alerts.views import search_alerts_or_events
 from garrison.api.http import envelope, formats
@@ -16,7 +17,7 @@ from garrison.api.ports import Api
 from garrison.api.ruleset import silence_rules
 from garrison.api.ruleset.job_views import require_full_read_access, start_history_job
 from garrison.api.ruleset.silence_conditions import list_offered_conditions, parse_condition
-from garrison.api.ruleset.silence_rules import SILENCE_FILE_NAME, SILENCE_PATH, SILENCE_RULE_IDS, Silence
+from garrison.api.ruleset.silence_rules import SILENCE_PATH, SILENCE_RULE_IDS, Silence
 from garrison.api.ruleset.views import RULES
 from garrison.api.shared_files import edit_shared_file
 from garrison.core.errors import RuleError

@@ -16,6 +16,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from garrison.analysis.modules.stored_windows_event import is_agent_message
+
 LOCATION = b"/var/log/bench.log"
 MAX_LINE_BYTES = 60_000
 """Maximum length of a log line that a simulated agent sends. Longer lines are skipped."""
@@ -65,8 +67,11 @@ def select_sendable_log_lines(log_file_content: bytes) -> list[bytes]:
 
 
 def to_event_messages(lines: Sequence[bytes]) -> list[bytes]:
-    """Wrap each log line in an agent event message of the form `1:<location>:<line>`."""
-    return [b"1:" + LOCATION + b":" + line for line in lines]
+    """Wrap each log line in an agent event message of the form `1:<location>:<line>`.
+
+    An agent's message from the Windows event channel gets the queue and the location of that channel.
+    """
+    return [(b"f:EventChannel:" if is_agent_message(line) else b"1:%b:" % LOCATION) + line for line in lines]
 
 
 def generate_sample_lines(count: int = 1000) -> list[bytes]:

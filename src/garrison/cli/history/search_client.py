@@ -34,7 +34,7 @@ from garrison.core.times import format_iso_time
 from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.coverage import Coverage
 from garrison.history.search.export_client import FORMATS, export_matches
-from garrison.history.search.lines import parse_alert_line
+from garrison.history.search.lines import parse_shown_alert
 from garrison.history.search.merge import find_empty_fields, merge_top_value_counts
 from garrison.history.search.messages import (
     MAX_LINES,
@@ -192,7 +192,7 @@ async def _search_through_control_socket(
         return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact, tuple(hints))
     page, total = await search.fetch_page(alert_filter, 0, options.limit)
     records = [
-        {**(parse_alert_line(node_hit.hit.line or b"") or {"id": node_hit.hit.id}), "node": node_hit.node}
+        {**(parse_shown_alert(node_hit.hit.line or b"") or {"id": node_hit.hit.id}), "node": node_hit.node}
         for node_hit in page
     ]
     return RecordPage(

@@ -69,8 +69,10 @@ def format_api_time(iso_time: object) -> str:
 
 
 def format_inventory_field(inventory_item: Document, field_name: str) -> str:
-    """Return one field of an inventory item as table text. Hashes are shortened."""
+    """Return one field of an inventory item as table text. Hashes are shortened, and a registry value has its name."""
     text = str(inventory_item.get(field_name, "")).strip()
+    if field_name == "file" and inventory_item.get("value.name"):
+        return f"{text}\\{inventory_item['value.name']}"
     return text[:SHORT_HASH_CHARS] if field_name in ("md5", "sha1", "sha256") else text
 
 

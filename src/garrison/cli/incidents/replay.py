@@ -126,7 +126,7 @@ def _format_incident(incident: Incident) -> dict[str, object]:
         "title": incident.title,
         "first_at": format_iso_time(incident.first_at * 1000),
         "last_at": format_iso_time(incident.last_at * 1000),
-        "hosts": [host.name for host in incident.hosts],
+        "hosts": [host.name for host in incident.named_hosts],
         "addresses": _list_addresses(incident),
         "reasons": [
             {"points": reason.points, "text": describe_reason(reason)} for reason in incident.reasons
@@ -141,7 +141,7 @@ def _format_row(incident: Incident) -> tuple[object, ...]:
         incident.score,
         format_iso_time(int(incident.first_at) * 1000),
         incident.alert_count,
-        join_first([host.name for host in incident.hosts], 2),
+        join_first([host.name for host in incident.named_hosts], 2),
         join_first(_list_addresses(incident), 1),
         incident.title,
     )

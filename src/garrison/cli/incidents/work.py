@@ -213,7 +213,8 @@ def _show_incident(options: argparse.Namespace) -> int:
         ("first alert", "host", "rule", "level", "alerts", "from", "accounts", "description"),
         (
             (
-                *(activity.first_at, activity.host.name, activity.rule_id, activity.level, activity.count),
+                *(activity.first_at, join_first(activity.computers, 2) or activity.host.name),
+                *(activity.rule_id, activity.level, activity.count),
                 *(activity.address, join_first(activity.accounts, 2), activity.description),
             )
             for activity in incident.activities

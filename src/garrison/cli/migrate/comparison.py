@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from garrison.alerts.rotation import ARCHIVES_JSON
-from garrison.analysis.event import FROM_NETWORK, Arrival, Verdict
+from garrison.analysis.event import FROM_NETWORK, FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.memory import MAX_ACCUMULATED_AGE_S
-from garrison.analysis.modules import windows_event
+from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.program import Program
 from garrison.analysis.sharing import SharingAnalyzer
 from garrison.analysis.starter import is_starter_ruleset_file
@@ -45,9 +45,7 @@ STARTER_CAUSE = "no rule of yours matches, so Garrison's starter ruleset answers
 MISSING_CAUSE = "the new ruleset lacks the former rule"
 LEVEL_CAUSE = "the former rule has another level now"
 
-_WINDOWS_QUEUE = "f"
-_QUEUES = {b"EventChannel": _WINDOWS_QUEUE, b"rootcheck": "9", b"syscollector": "d", b"wodle_cis-cat": "e"}
-_EMPTY_WINDOWS_MESSAGE = b'{"Event":"<Event/>"}'
+_QUEUES = {b"EventChannel": FROM_WINDOWS, b"rootcheck": "9", b"syscollector": "d", b"wodle_cis-cat": "e"}
 _STATUS_LOGS = (b"ossec: ", b"wazuh: ")
 _STARTED_LOGS = (b"ossec: Manager started.", b"ossec: Ossec started.")
 _ADDRESS = re.compile(rb"\d+\.\d+\.\d+\.\d+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*")
@@ -159,19 +157,22 @@ class VerdictComparison:
             self._unarchived += not record.is_archived
 
     def _replay(self, record: StoredRecord) -> Verdict | None:
-        """Return the verdict that stands for the event, or None if its decoder refuses it. Count its added alerts."""
+        """Return the verdict that stands for the event, or None if its decoder refuses it. Count its added alerts.
+
+        Each event passes the decoder of live events. A record gets an obstacle if no message leads to its log.
+        """
         location, log, queue = record.location, record.log or b"", _choose_queue(record)
         if record.agent:
             number = self._agent_ids.setdefault(record.agent, len(self._agent_ids) + 1)
             address = record.address or self._addresses.get(record.agent, b"any")
             location = b"[%03d] (%s) %s->%s" % (number, record.agent, address, location)
-        message = _EMPTY_WINDOWS_MESSAGE if queue == _WINDOWS_QUEUE else log
+        message = to_agent_message(log) if queue == FROM_WINDOWS else log
         decoded = self._analyzer.decode(Arrival(queue, location, message, record.at))
+        if queue == FROM_WINDOWS and (decoded is None or decoded.event.full_log != log):
+            record.obstacle = "windows_event"
+            return None
         if decoded is None:
             return None
-        if queue == _WINDOWS_QUEUE:
-            windows_event.restore_converted_log(decoded.event, log)
-            decoded.hits = None
         verdicts = self._detector.detect(decoded, "open")
         assert verdicts is not None
         for verdict in verdicts[1:]:

@@ -11,7 +11,8 @@ from typing import Annotated, Any
 
 import msgspec
 
-from garrison.analysis.event import STARTER, Arrival, Event, Verdict
+from garrison.analysis.event import FROM_WINDOWS, STARTER, Arrival, Event, Verdict
+from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.program import Program
 from garrison.analysis.rules.conditions import field_getter
 from garrison.analysis.run import Analyzer
@@ -60,7 +61,8 @@ def analyze_logs(
     Logs that are not valid events are skipped.
     """
     analyzer = Analyzer(compiled_ruleset, host_name=b"manager")
-    verdicts = (analyzer.analyze(Arrival(queue, location.encode(), log.encode(), CASE_TIME)) for log in logs)
+    messages = (to_agent_message(log.encode()) if queue == FROM_WINDOWS else log.encode() for log in logs)
+    verdicts = (analyzer.analyze(Arrival(queue, location.encode(), text, CASE_TIME)) for text in messages)
     return [verdict for verdict in verdicts if verdict is not None]
 
 

@@ -17,13 +17,15 @@ from typing import Any
 
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import build_logtest_object
-from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.event import FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.explain import explain_as_lines, explain_syslog_header_parsing
 from garrison.analysis.modules.dispatch import DECODERS
+from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.trace import Trace, TracingAnalyzer
 from garrison.cli.ruleset.logtest_client import LOCAL_CONTEXT
+from garrison.pipeline.logtest import is_windows_event
 
 HOST = b"manager"
 QUEUES = ("1", "2", *DECODERS)
@@ -97,10 +99,11 @@ def analyze_logs_in_new_session(
     responses: list[dict[str, Any]] = []
     verdict: Verdict | None = None
     for log in logs:
+        message = log.encode("utf-8", "surrogateescape")
         arrival = Arrival(
             queue=queue,
             location=location.encode("utf-8", "surrogateescape"),
-            message=log.encode("utf-8", "surrogateescape"),
+            message=to_agent_message(message) if queue == FROM_WINDOWS else message,
             at=time.time(),
         )
         trace = Trace()
@@ -112,6 +115,8 @@ def analyze_logs_in_new_session(
         if tracer is not None and verdict is not None:
             responses[-1]["explain"] = explain_as_lines(verdict, trace)
     explanation = _explain_undecoded_log(verdict, queue) if logs else ""
+    if logs and queue != FROM_WINDOWS and is_windows_event(message, compiled_ruleset):
+        explanation = 'The log looks like a Windows event. Add "queue": "f" to test it as an agent sends it.'
     return {
         **_extract_decoder_rule_id_and_level(verdict),
         **({"note": explanation} if explanation else {}),

@@ -85,8 +85,8 @@ def _format_field_line(name: str, value: object) -> str:
 
 
 def format_warnings(messages: Sequence[str]) -> str:
-    """Format the warnings of a logtest reply, followed by a blank line. Return an empty string if there are none."""
-    lines = [f"** Wazuh-Logtest: {text}" for text in messages if text.startswith("WARNING")]
+    """Format the warnings and notes of a logtest reply, followed by a blank line. Return "" if there are none."""
+    lines = [f"** Wazuh-Logtest: {text}" for text in messages if text.startswith(("WARNING", "NOTE"))]
     return "\n".join([*lines, ""]) if lines else ""
 
 

@@ -124,9 +124,6 @@ _FILE_ATTRIBUTES = (
 )
 _HASHES = f"syscheck.sha256_after syscheck.sha1_after syscheck.md5_after {_W}hashes {_W}hash"
 
-_USER_COLUMNS = ("related.user", "user.name", "source.user.name")
-_WINDOWS_ESCAPE = re.compile(r'\\[\\"]|&(?:lt|gt|amp);')
-_ENTITIES = {"&lt;": "<", "&gt;": ">", "&amp;": "&"}
 _HUNK = re.compile(r"[0-9,]{1,20}[acd]([0-9]{1,9})(?:,[0-9]{1,9})?")
 
 
@@ -214,12 +211,7 @@ def list_sigma_rule_ids(alerts: Sequence[Mapping[str, Any]]) -> list[str]:
 
 
 def split_shown_value(field: str, text: str, limit: int = MAX_FIELD_CHARS) -> Pieces:
-    """Return a value as its host wrote it, in pieces.
-
-    Windows events lose the escapes that the agent added. A mark that reverses the direction of text becomes visible.
-    """
-    if field.startswith("data.win.") or field in _USER_COLUMNS:
-        text = _WINDOWS_ESCAPE.sub(lambda escape: _ENTITIES.get(escape[0], escape[0][1]), text)
+    """Return a value in pieces. A mark that reverses the direction of text becomes visible."""
     text = reveal_direction_marks(text)
     return split_field_value(field, text) if len(text) <= limit else split_text(truncate_text(text, limit))
 

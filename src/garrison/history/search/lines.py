@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from garrison.alerts.json_text import encode_json
+from garrison.alerts.plain_alert import make_alert_plain
 from garrison.alerts.record import NestedFields
 from garrison.history.segments import Kind
 from garrison.history.text import from_duckdb_text
@@ -52,6 +53,12 @@ def parse_alert_line(line: bytes) -> dict[str, Any] | None:
         except (ValueError, RecursionError):
             return None
     return alert if isinstance(alert, dict) else None
+
+
+def parse_shown_alert(line: bytes) -> dict[str, Any] | None:
+    """Return the same as `parse_alert_line`, with the plain Windows values that people see."""
+    alert = parse_alert_line(line)
+    return alert and make_alert_plain(alert)
 
 
 def stringify_deep_fields(line: bytes) -> bytes:

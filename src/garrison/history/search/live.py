@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.core.errors import PeerError
-from garrison.history.search.lines import parse_alert_line, shorten_oversized_alert
+from garrison.history.search.lines import parse_shown_alert, shorten_oversized_alert
 
 BATCH_INTERVAL_S = 0.25
 MAX_BATCH_ALERTS = 250
@@ -125,7 +125,7 @@ class LiveAlert:
     @cached_property
     def alert(self) -> dict[str, Any]:
         """The alert as a dict, parsed on first use; empty if the line is not a JSON object."""
-        return parse_alert_line(self.line) or {}
+        return parse_shown_alert(self.line) or {}
 
     @cached_property
     def lowercase_line(self) -> str:

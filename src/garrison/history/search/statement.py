@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from garrison.alerts.plain_alert import ESCAPES_MARK
 from garrison.core.agent_scope import END_MS
 from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, RELATED, TEXTS
 from garrison.history.search.messages import AlertFilter, CountAlerts, CountValues, FindSorted
@@ -55,6 +56,12 @@ _LISTS = {*RELATED, "related.hash", *(name for name, each in COPIED_COLUMNS.item
 _FIRST_MEMBERS = {members[0]: name for name, members in COALESCED_COLUMNS.items()}
 _TEXTS = """CASE json_type({0}, ?) WHEN 'ARRAY' THEN json_extract_string({0}, ?) WHEN 'OBJECT' THEN []
     ELSE [json_extract_string({0}, ?)] END"""
+_PLAIN_WINDOWS_TEXTS = rf"""list_transform({{texts}}, lambda t: CASE
+    WHEN (contains(t, '\') OR contains(t, '&')) AND (record ->> '$.{ESCAPES_MARK}') = 'true'
+    THEN rtrim(replace(replace(replace(replace(replace(coalesce(try(('"' || t || '"') ->> '$'), t),
+        '&lt;', '<'), '&gt;', '>'), '&quot;', '"'), '&apos;', chr(39)), '&amp;', '&'), E' \t\r\n')
+    ELSE t END)"""
+"""SQL for `windows_values.unescape_value`, in the alerts that have the mark."""
 _STORED_NUMBERS = {"rule.level": '"rule.level"', "timestamp": "(at_ms / 1000)"}
 _ADDRESS_SOURCE_SQL = """(FROM records WHERE "source.ip" = ? UNION ALL FROM records WHERE "source.ip" = ?
     UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE
@@ -80,6 +87,8 @@ _PERIODS_OF_COUNTED_AGENTS = """CASE WHEN contains(record, '"correlation":') THE
     lambda p: at_ms >= try_cast(left(p, 15) AS BIGINT) AND at_ms < try_cast(substr(p, 16, 15) AS BIGINT))) = 0)) = 0
     ELSE true END"""
 """SQL that tests whether each agent of an alert across agents has a period with the alert's time."""
+_split_at_escapes = re.compile(r'[\\"&<>\x00-\x1f]').split
+"""Splits a text at the characters that Windows events escape."""
 _SEARCHED = {"alerts": "record", "events": '"event.original"'}
 
 
@@ -363,8 +372,14 @@ def list_required_substrings(alert_filter: AlertFilter) -> list[bytes]:
     They are lowercase ASCII, and must be compared without regard to letter case.
     """
     address = "" if ":" in alert_filter.address else alert_filter.address  # IPv6 has many spellings
-    free_texts = [] if is_ipv6(alert_filter.text) else alert_filter.text.split("\\")
-    texts = (*free_texts, *alert_filter.user.split("\\"), address, alert_filter.rule, alert_filter.rule_group)
+    free_texts = [] if is_ipv6(alert_filter.text) else _split_at_escapes(alert_filter.text)
+    texts = (
+        *free_texts,
+        *_split_at_escapes(alert_filter.user),
+        address,
+        alert_filter.rule,
+        alert_filter.rule_group,
+    )
     escape = escape_json_text if alert_filter.kind == "alerts" else str
     return [escape(text).lower().encode() for text in texts if text and text.isascii()]
 
@@ -388,7 +403,10 @@ def _field_value_sql(field: str, record_kind: Kind) -> tuple[Statement, bool]:
     if record_kind == "events" and field.startswith(("data.", "syscheck.")):
         source, names = "fields", [field.removeprefix("data.")]
     path = "$" + "".join(f'."{name}"' for name in names)
-    return Statement(_TEXTS.format(source), (path, f"{path}[*]", path)), True
+    texts = _TEXTS.format(source)
+    if source == "record" and field.startswith("data.win.") and field != "data.win.system.message":
+        texts = _PLAIN_WINDOWS_TEXTS.replace("{texts}", texts)
+    return Statement(texts, (path, f"{path}[*]", path)), True
 
 
 def _map_query_field_to_sql(record_kind: Kind, field: str) -> SqlField:

@@ -89,14 +89,31 @@ def add_search_term_filter(selection: RowSelection, search_term: str) -> list[Ve
         selection.conditions.append(
             f"{kind.fields[_HASH_FIELDS[len(digest)]].sql} = {selection.bind_sql_parameter(digest)} COLLATE NOCASE"
         )
-    elif kind.name == "files":  # letter case counts, so that the index of paths serves the search
-        pattern = re.sub(r"[\[?]", r"[\g<0>]", search_term)
-        selection.conditions.append(f"{name_sql} GLOB {selection.bind_sql_parameter(pattern)}")
+    elif kind.name == "files":
+        selection.conditions.append(_build_path_condition(selection, name_sql, search_term))
     elif kind.name == "netaddr" and is_network(search_term):
         selection.conditions.append(f"in_network({name_sql}, {selection.bind_sql_parameter(search_term)})")
     else:
         selection.conditions.append(f"{name_sql} {selection.build_like_clause(search_term.split('*'))}")
     return bounds
+
+
+def _build_path_condition(selection: RowSelection, path_sql: str, pattern: str) -> str:
+    """Return the SQL condition for a path. Letter case counts only on Unix, where the index of paths serves the search.
+
+    A registry value matches by its key, and by its key with its name.
+    """
+    glob = re.sub(r"[\[?]", r"[\g<0>]", pattern)
+    exact = f"{path_sql} GLOB {selection.bind_sql_parameter(glob)}"
+    if pattern.startswith("/"):
+        return exact
+    value_sql = f"{path_sql} || '\\' || {selection.kind.fields['value.name'].sql}"
+    # LIKE folds only ASCII letters, and an agent may send the others in lower case too.
+    likes = (
+        selection.build_like_clause(text.split("*")) for text in dict.fromkeys((pattern, pattern.lower()))
+    )
+    folded = " OR ".join(f"{path_sql} {like} OR {value_sql} {like}" for like in likes)
+    return f"({exact} OR ({path_sql} NOT GLOB '/*' AND ({folded})))"
 
 
 def _parse_package_query(text: str) -> tuple[str, list[VersionBound]]:

@@ -18,7 +18,15 @@ from msgspec import Struct, field
 from garrison.incidents.grouping.baseline import ALL_SENDERS, HOUR_S, Baseline
 from garrison.incidents.grouping.score import MIN_QUEUED_SCORE, score_activities, weigh_rule
 from garrison.incidents.grouping.signals import Signal
-from garrison.incidents.model import MAX_ACCOUNTS, MAX_ACTIVITIES, Activity, Host, Incident, Link
+from garrison.incidents.model import (
+    MAX_ACCOUNTS,
+    MAX_ACTIVITIES,
+    MAX_COMPUTERS,
+    Activity,
+    Host,
+    Incident,
+    Link,
+)
 
 QUIET_S = HOUR_S
 """A group ends after this time without alerts."""
@@ -130,7 +138,9 @@ class Grouper:
             activity = _make_activity(signal, is_routine)
             group.incident.activities.append(activity)
         activity.is_routine &= is_routine
-        _extend_activity(activity, signal.first_at, signal.last_at, signal.count, (signal.account,))
+        _extend_activity(
+            activity, signal.first_at, signal.last_at, signal.count, (signal.account,), (signal.computer,)
+        )
         if not activity.is_routine:
             group.last_at = max(group.last_at, signal.last_at)
             group.touched_at = max(group.last_at, state.now)
@@ -373,7 +383,14 @@ class Grouper:
         has_news = not rules.issuperset(activity.rule_id for activity in merged.activities)
         for activity in merged.activities:
             if same := incident.find_activity(activity.host, activity.rule_id, activity.address):
-                _extend_activity(same, activity.first_at, activity.last_at, activity.count, activity.accounts)
+                _extend_activity(
+                    same,
+                    activity.first_at,
+                    activity.last_at,
+                    activity.count,
+                    activity.accounts,
+                    activity.computers,
+                )
                 same.is_routine &= activity.is_routine
             else:
                 incident.activities.append(activity)
@@ -556,6 +573,7 @@ def _make_activity(signal: Signal, is_routine: bool) -> Activity:
         level=signal.level,
         description=signal.description,
         techniques=signal.techniques,
+        computers=(signal.computer,),
         first_at=signal.first_at,
         last_at=signal.last_at,
         is_routine=is_routine,
@@ -563,11 +581,17 @@ def _make_activity(signal: Signal, is_routine: bool) -> Activity:
 
 
 def _extend_activity(
-    activity: Activity, first_at: float, last_at: float, count: int, accounts: tuple[str, ...]
+    activity: Activity,
+    first_at: float,
+    last_at: float,
+    count: int,
+    accounts: tuple[str, ...],
+    computers: tuple[str, ...],
 ) -> None:
     activity.first_at, activity.last_at = min(activity.first_at, first_at), max(activity.last_at, last_at)
     activity.count += count
     activity.accounts = tuple(filter(None, dict.fromkeys(activity.accounts + accounts)))[:MAX_ACCOUNTS]
+    activity.computers = tuple(dict.fromkeys(activity.computers + computers))[:MAX_COMPUTERS]
 
 
 def _drop_least_activities(incident: Incident) -> None:

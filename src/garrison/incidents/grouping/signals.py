@@ -14,9 +14,19 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, Struct, field
 
+from garrison.alerts.plain_alert import to_plain_line
 from garrison.core.addresses import parse_ip_address
 from garrison.history.search.lines import parse_alert_line
-from garrison.incidents.model import MAX_TECHNIQUES, MAX_TEXT_CHARS, Amount, Host, Level, Moment, Text
+from garrison.incidents.model import (
+    MAX_TECHNIQUES,
+    MAX_TEXT_CHARS,
+    Amount,
+    Host,
+    Level,
+    Moment,
+    Text,
+    name_computer,
+)
 
 MAX_SPAN_S = 60
 """Equal alerts within one such period become one signal."""
@@ -47,6 +57,8 @@ class Signal(Struct, array_like=True):
     first_at: Moment
     last_at: Moment
     count: Amount = 1
+    computer: Text = ""
+    """The result of `name_computer`."""
 
 
 class _Mitre(Struct, frozen=True, gc=False):
@@ -79,7 +91,12 @@ class _WindowsFields(Struct, frozen=True, gc=False, rename="camel"):
     user: Any = ""
 
 
+class _WindowsSystem(Struct, frozen=True, gc=False):
+    computer: Any = ""
+
+
 class _Windows(Struct, frozen=True, gc=False):
+    system: _WindowsSystem = _WindowsSystem()
     eventdata: _WindowsFields = _WindowsFields()
 
 
@@ -119,6 +136,7 @@ _decode_facts = msgspec.json.Decoder(AlertFacts).decode
 
 def decode_alert_facts(line: bytes) -> AlertFacts:
     """Return the facts of one line of alerts.json. Raises `ValueError` with the reason if the line is no alert."""
+    line = to_plain_line(line)
     try:
         return _decode_facts(line)
     except (ValueError, RecursionError):
@@ -156,8 +174,9 @@ def make_signal(facts: AlertFacts) -> Signal | None:
     own_address = _parse_address(agent.ip[:64]) if agent.id != "000" else ""
     account = data.dstuser or windows.target_user_name or windows.user or data.aws.identity.user_name
     name = facts.predecoder.hostname if agent.id == "000" else ""
+    host = Host(_cut(agent.id), _cut(name or agent.name))
     return Signal(
-        Host(_cut(agent.id), _cut(name or agent.name)),
+        host,
         _cut(str(rule.id)),
         "" if address == own_address else address,
         _cut(account or data.srcuser or windows.subject_user_name),
@@ -168,6 +187,7 @@ def make_signal(facts: AlertFacts) -> Signal | None:
         own_address,
         at,
         at,
+        computer=name_computer(_cut(data.win.system.computer), host),
     )
 
 
@@ -190,7 +210,7 @@ def collect_signals(
         if signal is None:
             continue
         at = signal.first_at
-        key = (signal.host, signal.rule_id, signal.address, signal.account, at // MAX_SPAN_S)
+        key = (signal.host, signal.computer, signal.rule_id, signal.address, signal.account, at // MAX_SPAN_S)
         if (earlier := signals.setdefault(key, signal)) is not signal:
             earlier.count += 1
             earlier.first_at, earlier.last_at = min(earlier.first_at, at), max(earlier.last_at, at)

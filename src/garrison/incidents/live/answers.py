@@ -63,10 +63,17 @@ def _list_visible_activities(case: Case, rights: PastRights) -> list[Activity]:
         elif rights.covers(agent_id, last_ms, last_ms):
             description = f"Rule {item.rule_id}"  # the stored one has values of the first alert
             visible.append(
-                replace(item, first_at=item.last_at, count=1, accounts=(), description=description)
+                replace(
+                    item,
+                    first_at=item.last_at,
+                    count=1,
+                    accounts=(),
+                    computers=("",),
+                    description=description,
+                )
             )
         elif rights.covers(agent_id, first_ms, first_ms):
-            visible.append(replace(item, last_at=item.first_at, count=1, accounts=()))
+            visible.append(replace(item, last_at=item.first_at, count=1, accounts=(), computers=("",)))
     return visible
 
 
@@ -113,7 +120,11 @@ def _matches(case: Case, request: ListIncidents) -> bool:
         and request.owner in (None, case.work.owner)
         and row.last_at >= request.since
         and (not request.until or row.first_at <= request.until)
-        and (not host or host in case.agent_ids or any(item.host.name == host for item in activities))
+        and (
+            not host
+            or host in case.agent_ids
+            or any(host in (item.host.name, *item.computers) for item in activities)
+        )
         and (not request.address or any(item.address == request.address for item in activities))
         and (not request.account or any(request.account in item.accounts for item in activities))
         and (not request.rule_id or any(item.rule_id == request.rule_id for item in activities))

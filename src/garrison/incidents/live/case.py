@@ -72,7 +72,7 @@ class Case(Struct, frozen=True, kw_only=True, dict=True):
     @cached_property
     def summary(self) -> IncidentSummary:
         """The row in the queue."""
-        incident, hosts = self.incident, self.incident.hosts
+        incident, hosts = self.incident, self.incident.named_hosts
         activities = [item for item in incident.activities if not item.is_routine] or incident.activities
         return IncidentSummary(
             id=incident.id,
@@ -97,7 +97,7 @@ class Case(Struct, frozen=True, kw_only=True, dict=True):
         texts = {self.work.owner, *(note.text for note in self.notes if note.kind in TEXT_KINDS)}
         for item in self.incident.activities:
             texts.update((item.description, item.host.name, item.rule_id, item.address), item.accounts)
-            texts.update(item.techniques)
+            texts.update(item.techniques, item.computers)
         return "\n".join(texts).lower()
 
     def has_key(self, key: str) -> bool:

@@ -12,7 +12,7 @@
     <field name="win.system.channel" type="osmatch">^Security$</field>
     <alias name="srcip">win.eventdata.ipAddress, win.eventdata.sourceAddress, win.eventdata.clientAddress</alias>
     <alias name="dstuser">win.eventdata.memberName, win.eventdata.memberSid, win.eventdata.targetUserName, win.eventdata.oldTargetUserName, win.eventdata.accountName</alias>
-    <alias name="srcuser">win.eventdata.subjectUserName, win.logFileCleared.subjectUserName</alias>
+    <alias name="srcuser">win.eventdata.subjectUserName, win.logFileCleared.subjectUserName, win.keywords.subjectUserName</alias>
     <description>Windows: all events of the security log.</description>
   </rule>
 
@@ -414,7 +414,7 @@
   <rule id="203150" level="0" noalert="1">
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^System$</field>
-    <alias name="srcuser">win.logFileCleared.subjectUserName</alias>
+    <alias name="srcuser">win.logFileCleared.subjectUserName, win.keywords.subjectUserName</alias>
     <description>Windows: all events of the system log.</description>
   </rule>
 
