@@ -83,5 +83,6 @@ def comparable(answers: list[Any]) -> list[Any]:
     for answer in answers:
         output = json.loads(encode_json(answer["output"]))
         del output["timestamp"], output["id"]
+        output.get("rule", {}).pop("mitre", None)  # the reference ran without its ATT&CK database
         kept.append({"alert": answer["alert"], "output": output})
     return kept
