@@ -15,6 +15,7 @@ import pytest
 from tests.api.lab import answer_plainly, furnish
 from tests.support.api.port import own, served
 from tests.support.client_venv import client_python
+from tests.support.cost import slowdown
 
 CHECKS = """
 not_a_server_error
@@ -56,7 +57,7 @@ def test_schemathesis_finds_no_mismatch_between_the_api_and_its_openapi_schema(t
                 program, "--config-file", config, "run", f"{url}/x/v1/openapi.json",
                 "--header", f"Authorization: Bearer {node.token}", "--checks", ",".join(CHECKS),
                 "--exclude-path-regex", LEFT_OUT, "--phases", "coverage,fuzzing", "--max-examples", str(QUESTIONS),
-                "--max-time", str(MAX_TIME_S), "--seed", "1", "--no-shrink", "--continue-on-failure",
+                "--max-time", str(round(MAX_TIME_S * slowdown())), "--seed", "1", "--no-shrink", "--continue-on-failure",
                 "--generation-database", "none", "--no-color", "--warnings", "off",
                 "--report", "json", "--report-json-path", report,
             ]  # fmt: skip
