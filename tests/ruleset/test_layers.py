@@ -173,6 +173,22 @@ def test_a_count_of_the_first_layer_hides_the_starter_count_only_for_its_address
     assert raised[-1] == 200110
 
 
+COUNT = rule(5712, "<if_matched_sid>5700</if_matched_sid>", 'level="10" frequency="8"')
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        child(119000, "<options>no_log</options>", 'level="1"', parent="5712"),
+        child(100001, "", 'level="0"', parent="5712"),
+        COUNT.replace('level="10"', 'overwrite="yes" level="2"'),
+    ],
+    ids=["silence", "level 0", "overwrite"],
+)
+def test_the_starter_layer_does_not_report_a_count_that_the_site_has_silenced(own: str) -> None:
+    assert set(alerts(layered(takes(5) + COUNT, own), *[GUESS] * 20)) == {5700}
+
+
 @pytest.mark.parametrize(
     ("binding", "expected"),
     [

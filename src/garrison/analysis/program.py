@@ -185,6 +185,8 @@ class Rule:
     """True if only the starter layer has the rule: it is a starter rule, or stands only below such rules."""
     silences_starter: bool = False
     """True if the site wrote the rule to silence its events. The starter layer does not see them."""
+    former_level: int = 0
+    """The level that the events of a site's rule would have without it."""
     min_gain: int = MIN_GAIN
     """The levels by which the rule must exceed the first layer's alert to add its own."""
     keeps_responses: bool = False

@@ -227,7 +227,12 @@ class Analyzer:
             )
         first, layer = self._judge_first_layer(decoded_event), self.program.starter
         first_rule = None if first.rule is None else self.program.rules_by_info.get(first.rule)
-        if layer is None or (first_rule is not None and first_rule.silences_starter):
+        if layer is None:
+            return first
+        if first_rule is not None and first_rule.silences_starter:
+            if _is_count(first):  # else the starter's count would report the same series one event later
+                event = self._list_starter_decodings(layer, decoded_event, True)[-1].event
+                self._note_count(event, first_rule.former_level)
             return first
         second = self._judge_starter_layer(layer, decoded_event, first_rule)
         if first.rule is None:
@@ -309,8 +314,8 @@ class Analyzer:
             first.is_recorded and first.rule is not None and first.rule.is_logged
         )
         level = first.level if is_reported else 0
-        if is_reported and _is_count(first) and self.open_memory(event):
-            throttles.note_reported_count(event, level)
+        if is_reported and _is_count(first):
+            self._note_count(event, level)
         if second.rule is None:
             return
         rule = self.program.rules_by_info[second.rule]
@@ -322,6 +327,10 @@ class Analyzer:
         second.layer, second.is_added = STARTER, True
         second.responds_by_id_only = not (rule.keeps_responses and second.is_alert)
         first.further = (second,)
+
+    def _note_count(self, event: Event, level: int) -> None:
+        if self.open_memory(event):
+            self.state.throttles.note_reported_count(event, level)
 
     def _build_verdict_for_forwarded_alert(self, event: Event, rule_walk: RuleWalk) -> Verdict:
         """Return a verdict with the rule that a forwarded alert names, without evaluating that rule's conditions.

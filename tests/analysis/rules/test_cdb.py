@@ -103,12 +103,13 @@ def test_lines_that_cannot_match_are_counted_and_named() -> None:
         "# a remark", "", "192.0.2.7:", '"2001:db8::6":', "example.org:", "192.0.2.8",
         "example.com", "192.0.2.0/33:", "192.0.2.*:", "192.0.2.1-192.0.2.9:", "10.1.2:", 'key:"open',
         "C:\\x.exe:", "https://example.org/:", "00:11:22:33:44:55:", "2001:db8::g:",
+        "[2001:db8::9]", "fe80::1%eth0", "2a02:1:2::5,spam",
     ]  # fmt: skip
     lists = {"etc/lists/a": CdbList("\n".join(lines).encode()), "unused": CdbList(b"word\n192.0.2.8")}
     lists["etc/lists/a"].compile_lookup(7, "address_match_key", None, tests_address=True)
     (warning,) = find_idle_line_warnings(lists)
     assert str(warning).startswith(
-        "etc/lists/a:7: warning: 10 lines of this list can never match (7, 8, 9, 10, 11 and 5 more); write KEY:"
+        "etc/lists/a:7: warning: 13 lines of this list can never match (7, 8, 9, 10, 11 and 8 more); write KEY:"
     )
     (notice,) = describe_new_lines(lists)
     assert notice.startswith("etc/lists/a: 1 line (6) can match here") and notice.endswith(": 7.")

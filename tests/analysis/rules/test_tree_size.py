@@ -8,6 +8,7 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
+from garrison.analysis.patterns import prefilter
 from garrison.analysis.program import list_rule_nodes
 from garrison.analysis.rules import tree
 from garrison.analysis.run import Analyzer
@@ -92,6 +93,16 @@ def test_variables_cannot_blow_a_file_up() -> None:
     rules = "\n".join(child(1000 + number, "<match>$LONG</match>") for number in range(100))
     (fault,) = faults(f'<var name="LONG">{"x" * 20_000}</var><group name="g,">{rules}</group>')
     assert (fault.line, fault.found) == (53, "variables add too much text to this file")
+
+
+def test_patterns_beyond_the_limit_of_the_prefilter_are_always_tried(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(prefilter, "MAX_TEXTS", 30)
+    rules = "".join(child(1000 + n, f"<match>first|second|note {n}:</match>") for n in range(COUNT))
+    filtered = [
+        one for one in compile_program(source(rules)).rules if one.prefilter_id != prefilter.NO_PREFILTER
+    ]
+    assert len(filtered) <= 10
+    assert Lab(rules).ids("note 0:", "note 39:", "other") == [1000, 1039, 100]
 
 
 def test_children_of_many_decoders_with_one_name_have_a_limit() -> None:

@@ -39,6 +39,12 @@ Shorter literals, such as `user`, occur in too many logs.
 In benchmarks, minimums of 6 and 8 were equally fast; 4 and no minimum were slower.
 """
 
+MAX_TEXTS: Final = 20_000
+"""The literals of one ruleset; the stock and starter sets have about 3,400. Further patterns are always tried.
+
+Hyperscan's time and memory for a database grow faster than this number, and variables can multiply it.
+"""
+
 TextSet = frozenset[bytes]
 
 
@@ -47,16 +53,20 @@ class RequiredTexts:
 
     def __init__(self) -> None:
         self._numbers: dict[TextSet, int] = {}
+        self._text_count = 0
 
     def add(self, texts: TextSet) -> int:
         """Register the lower-case literals that a pattern requires, and return their prefilter id.
 
-        Return NO_PREFILTER if the set is empty, or if a literal is too common to be useful.
+        Return NO_PREFILTER if the set is empty, if a literal is too common to be useful, or above MAX_TEXTS.
         """
         if not texts or not all(map(_is_usable_as_prefilter_literal, texts)):
             return NO_PREFILTER
         text_set = frozenset(text[:MAX_TEXT_BYTES] for text in texts)
-        return self._numbers.setdefault(text_set, len(self._numbers))
+        if text_set not in self._numbers and self._text_count + len(text_set) <= MAX_TEXTS:
+            self._numbers[text_set] = len(self._numbers)
+            self._text_count += len(text_set)
+        return self._numbers.get(text_set, NO_PREFILTER)
 
     def add_if_selective(self, texts: TextSet) -> int:
         """Register a pattern's required literals only if all are long enough to be rare.

@@ -37,7 +37,7 @@ LOOKUPS = (
 _OCTET: Final = rb"(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)"
 _IPV4_KEY: Final = re.compile(rb"(?:%b\.){1,3}|(?:%b\.){3}%b" % ((_OCTET,) * 3))
 """Matches the keys that an address lookup of Wazuh 4.x finds: an IPv4 address, or its start up to a dot."""
-_ADDRESS_START: Final = re.compile(rb"\d{1,3}\.\d{1,3}\.[\d*]|[0-9A-Fa-f]{0,4}:[0-9A-Fa-f]{0,4}:")
+_ADDRESS_START: Final = re.compile(rb"\d{1,3}\.\d{1,3}\.[\d*]|\[?[0-9A-Fa-f]{0,4}:[0-9A-Fa-f]{0,4}:")
 _UNQUOTED_COLON: Final = re.compile(
     rb"[A-Za-z]:\\|[a-z]+://|(?:[0-9A-Fa-f]{2,4}:){5}|[0-9A-Fa-f]{4}:[0-9A-Fa-f]{1,4}::"
 )
@@ -93,8 +93,7 @@ class CdbList:
             self.values.setdefault(*stock_pair)
         if pair is None:
             is_cut = stock_pair is None or _UNQUOTED_COLON.match(line)
-            if is_cut or (stock_pair is not None and _ADDRESS_START.match(stock_pair[0])):
-                (self._unreadable if is_cut else self._wrong_addresses).append(number)
+            (self._unreadable if is_cut else self._wrong_addresses).append(number)
             return
         key, value = pair
         network = None if _IPV4_KEY.fullmatch(key) else _parse_network(key)

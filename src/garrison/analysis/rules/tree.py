@@ -242,6 +242,7 @@ class TreeBuilder:
             return
         if not parsed_rule.overwrites and is_stock_rule(parsed_rule.id, path):
             return
+        node.rule.former_level = former_level
         node.rule.silences_starter = "no_log" in parsed_rule.options or level < ALERT_LEVEL <= former_level
         if level == 0:
             self._quiet.add(node)
