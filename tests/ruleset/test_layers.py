@@ -23,13 +23,17 @@ from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.sharing import SharingAnalyzer, Suspended
 from garrison.analysis.source import Source, Thresholds, apply_ruleset_file_changes
+from garrison.analysis.starter import is_stock_rule
 from garrison.analysis.state import new_state
 from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
 from garrison.cli.ruleset.cases import analyze_logs, find_failed_test_expectations, parse_rule_test_case
 from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
 from garrison.config.model import RespondingConfig, ResponseConfig
 from garrison.demo.break_in import ATTACKER, HOSTS, list_attack_steps
+from garrison.history.rehearsal.changes import merge_node_backtest_reports
 from garrison.history.rehearsal.detector import Detector
+from garrison.history.rehearsal.period import ReplayPeriod
+from garrison.history.rehearsal.replay import RulesetReplay
 from garrison.incidents.grouping.signals import collect_signals
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
@@ -264,6 +268,18 @@ def test_the_log_test_shows_and_explains_every_layer() -> None:
         assert find_failed_test_expectations(program, parse_rule_test_case(case)) == []
 
 
+def test_a_rehearsal_explains_the_loss_of_an_added_alert_by_its_own_layer() -> None:
+    present = add_rules(load_ruleset_from_folder(FOLDER), {STOCK_FILE: ROOT + takes(2)})
+    silence = child(119000, "<options>no_log</options>", 'level="1"', parent="200104")
+    replay = RulesetReplay(
+        present, add_rules(present, {OWN_FILE: silence}), since=AT, host_name=b"m", memory_bytes=1 << 26
+    )
+    replay.feed([Arrival("1", LOCATION, GUESS.encode(), AT)])
+    report = merge_node_backtest_reports([replay.build_report()], ReplayPeriod(since=AT, until=AT + 1))
+    (sample,) = next(change for change in report.rules if change.rule.id == 200104).samples
+    assert sample.reasons[0].startswith("Rule 119000 ") and "a rule below it answers" in sample.reasons[-1]
+
+
 def test_the_strict_setting_leaves_the_first_layer_and_the_audit_events() -> None:
     source = add_rules(load_ruleset_from_folder(FOLDER), {STOCK_FILE: ROOT + takes(2)})
     sigma_set = sigma.set_file(sigma.converted(sigma.rule("{Kind: a}")))
@@ -294,6 +310,12 @@ def test_the_stock_set_takes_no_wanted_alert_of_the_starter_ruleset_away(name: s
             wanted += 1
             assert beside and max(beside) > max(alone) - 3, case["id"]
     assert wanted > 10
+
+
+def test_each_stock_rule_is_known_as_such_among_the_files_of_an_imported_home() -> None:
+    first_layer = [one.info for one in stock_program().rules if not one.is_starter]
+    assert len(first_layer) > 4000
+    assert [info.id for info in first_layer if not is_stock_rule(info.id, info.path)] == []
 
 
 @pytest.mark.parametrize("failures", [12, 100])

@@ -22,7 +22,12 @@ ADD_STOCK = "garrison ruleset add stock"
 """The command that messages name when a rule or a response needs the stock ruleset."""
 STOCK_ROOTS_FILE = "0010-rules_config.xml"
 """The stock file with the root rules."""
-_STOCK_IDS = (range(ROOT_IDS, 100_000), range(150_100, 150_151), range(184_665, 185_014))
+_STOCK_IDS = (
+    range(ROOT_IDS, 100_000),
+    range(150_100, 150_151),
+    range(184_665, 185_014),
+    range(500_000, 500_103),
+)
 _STOCK_FILE = re.compile(r"(?:.*/)?\d{4}-[^/]*")
 AUDIT_FILES = ("8001-roots.xml", "8181-audit.xml")
 """The starter files that turn the cluster's own audit events into alerts."""

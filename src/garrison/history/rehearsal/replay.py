@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from garrison.analysis.compile import compile_ruleset_pair
-from garrison.analysis.event import Arrival, RuleInfo, Verdict
+from garrison.analysis.event import STARTER, Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
 from garrison.analysis.program import Program, Rule, map_rule_parents
 from garrison.analysis.run import Analyzer, DecodedEvent, decoding_order
@@ -81,6 +81,7 @@ class RulesetReplay:
         self._rules = _compare_old_and_new_rules(
             _collect_rule_definitions(old, current), _collect_rule_definitions(new, changed)
         )
+        self._starter_ids = {rule.info.id for rule in new.rules if rule.is_starter}
         self._sigma_ids = {info.id for program in (old, new) for info in program.sigma.rules.values()}
         self._watched = _map_rules_to_near_miss_edited_rules(
             new, [rule.info.id for rule in new.rules if self._rules[rule.info.id].is_edited]
@@ -239,7 +240,9 @@ class RulesetReplay:
             if rule in self._sigma_ids:
                 lines = _describe_sigma_matches(new)
             else:
-                verdict = _pick_explaining_verdict(rule, near.get(rule, verdicts[0]), verdicts, detector)
+                added = verdicts[0].find_further(STARTER) if rule in self._starter_ids else None
+                nearest = near.get(rule, added or verdicts[0])
+                verdict = _pick_explaining_verdict(rule, nearest, verdicts, detector)
                 if verdict not in traces:
                     traces[verdict] = self._tracer.reconstruct_trace(
                         arrival, verdict, detector.count_correlated_events
