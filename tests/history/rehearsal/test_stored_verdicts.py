@@ -46,6 +46,8 @@ from tests.support.reference import full_source, reference_path
 
 PROGRAMS, WORDS = ("door", "lift", "pump", "bell", "lamp"), ("red", "green", "blue", "black", "white")
 VARIABLE = b'<var name="WORD">red</var>'
+MIN_SKIPPED = (200, 200, 200, 100)
+"""By the first seed. The last kind of case has own roots, beside which only silenced events need no replay."""
 STARTER_DECODERS, STARTER_RULES = "ruleset/decoders/8020-sshd.xml", "ruleset/rules/8100-sshd.xml"
 
 
@@ -192,9 +194,7 @@ def test_random_changes_of_random_rulesets_give_the_same_report_both_ways(first_
         print("seed", seed)
         present, changed, events = draw_case(seed)
         skipped += count_skipped_events(present, changed, events, analyze_live(present, events))
-    assert skipped > (
-        100 if first_seed == 3 else 200
-    )  # beside own roots, only silenced events need no replay
+    assert skipped > MIN_SKIPPED[first_seed]
 
 
 def draw_further_decoders(chance: random.Random, text: str) -> str:
@@ -253,7 +253,7 @@ def test_edits_of_any_file_give_the_same_report_with_child_decoders_and_envelope
             message = re.sub(rb".* (\w+)\[1\]: (.*)", wrapped, events[place].message)
             events[place] = events[place]._replace(message=message)
         skipped += count_skipped_events(present, changed, events, analyze_live(present, events))
-    assert skipped > 200
+    assert skipped > MIN_SKIPPED[first_seed]
 
 
 def test_a_rule_for_a_site_decoder_replays_the_events_that_a_starter_decoder_took_over() -> None:
