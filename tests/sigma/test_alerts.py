@@ -61,6 +61,7 @@ def test_event_matching_several_sigma_rules_raises_one_extra_alert_listing_all_o
         "firedtimes": 1,
         "mail": True,
         "groups": ["sigma", f"sigma_{uuid_of('grave')}", f"sigma_{uuid_of('mild')}"],
+        "layer": "sigma",
         "sigma": [
             {"id": "300001", "level": 12, "description": "grave", "uuid": uuid_of("grave")},
             {
