@@ -39,7 +39,7 @@ Shorter literals, such as `user`, occur in too many logs.
 In benchmarks, minimums of 6 and 8 were equally fast; 4 and no minimum were slower.
 """
 
-MAX_TEXTS: Final = 20_000
+MAX_TEXTS = 20_000
 """The literals of one ruleset; the stock and starter sets have about 3,400. Further patterns are always tried.
 
 Hyperscan's time and memory for a database grow faster than this number, and variables can multiply it.
