@@ -14,6 +14,7 @@ from tests.equivalence.scenario import (
     draw_lines,
     find_expected_alerts,
     list_alert_keys,
+    list_yielded_keys,
 )
 from tests.simulation.world import find_memory_folder
 from tests.support.reference import ROOT
@@ -54,6 +55,7 @@ def run_seed(seed: int, *, is_sharing: bool = True) -> tuple[str, Outcome]:
         cluster.has_analyzers = is_sharing and (fault == "kill analyzer" or variant % 5 in (1, 3))
         cluster.run(lines, fault)
     expected, seen = find_expected_alerts(program, lines), Counter(list_alert_keys(program, cluster.verdicts))
+    seen |= expected & Counter(list_yielded_keys(program, cluster.verdicts))
     outcome = compare_alerts(expected, seen, cluster.excused, seed, fault)
     outcome.max_delay_s = max(cluster.delays_s, default=0.0)
     return fault, outcome

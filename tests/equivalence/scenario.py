@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 
@@ -213,6 +213,26 @@ def list_alert_keys(program: Program, verdicts: Iterable[Verdict]) -> Iterator[A
             for rule_id in [sigma_match.id for sigma_match in verdict.rule.matches] or [verdict.rule.id]:
                 if rule_id in stateful or verdict.rule.matches:
                     yield rule_id, "" if rule_id in ignoring else key
+
+
+def list_yielded_keys(program: Program, verdicts: Sequence[Verdict]) -> Iterator[AlertKey]:
+    """Yield the starter verdicts that added no alert, because the first layer raised one as high for their attack.
+
+    A fault may repeat a stock alert with `ignore`. It then stands for the starter's alert.
+    """
+
+    def find_attack(verdict: Verdict) -> list[str]:
+        return _KEY.findall(verdict.event.full_log.decode())[:1]
+
+    reported = [
+        verdict for verdict in verdicts if verdict.is_alert and not verdict.layer and verdict.previous
+    ]
+    for verdict in verdicts:
+        if verdict.responds_by_id_only and not verdict.is_alert and verdict.previous:
+            if any(
+                one.level >= verdict.level and find_attack(one) == find_attack(verdict) for one in reported
+            ):
+                yield from list_alert_keys(program, [replace(verdict, is_alert=True)])
 
 
 def find_expected_alerts(program: Program, lines: Iterable[Line]) -> Counter[AlertKey]:
