@@ -93,3 +93,21 @@ def test_the_query_of_an_output_tests_the_plain_value() -> None:
 def test_an_imported_alert_of_4x_becomes_plain_once() -> None:
     alert = json.loads(make_line(0, escape_value(r"C:\\new")))
     assert make_alert_plain(make_alert_plain(alert))["data"]["win"]["eventdata"]["user"] == r"C:\\new"
+
+
+@pytest.mark.parametrize(
+    "escaped",
+    [
+        "it&#39;s",
+        "&#x41;&#066;",
+        "&amp;#39;",
+        "&#38;lt;",
+        "a && b &x; &#;",
+        "&#0;&#xD800;&#9999999;",
+        "a&#13;&#10;",
+    ],
+)
+def test_a_search_by_field_resolves_numeric_entities(engine: HistoryDatabase, escaped: str) -> None:
+    lines = [make_line(0, escaped, has_escapes=True), make_line(1, "other")]
+    search = wanted(where=Clause(field="data.win.eventdata.user", op="=", value=unescape_value(escaped)))
+    assert found_by_engine(engine, lines, search) == found_by_test(lines, search) == {"1795608000.0"}

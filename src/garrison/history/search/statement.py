@@ -56,10 +56,17 @@ _LISTS = {*RELATED, "related.hash", *(name for name, each in COPIED_COLUMNS.item
 _FIRST_MEMBERS = {members[0]: name for name, members in COALESCED_COLUMNS.items()}
 _TEXTS = """CASE json_type({0}, ?) WHEN 'ARRAY' THEN json_extract_string({0}, ?) WHEN 'OBJECT' THEN []
     ELSE [json_extract_string({0}, ?)] END"""
+_RESOLVED_ENTITY = r"""CASE WHEN i = 1 THEN p
+    WHEN regexp_matches(p, '^(lt|gt|quot|apos|amp);') THEN MAP(['lt', 'gt', 'quot', 'apos', 'amp'],
+        ['<', '>', '"', chr(39), '&'])[split_part(p, ';', 1)] || p[strpos(p, ';') + 1:]
+    WHEN regexp_matches(p, '^#([0-9]{1,7}|x[0-9a-fA-F]{1,6});') THEN coalesce(
+        try(chr(nullif(replace(split_part(p, ';', 1), '#', '0')::INTEGER, 0))), chr(65533)) || p[strpos(p, ';') + 1:]
+    ELSE '&' || p END"""
+"""SQL for the piece `p` at place `i` of a text that was split at each `&`."""
 _PLAIN_WINDOWS_TEXTS = rf"""list_transform({{texts}}, lambda t: CASE
     WHEN (contains(t, '\') OR contains(t, '&')) AND (record ->> '$.{ESCAPES_MARK}') = 'true'
-    THEN rtrim(replace(replace(replace(replace(replace(coalesce(try(('"' || t || '"') ->> '$'), t),
-        '&lt;', '<'), '&gt;', '>'), '&quot;', '"'), '&apos;', chr(39)), '&amp;', '&'), E' \t\r\n')
+    THEN rtrim(array_to_string(list_transform(string_split(coalesce(try(('"' || t || '"') ->> '$'), t), '&'),
+        lambda p, i: {_RESOLVED_ENTITY}), ''), E' \t\r\n')
     ELSE t END)"""
 """SQL for `windows_values.unescape_value`, in the alerts that have the mark."""
 _STORED_NUMBERS = {"rule.level": '"rule.level"', "timestamp": "(at_ms / 1000)"}
