@@ -150,8 +150,7 @@ class SharedPlanner:
         Return True if that state changed and must be saved.
 
         `manifest_revision` is the manifest's revision at the start of the round, or 0 if the disk refused a step.
-        `manifest_id` is None after an
-        incomplete round. The stored manifest ID and revision then stay unchanged.
+        `manifest_id` is None after an incomplete round. The stored manifest ID and revision then stay unchanged.
         """
         before = (self.copy, dict(self.base))
         if self.alarm:

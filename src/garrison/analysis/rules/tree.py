@@ -79,7 +79,7 @@ class TreeBuilder:
         self._copies: dict[tuple[RuleNode, bool], int] = {}
         self._links = 0
         self._quiet: set[RuleNode] = set()
-        """The site's rules of level 0 that lower no alert. Each is a silence, unless it has children."""
+        """The site's rules of level 0. `finish` marks those without children as silences."""
         self._by_id: dict[int, RuleNode] = {}
         self._texts: dict[int, RuleText] = {}
         self._weights: dict[int, int] = {}
