@@ -261,6 +261,10 @@ class StarterLayer:
     open_roots: list[RuleNode]
     is_base: bool
 
+    def accepts_site_decoder(self, name: bytes, categories: Iterable[str]) -> bool:
+        """Return True if the site wrote this decoder for the starter rules, so that they try its decoding first."""
+        return self.is_base and (name in self.decoder_names or set(categories) != {"syslog"})
+
 
 @dataclass(slots=True, kw_only=True)
 class Program:

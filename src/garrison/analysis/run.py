@@ -302,9 +302,9 @@ class Analyzer:
             return [first.copy_unmarked()]
         if own.event.decoder is not None and own.event.decoder.accumulates:
             self._merge_accumulated_decoder_fields(own)
-        if layer.is_base and node is not None and node is not own.node:
-            if node.info.name in layer.decoder_names or event.category != "syslog":
-                return [first.copy_unmarked(), own]  # the site wrote this decoder for the starter rules
+        if node is not None and node is not own.node:
+            if layer.accepts_site_decoder(node.info.name, (event.category,)):
+                return [first.copy_unmarked(), own]
         return [own]
 
     def _add_starter_verdict(self, first: Verdict, second: Verdict) -> None:

@@ -117,7 +117,7 @@ class _ProgramSearches:
             if name not in self._categories:  # any of them may have decoded the event first
                 return None
             trees = [self._tree]
-            if name in layer.decoder_names or self._categories[name] != {"syslog"}:
+            if layer.accepts_site_decoder(name, self._categories[name]):
                 trees.append(starter_tree)
             for tree in trees:
                 tried += tree.iter_tried_rules(name, self._categories[name], rule_id, stops_at_rule=False)
