@@ -169,6 +169,20 @@ def test_a_count_by_group_counts_an_event_of_both_layers_once() -> None:
     assert alerts(layered("", own + count), *[GUESS] * 5) == [*[100001] * 4, 100002]
 
 
+@pytest.mark.parametrize(
+    ("level", "stock_count", "own_parent", "expected"),
+    [(5, False, 5700, {5720: [5700]}), (5, True, 5700, {}), (0, False, 5700, {}), (5, False, 200104, {})],
+    ids=["revived", "stopped by a stock rule", "level 0", "starter count"],
+)
+def test_only_the_counts_that_the_site_stops_in_4_x_are_named_as_revived(
+    level: int, stock_count: bool, own_parent: int, expected: dict[int, list[int]]
+) -> None:
+    stock = takes(level, more="<group>guess,</group>") + (COUNT if stock_count else "")
+    stock += rule(5720, "<if_matched_group>guess</if_matched_group>", 'level="10" frequency="8"')
+    own = rule(100001, f"<if_matched_sid>{own_parent}</if_matched_sid>", 'level="9" frequency="30"')
+    assert layered(stock, own).revived_counts == expected
+
+
 def test_a_count_of_the_first_layer_hides_the_starter_count_only_for_its_address() -> None:
     count = rule(5712, "<if_matched_sid>5700</if_matched_sid>", 'level="10" frequency="5" ignore="600"')
     other = GUESS.replace("113.9", "113.7").replace("till", "ana")
@@ -371,5 +385,8 @@ def test_a_count_of_the_site_stops_a_stock_count_by_group_only_with_the_strict_s
     files = {OWN_FILE: (folder / "rules/local_rules.xml").read_bytes()}
     source = apply_ruleset_file_changes(with_stock_set(), files)
     (case,) = map(parse_rule_test_case, read_rows(folder / "tests/cases.jsonl"))
-    assert find_failed_test_expectations(compile_program(source), case) == []
-    assert find_failed_test_expectations(compile_program(replace(source, thresholds=STRICT)), case)
+    program, strict = compile_program(source), compile_program(replace(source, thresholds=STRICT))
+    assert find_failed_test_expectations(program, case) == []
+    assert find_failed_test_expectations(strict, case)
+    assert program.revived_counts[60204] == [60122]
+    assert not strict.revived_counts and not stock_program().revived_counts

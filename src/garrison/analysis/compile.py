@@ -89,6 +89,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         rules=tree.rules,
         rules_by_info={rule.info: rule for rule in tree.rules},
         private_windows=frozenset(tree.private_windows),
+        revived_counts=tree.find_revived_counts(),
         moved_ids=order.moved_ids,
         lacks_stock=order.lacks_stock,
         reads_more_headers=order.lacks_stock or not source.thresholds.is_strict,

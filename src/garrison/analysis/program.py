@@ -7,7 +7,7 @@ requires. One scan of the log (`prefilter`) finds all ids that occur. The id -1 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -15,10 +15,11 @@ from garrison.analysis.child_index import ChildIndex
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
-from garrison.analysis.rules.cdb import CdbList
+from garrison.analysis.rules.cdb import MAX_NAMED, CdbList, describe_new_lines
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.program import SigmaProgram
 from garrison.core.errors import Diagnostic
+from garrison.core.log import join_first
 from garrison.wire.audit_event import AUDIT_NAME
 
 AFTER_PARENT: Final = "after_parent"
@@ -298,6 +299,8 @@ class Program:
     """
     private_windows: frozenset[int] = frozenset()
     """The windows whose counts do not mark an event as counted for other windows."""
+    revived_counts: Mapping[int, list[int]] = field(default_factory=dict)
+    """Maps the id of a count by group to the rules whose events a site's `if_matched_sid` takes from it in Wazuh 4.x."""
     prefilter: Prefilter | None = None
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
@@ -309,6 +312,15 @@ class Program:
     def rule_count(self) -> int:
         """The total number of Wazuh XML rules and Sigma rules."""
         return len(self.rules) + len(self.sigma.rules)
+
+    def describe_new_matches(self) -> Iterator[str]:
+        """Yield a notice for each list and each count that matches more than in Wazuh 4.x, and so may order blocks."""
+        yield from describe_new_lines(self.lists)
+        for count_id, rule_ids in self.revived_counts.items():
+            yield (
+                f"Rule {count_id} counts the events of {join_first(rule_ids, MAX_NAMED)} here, but not in Wazuh 4.x "
+                "or Garrison 0.4.0, where your if_matched_sid takes them away. Check its responses."
+            )
 
     def list_root_rules(self) -> list[RuleNode]:
         """Return the root rules of all layers."""

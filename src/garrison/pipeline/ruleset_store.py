@@ -17,7 +17,6 @@ import orjson
 from garrison.analysis.compile import compile_program, compile_skipping_broken_files
 from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
-from garrison.analysis.rules.cdb import describe_new_lines
 from garrison.analysis.ruleset_reader import build_thresholds, load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.home import Home
@@ -78,7 +77,7 @@ class RulesetStore:
             log.warning("%s", warning)
         if len(program.warnings) > MAX_LOGGED:
             log.warning("%d further warnings about the ruleset", len(program.warnings) - MAX_LOGGED)
-        for notice in describe_new_lines(program.lists):
+        for notice in program.describe_new_matches():
             log.info("%s", notice)
         if program.moved_ids:
             log.info(

@@ -170,6 +170,23 @@ def test_partial_check_warns_also_with_json_and_is_an_error_with_strict(
     assert check(home.root, "--strict") == 2
 
 
+def test_counts_that_come_alive_are_named_with_the_counted_rules(tmp_path: Path, capsys: Capture) -> None:
+    home = FormerHome(tmp_path / "ossec")
+    home.write(
+        "etc/rules/counts.xml",
+        """<group name="site,">
+        <rule id="100990" level="5"><match>never</match><group>guess,</group><description>x</description></rule>
+        <rule id="100991" level="9" frequency="8"><if_matched_group>guess</if_matched_group>
+        <description>x</description></rule>
+        <rule id="100992" level="9" frequency="30"><if_matched_sid>100990</if_matched_sid>
+        <description>x</description></rule></group>""",
+    )
+    home.store([KNOCK], "archives.json")
+    check(home.root, "--json")
+    (note,) = (note for note in json.loads(capsys.readouterr().out)["notes"] if "if_matched_sid" in note)
+    assert note.startswith("Rule 100991 counts the events of 100990 here, but not in Wazuh 4.x")
+
+
 def test_lines_of_lists_that_come_alive_are_named_with_their_rules(tmp_path: Path, capsys: Capture) -> None:
     home = FormerHome(tmp_path / "ossec", "<ruleset><list>etc/lists/feed</list></ruleset>")
     home.write("etc/lists/feed", "192.0.2.7:\n192.0.2.8\n192.0.2.128/25:\nword\n")

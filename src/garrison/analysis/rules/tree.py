@@ -90,6 +90,8 @@ class TreeBuilder:
 
         `is_starter` is True if the referring rule belongs to the starter ruleset.
         """
+        self._counted_by_site: set[int] = set()
+        """The ids that any other `if_matched_sid` names. Wazuh 4.x takes those from the counts by group too."""
         self._starter_windows: set[int] = set()
         self._searched: dict[int, int | None] = {}
         self._windows: list[tuple[bytes, bytes]] = []
@@ -342,8 +344,11 @@ class TreeBuilder:
             window = self._get_or_create_if_matched_sid_window(parsed_rule.matched_sid)
             is_shipped = is_starter_ruleset_file(parsed_rule.path)
             stops_groups = is_shipped or self._is_strict or is_stock_rule(parsed_rule.id, parsed_rule.path)
-            if stops_groups and parsed_rule.matched_sid in self._by_id:
-                self._counted_by_id.add((parsed_rule.matched_sid, is_shipped))
+            if parsed_rule.matched_sid in self._by_id:
+                if stops_groups:
+                    self._counted_by_id.add((parsed_rule.matched_sid, is_shipped))
+                else:
+                    self._counted_by_site.add(parsed_rule.matched_sid)
         elif parsed_rule.matched_group is not None:
             window = self._create_correlation_window(parsed_rule.id, b"group " + parsed_rule.matched_group)
             if is_starter_ruleset_file(parsed_rule.path):
@@ -471,6 +476,20 @@ class TreeBuilder:
                 )
                 if group_windows:
                     self.private_windows.add(sid_window)
+
+    def find_revived_counts(self) -> dict[int, list[int]]:
+        """Return the value of `Program.revived_counts`. Call this after `finish`."""
+        counted: dict[int | None, list[int]] = {}
+        for rule_id in sorted(self._counted_by_site):
+            rule = self._by_id[rule_id].rule
+            if rule.info.level > 0:  # no window records an event of level 0
+                for window in set(rule.feeds) - self._starter_windows - {self._sid_windows[rule_id]}:
+                    counted.setdefault(window, []).append(rule_id)
+        return {
+            rule.info.id: counted[rule.search.window]
+            for rule in self.rules
+            if rule.search is not None and rule.search.window in counted
+        }
 
     def select_roots(self, has_top_rule: Callable[[Rule], bool]) -> list[RuleNode]:
         """Return the roots of one layer, with the children that `has_top_rule` accepts."""

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from garrison.agent.responses import BUILTIN_RESPONSES, RESTART_RESPONSES
 from garrison.analysis.compile import compile_program, compile_skipping_broken_files
 from garrison.analysis.program import Program
-from garrison.analysis.rules.cdb import describe_new_lines, find_idle_line_warnings
+from garrison.analysis.rules.cdb import find_idle_line_warnings
 from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.backup.former_config import STOCK_FOLDERS
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
@@ -150,7 +150,7 @@ def _compile_ruleset(config: ManagerConfig, home: Home, report: MigrationReport)
         report.import_problems += [str(fault) for fault in error.faults if not fault.is_warning]
         program = compile_skipping_broken_files(source).program
     report.rules = program.rule_count
-    report.notes += [*describe_new_lines(program.lists), *map(str, find_idle_line_warnings(program.lists))]
+    report.notes += [*program.describe_new_matches(), *map(str, find_idle_line_warnings(program.lists))]
     left_out = [str(warning) for warning in program.warnings if warning.drops_rule]
     report.notes += left_out[:MAX_RULE_ERRORS_SHOWN]
     if len(left_out) > MAX_RULE_ERRORS_SHOWN:

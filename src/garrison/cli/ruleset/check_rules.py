@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.rules.cdb import describe_new_lines
 from garrison.analysis.ruleset_reader import load_ruleset, load_ruleset_from_folder
 from garrison.analysis.source import Source
 from garrison.cli.fault_text import format_with_source_line, split_ruleset_into_lines
@@ -61,7 +60,7 @@ def run(arguments: argparse.Namespace) -> int:
     if not arguments.quiet:
         for old, new in program.moved_ids.items():
             print(f"Your rule {old} has the id of a starter rule. That rule now has the id {new}.")
-        for notice in describe_new_lines(program.lists):
+        for notice in program.describe_new_matches():
             print(notice)
         responses, outputs = (config.responding.responses, config.outputs) if config else ((), ())
         for notice in find_uses_of_displaced_starter_rules(program, responses, outputs):
