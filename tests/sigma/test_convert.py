@@ -87,6 +87,7 @@ def test_unknown_sigma_logsource_can_be_mapped_to_a_decoder_with_custom_field_na
         ("a: [", "invalid YAML"),
         ("- just\n- a list\n", "wrong type"),
         ("[" * 100, "too many nested levels"),
+        ("&a [*a]", "too many nested levels"),
         ("#" * (2 << 20), "longer than"),
         (rule("{A|frobnicate: x}"), "frobnicate"),
         (rule("{A|re: '(?<!no )way'}"), "xpression"),
@@ -109,6 +110,34 @@ def test_invalid_rule_is_rejected_with_a_reason_and_other_files_are_still_conver
     conversion = converted(rule("{A: x}", title="good"), text)
     (refusal,) = conversion.refused
     assert refusal.path == "1.yml" and reason in refusal.reason
+    assert list(conversion.rules) == [uuid_of("good")]
+
+
+LONG_VALUE = f"{{A: {'x' * 2_000}}}"
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (rule(f"{{A: [&a {'x' * 2_000}{', *a' * 20}]}}"), 7),
+        (rule("{A: x}") + f"a: &a [{'x, ' * 15}]\nb: &b [{'*a, ' * 15}]\nc: [{'*b, ' * 15}]", 9),
+        (rule("{A|windash|windash: ' -a -b -c'}"), 7),
+        (rule(f"{{A{'|base64offset' * 6}: secret}}"), 7),
+        (rule(f"{{A{'|wide' * 12}: secret}}"), 7),
+        (rule(LONG_VALUE).replace("condition: sel", "condition: sel" + " and sel" * 20), 1),
+        (rule(LONG_VALUE).replace("condition: sel", "condition: sel" + " and 1 of s*" * 20), 1),
+        (rule(LONG_VALUE) + "---\naction: repeat\n" * 20, 22),
+        ("action: global\n" + rule(LONG_VALUE) + "---\nlevel: low\n" * 20, 23),
+    ],
+    ids=["alias", "aliases", "windash", "base64offset", "wide", "name", "pattern", "repeat", "global"],
+)
+def test_a_file_that_expands_too_much_is_refused_with_its_line(
+    monkeypatch: pytest.MonkeyPatch, text: str, line: int
+) -> None:
+    monkeypatch.setattr("garrison.sigma.growth.MAX_EXPANDED_BYTES", 20_000)
+    conversion = converted(rule(LONG_VALUE, title="good"), text)
+    (refusal,) = conversion.refused
+    assert refusal.path == "1.yml" and refusal.reason.startswith(f"line {line}: aliases, modifiers")
     assert list(conversion.rules) == [uuid_of("good")]
 
 

@@ -34,6 +34,7 @@ from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, get_source_
 from garrison.analysis.source import SourceFile
 from garrison.core.log import printable
 from garrison.sigma.formula import NotExpressible, find_missing_fields, translate_rule
+from garrison.sigma.growth import require_limited_growth
 
 LEVELS = {"INFORMATIONAL": 3, "LOW": 5, "MEDIUM": 8, "HIGH": 12, "CRITICAL": 14}
 """The alert level for each Sigma severity level. A rule without a level counts as medium."""
@@ -228,6 +229,7 @@ def _parse_collection(text: bytes) -> SigmaCollection:
         depth += isinstance(step, yaml.CollectionStartEvent) - isinstance(step, yaml.CollectionEndEvent)
         if depth > MAX_DEPTH:
             raise NotExpressible("the file has too many nested levels")
+    require_limited_growth(yaml.compose_all(text, _RuleLoader))
     documents = [
         yaml_document for yaml_document in yaml.load_all(text, _RuleLoader) if yaml_document is not None
     ]
