@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -142,3 +146,21 @@ def test_the_cursor_stays_before_an_unfinished_run_so_a_restart_loses_no_alert(t
     with OutputLab(tmp_path, section) as lab:
         assert lab.deliver().delivered == 3
     assert list_runs(tmp_path) == [1, 2, 3]
+
+
+def deliver_until_killed(root: Path) -> None:
+    """Run in a process of its own, which the run of alert 5 kills before it has done its work."""
+    text = f'. "$1"; if [ $ruledescription = n5 ] && mkdir killed; then kill -9 {os.getpid()}; exit; fi; {NUMBER}'
+    with scripted(root, text, "<parallel>4</parallel>") as lab:
+        lab.deliver(*numbered(12))
+
+
+def test_a_kill_during_parallel_runs_loses_no_alert(tmp_path: Path) -> None:
+    code = f"from {__name__} import *; deliver_until_killed(Path({str(tmp_path)!r}))"
+    killed = subprocess.run(
+        [sys.executable, "-c", code], cwd=Path(__file__).parents[3], timeout=60, check=False
+    )
+    assert killed.returncode == -signal.SIGKILL and 5 not in list_runs(tmp_path)
+    with OutputLab(tmp_path, "<integration><name>custom-a</name><parallel>4</parallel></integration>") as lab:
+        lab.deliver()
+    assert set(list_runs(tmp_path)) == set(range(12))
