@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cache
+from pathlib import Path
 
 import pytest
 
 from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context, build_alert_object
-from garrison.alerts.response import ActiveResponseSelector
+from garrison.alerts.response import ActiveResponseSelector, ResponseOrder
+from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.explain import explain_as_lines
@@ -28,17 +31,22 @@ from garrison.analysis.state import new_state
 from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
 from garrison.cli.ruleset.cases import analyze_logs, find_failed_test_expectations, parse_rule_test_case
 from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
-from garrison.config.model import RespondingConfig, ResponseConfig
+from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
 from garrison.demo.break_in import ATTACKER, HOSTS, list_attack_steps
 from garrison.history.rehearsal.changes import merge_node_backtest_reports
 from garrison.history.rehearsal.detector import Detector
 from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.replay import RulesetReplay
 from garrison.incidents.grouping.signals import collect_signals
+from garrison.ingest.ports import AgentEvent
+from garrison.pipeline.events import EventPipeline
+from garrison.pipeline.response_orders import ActiveResponseTrigger
+from garrison.registry.model import Agent
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
 from tests.incidents.lab import Site
 from tests.sigma import lab as sigma
+from tests.support.clock import FakeClock
 from tests.support.json_lines import read_rows
 from tests.support.reference import reference_path, with_stock_set
 from tests.support.starter import starter_program
@@ -348,6 +356,74 @@ def test_a_brute_force_gets_only_the_alerts_of_the_stock_set(failures: int) -> N
     assert {verdict.layer for verdict in counts} == {"", "starter"}
     assert [verdict.rule.id for verdict in counts if verdict.is_alert] == [5712]
     assert not any(verdict.layer for verdict in verdicts if verdict.is_alert)
+
+
+@pytest.mark.parametrize(
+    "finding",
+    [
+        b"NTFS Alternate data stream found: 'C:\\a.exe:Zone.Identifier'. Possible hidden content.",
+        b"Application Found: Chat/IM - Skype. File: C:\\skype.exe.",
+        b"File '/srv/x' is owned by root and has written permissions to anyone.",
+        b"Starting syscheck scan.",
+    ],
+)
+def test_a_rootcheck_finding_that_the_stock_set_keeps_quiet_gets_no_added_alert(finding: bytes) -> None:
+    first = Analyzer(stock_program(), host_name=b"m").analyze(Arrival("9", LOCATION, finding, AT))
+    assert first.rule.id in (511, 514, 515, 522)
+    assert not any(verdict.is_alert for verdict in (first, *first.further))
+
+
+def test_each_start_of_an_agent_gets_only_the_stock_alert() -> None:
+    assert alerts(stock_program(), *["ossec: Agent started: 'gate->any'."] * 2) == [501, 503]
+
+
+DOVECOT = (
+    HEAD + "dovecot: imap-login: Disconnected (auth failed, 1 attempts in 2 secs): "
+    "user=<till>, method=PLAIN, rip=203.0.113.9, lip=10.0.0.1, TLS, session=<a>"
+)
+NOT_FOUND = '203.0.113.9 - - [25/Nov/2026:10:00:00 +0000] "GET /page HTTP/1.1" 404 12 "-" "Mozilla/5.0"'
+
+
+@pytest.mark.parametrize(
+    ("logs", "starter_count", "stock_counts"),
+    [
+        ([DOVECOT] * 12, 202343, [9751]),
+        ([DOVECOT] * 100, 202343, [9751] * 12),
+        ([NOT_FOUND] * 12, 201023, []),
+        ([NOT_FOUND] * 100, 201023, [31151] * 7),
+        ([NOT_FOUND.replace("404", "401")] * 14, 201024, [31151]),
+        ([GUESS, GUESS.replace("till", "invalid user bob")] * 8, 200110, [5763, 5712]),
+    ],
+    ids=["Dovecot 12", "Dovecot 100", "404 12", "404 100", "401", "SSH"],
+)
+def test_an_earlier_starter_count_joins_the_incident_of_the_stock_count_and_orders_no_response(
+    tmp_path: Path, logs: list[str], starter_count: int, stock_counts: list[int]
+) -> None:
+    responses = (
+        ResponseConfig(name="level0", executable="drop", on_sender=True, level=10),
+        ResponseConfig(name="group0", executable="drop", on_sender=True, level=10, rules_group=r"\w"),
+    )
+    config, orders = ManagerConfig(responding=RespondingConfig(responses=responses)), list[ResponseOrder]()
+
+    async def play() -> None:
+        clock, agent = FakeClock(), Agent(id="001", name="gate", ip="any", key="k")
+        sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="m"), clock)
+        trigger = ActiveResponseTrigger(config, lambda verdict: b"{}", orders.append, clock)
+        pipeline = EventPipeline(Analyzer(stock_program(), host_name=b"m"), sink, lambda: AT, trigger)
+        pipeline.submit_events([AgentEvent(agent, "1", b"/var/log/x", log.encode(), AT) for log in logs])
+        await sink.flush()
+
+    asyncio.run(play())
+    lines, site = (tmp_path / "alerts/alerts.json").read_bytes().splitlines(), Site()
+    raised = [json.loads(line)["rule"] for line in lines]
+    assert [int(one["id"]) for one in raised if one["level"] >= 10] == [starter_count, *stock_counts]
+    for signal in collect_signals(lines)[0]:
+        site.grouper.add(signal)
+    (incident,) = site.queue()
+    assert {int(activity.rule_id) for activity in incident.activities} >= {starter_count, *stock_counts}
+    assert [
+        (order.name, int(json.loads(order.payload)["parameters"]["alert"]["rule"]["id"])) for order in orders
+    ] == [(response.name, rule_id) for rule_id in stock_counts for response in responses]
 
 
 def test_the_break_in_of_the_demo_is_one_incident_with_and_without_the_stock_set() -> None:

@@ -34,7 +34,6 @@ def test_openssh_sample_log_raises_alerts_for_each_attacker_and_the_successful_l
         200104: 1,
         200209: 4,  # with the next one: six brute force attacks
         200110: 2,
-        200124: 1,  # many addresses try root
         200109: 2,  # too many failures on one connection, for root and for admin
         200115: 6,  # scanners that have not guessed a password before
         200101: 1,  # the real login, and its session
@@ -47,7 +46,7 @@ def test_openssh_sample_log_raises_alerts_for_each_attacker_and_the_successful_l
     assert int(shown[-1].event.by_name[COUNT_FIELD]) == 17
 
 
-@pytest.mark.parametrize(("name", "attacks"), [("OpenSSH_2k.log", 7), ("Linux_2k.log", 32)])
+@pytest.mark.parametrize(("name", "attacks"), [("OpenSSH_2k.log", 6), ("Linux_2k.log", 32)])
 def test_each_attacking_ip_raises_exactly_one_alert_of_level_10_or_higher(name: str, attacks: int) -> None:
     sources = [each.event.static.get("srcip") for each in judged(name) if each.is_alert and each.level >= 10]
     assert len(sources) == len(set(sources)) == attacks

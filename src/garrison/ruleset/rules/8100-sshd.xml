@@ -252,7 +252,7 @@
     <if_sid>200104</if_sid>
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_user />
-    <different_srcip />
+    <distinct>srcip</distinct>
     <throttle timeframe="3600">dstuser</throttle>
     <description>sshd: many addresses try the password of $(dstuser).</description>
     <mitre>

@@ -155,7 +155,7 @@
 
   <rule id="203052" level="0">
     <if_sid>203050</if_sid>
-    <match>^Starting rootcheck scan|^Ending rootcheck scan</match>
+    <regex type="pcre2">(?i)^(?:Starting|Ending) (?:rootcheck|syscheck|OpenSCAP|CIS-CAT|Azure-logs) scan</regex>
     <description>rootcheck: a scan began or ended.</description>
   </rule>
 
@@ -185,6 +185,12 @@
       <id>T1040</id>
     </mitre>
     <group>rootkit,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203056" level="0">
+    <if_sid>203050</if_sid>
+    <regex type="pcre2">(?i)^NTFS Alternate data stream found: '.*(?:(?:Thumbs\.db:encryptable|:Zone\.Identifier)'\.|Exchsrvr/Mailroot/vsi)|^Application Found(?!.*(?:Adware|Spyware))|^File '.*' is owned by root and has written permissions to anyone</regex>
+    <description>rootcheck: a common finding that is no sign of an attack.</description>
   </rule>
 </group>
 
