@@ -23,7 +23,7 @@ from garrison.registry.model import Agent
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.stock_agent import UNAME, StockAgent
 from tests.support.ports import free_ports
-from tests.support.reference import reference_path
+from tests.support.reference import copy_full_ruleset, reference_path
 from tests.support.shifted_node import stop_clock
 
 MARK = b"end of a recorded message"
@@ -87,10 +87,7 @@ def read_run(run: str) -> list[Any]:
 
 def install_ruleset(home: Path, further_rules: str, syslog_port: int, mode: str) -> None:
     full = reference_path("ruleset/full")
-    for folder in ("rules", "decoders"):
-        shutil.copytree(
-            full / folder, home / "ruleset" / folder, dirs_exist_ok=True
-        )  # beside the starter ruleset
+    copy_full_ruleset(home / "ruleset")  # beside the starter ruleset
     shutil.copytree(full / "lists", home / "etc/lists", dirs_exist_ok=True)
     (home / "etc/rules/local_rules.xml").write_text(further_rules + MARK_RULE)
     names = json.loads((full / "ruleset.json").read_text())["lists"]

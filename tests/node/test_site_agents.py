@@ -18,7 +18,7 @@ from tests.node.cluster.test_drain import enroll
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
 from tests.support.own_host import is_heard, require_tools, run_on_own_host
-from tests.support.reference import reference_path
+from tests.support.reference import copy_full_ruleset, reference_path
 
 GARRISON = (sys.executable, "-P", "-m", "garrison.cli.main")
 """A command of its own, because forked nodes would not be in the namespaces of the test."""
@@ -105,7 +105,7 @@ def test_the_documented_response_blocks_an_attacker_and_the_stock_ruleset_report
     tmp_path: Path,
 ) -> None:
     require_tools("nft")
-    case, stock = reference_path("cases/sites/09-responses-on-our-agent"), reference_path("ruleset/full")
+    case = reference_path("cases/sites/09-responses-on-our-agent")
     home, log, attacker = tmp_path / "agent", tmp_path / "auth.log", "203.0.113.7"
     example = re.findall(r"```xml\n(.*?)```", DOCS.read_text(), re.DOTALL)[0]
     responses = RESPONSE.format(name="note.sh") + RESPONSE.format(name="missing")
@@ -113,8 +113,7 @@ def test_the_documented_response_blocks_an_attacker_and_the_stock_ruleset_report
     def scene() -> None:
         with cluster(tmp_path, start=False, program=GARRISON) as nodes:
             manager = nodes["m1"].home
-            for folder in ("decoders", "rules"):
-                shutil.copytree(stock / folder, manager / "ruleset" / folder, dirs_exist_ok=True)
+            copy_full_ruleset(manager / "ruleset")
             (manager / "etc/rules/own.xml").write_text(RULE)
             append(manager / "etc/ossec.conf", f"<ossec_config>{example}{responses}</ossec_config>")
             nodes.start()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -41,6 +42,16 @@ def load_full_ruleset(root: Path = ROOT) -> Source:
         replace(file, text=text) if file.path.endswith(WINDOWS_BASE_RULES) else file for file in source.rules
     )
     return replace(source, rules=tuple(rules))
+
+
+def copy_full_ruleset(folder: Path) -> None:
+    """Add the `rules` and `decoders` of `load_full_ruleset` to a folder."""
+    folder.mkdir(exist_ok=True)
+    for kind in ("rules", "decoders"):
+        (folder / kind).mkdir(exist_ok=True)
+        for path in reference_path(f"ruleset/full/{kind}").iterdir():
+            source = ROOT / "ruleset/rules" / path.name if path.name == WINDOWS_BASE_RULES else path
+            shutil.copyfile(source, folder / kind / path.name)
 
 
 def full_source() -> Source:

@@ -15,7 +15,8 @@ from garrison.cli.migrate.report import MigrationReport
 from garrison.cli.migrate.trial_import import try_import
 from tests.cli.migrate.lab import FILES, NOW, START, FormerHome, Stored, list_changes, list_reasons
 from tests.support.json_lines import read_rows
-from tests.support.reference import reference_path
+from tests.support.reference import copy_full_ruleset, reference_path
+from tests.support.windows_vectors import read_windows_vectors
 
 LOGON = Stored(5, '{"win":{"system":{"eventID":"4625"}}}', 104, "EventChannel")
 TWO_LINES = Stored(6, "first line\nsecond line", 105)
@@ -165,27 +166,50 @@ def test_alerts_from_before_the_archive_and_missing_days_make_the_check_partial(
     assert "1 alerts are in no archive" in report.gaps[0] and "no records from 2026-03-03" in report.gaps[1]
 
 
+def make_stock_home(folder: Path) -> FormerHome:
+    ruleset, home = reference_path("ruleset"), FormerHome(folder)
+    shutil.rmtree(home.root / "ruleset")
+    copy_full_ruleset(home.root / "ruleset")
+    shutil.copytree(ruleset / "full/lists", home.root / "etc/lists")
+    names = json.loads((ruleset / "full/ruleset.json").read_text())["lists"]
+    lists = "".join(f"<list>{name}</list>" for name in names)
+    home.write("etc/ossec.conf", f"<ossec_config><ruleset>{lists}</ruleset></ossec_config>")
+    return home
+
+
+@pytest.mark.slow
+def test_the_stored_windows_events_of_a_stock_manager_keep_their_verdicts(tmp_path: Path) -> None:
+    home = make_stock_home(tmp_path / "ossec")
+    lines = reference_path("cases/sites/21-windows-values/archives.json").read_text().splitlines()
+    for number, vector in enumerate(read_windows_vectors(), 2):
+        record = {
+            "timestamp": "2026-11-25T10:00:00.000+0000",
+            "rule": {"id": vector["rule_id"], "level": vector["level"] or 0},
+            "agent": {"id": f"{number:03}", "name": f"pc{number}"},
+            "full_log": json.dumps({"win": vector["win"]}, ensure_ascii=False, separators=(",", ":")),
+            "location": "EventChannel",
+        }
+        lines.append(json.dumps(record))
+    home.write("logs/archives/archives.json", "\n".join(lines) + "\n")
+    report = MigrationReport()
+    compare_records(home.root, try_import(home.root, report), report, 0, NOW)
+    assert [one for one in report.differences if one.cause != STARTER_CAUSE] == []
+    assert (report.records, list_reasons(report)) == (len(lines), {"windows_event": 1})
+
+
 @pytest.mark.slow
 def test_a_stock_home_has_no_difference_from_the_answers_of_a_stock_manager(
     tmp_path: Path,
 ) -> None:
-    ruleset, home = reference_path("ruleset"), FormerHome(tmp_path / "ossec")
-    shutil.rmtree(home.root / "ruleset")
-    for kind, folder in (
-        ("rules", "ruleset/rules"),
-        ("decoders", "ruleset/decoders"),
-        ("lists", "etc/lists"),
-    ):
-        shutil.copytree(ruleset / "full" / kind, home.root / folder)
-    names = json.loads((ruleset / "full/ruleset.json").read_text())["lists"]
-    lists = "".join(f"<list>{name}</list>" for name in names)
-    home.write("etc/ossec.conf", f"<ossec_config><ruleset>{lists}</ruleset></ossec_config>")
+    ruleset, home = reference_path("ruleset"), make_stock_home(tmp_path / "ossec")
     lines, time = [], START
     for folder in (ruleset, ruleset / "more"):
         logs = {case["id"]: case["logs"] for case in read_rows(folder / "cases.jsonl")}
         for case in read_rows(folder / "golden.jsonl"):
             time += timedelta(hours=23)  # each case had an empty memory
             for log, answer in zip(logs[case["id"]], case["answers"], strict=True):
+                if "win" in answer["output"].get("data", {}) and log.startswith("{"):
+                    continue  # these answers came from a changed rule 60000
                 record = {
                     "timestamp": f"{time:%Y-%m-%dT%H:%M:%S}.000+0000",
                     "full_log": log,
