@@ -22,6 +22,7 @@ import duckdb
 
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
+from garrison.core.windows_values import append_resolved_text
 from garrison.history.alert_rows import parse_alerts
 from garrison.history.columns import AGE_MS_SQL, Rows, computed_columns_sql
 from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
@@ -186,12 +187,12 @@ class HistoryReader:
         if self.folder.kind == "alerts":
             lines = BytesIO(block).readlines()
             for text in self._required_texts:
-                lines = [line for line in lines if text in line.lower()]
+                lines = [line for line in lines if text in append_resolved_text(line).lower()]
             rows, may_match = parse_alerts(lines), True
         else:
             rows = parse_events(block)
             searched = (
-                (join_messages(rows) + join_searched_values(rows.batch)).lower()
+                append_resolved_text(join_messages(rows) + join_searched_values(rows.batch)).lower()
                 if self._required_texts
                 else b""
             )

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from garrison.core.errors import StoreError
+from garrison.core.windows_values import append_resolved_text
 from garrison.history.alert_rows import ALERT_COLUMNS, parse_alerts, sort_lines_by_rule
 from garrison.history.event_rows import EVENT_COLUMNS, join_messages, join_searched_values, parse_events
 from garrison.history.folder_store import (
@@ -141,7 +142,7 @@ def write_alerts(path: Path, blocks: Iterable[bytes]) -> WrittenFile:
             sums.add(alerts.batch)
             damaged += alerts.damaged
             times_ms += _find_time_bounds_ms(alerts.batch["@timestamp"])
-            words.add_text(alerts.batch["record"][0].data)
+            words.add_text(append_resolved_text(alerts.batch["record"][0].data))
             addresses = filter(None, (*new_keys["source.ip"], *new_keys["destination.ip"]))
             words.add_addresses(" ".join(addresses).encode())
         writer.finish()
@@ -158,7 +159,7 @@ def _write_events(path: Path, blocks: Iterable[bytes]) -> WrittenFile:
             new_keys = writer.append(events.batch)
             damaged += events.damaged
             times_ms += _find_time_bounds_ms(events.batch["@timestamp"])
-            messages = join_messages(events)
+            messages = append_resolved_text(join_messages(events))
             uuid_keys += b"".join(sorted(extract_uuid_keys(messages)))
             for text in (messages, join_searched_values(new_keys)):
                 words.add_text(text)

@@ -11,6 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.core.agent_scope import AgentPeriod
+from garrison.core.windows_values import append_resolved_text
 from garrison.history.alert_rows import parse_alerts
 from garrison.history.columns import computed_columns_sql
 from garrison.history.database import HistoryDatabase
@@ -178,8 +179,9 @@ def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFi
         for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
     ]
     for line, needed in product(found, list_required_substrings(filter)):
-        assert needed in line.lower() and all(
-            word in b" ".join(extract_index_words(line)) for word in extract_index_words(needed)
+        searched = append_resolved_text(line)
+        assert needed in searched.lower() and all(
+            word in b" ".join(extract_index_words(searched)) for word in extract_index_words(needed)
         )
     return {json.loads(line)["id"] for line in found}
 

@@ -17,13 +17,11 @@ from garrison.core.times import parse_iso_time
 from garrison.history.search.messages import AlertFilter
 from garrison.history.search.statement import (
     build_ip_address_regex,
-    build_ipv6_search_regex,
+    build_text_regex,
     build_user_name_regex,
-    escape_json_text,
-    is_ipv6,
 )
 from garrison.history.search.values import get_field_texts
-from garrison.query.checks import compile_alert_query_clause, list_alternative_spellings
+from garrison.query.checks import compile_alert_query_clause
 from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import Condition
 
@@ -56,15 +54,11 @@ def build_alert_matcher(alert_filter: AlertFilter) -> AlertPredicate:
     if alert_filter.user:
         tests.append(_build_field_regex_predicate("related.user", build_user_name_regex(alert_filter.user)))
     if alert_filter.text:
-        texts = [
-            escape_json_text(text).lower() for text in list_alternative_spellings(alert_filter.text, "~")
-        ]
-        patterns = [
-            *map(re.escape, texts),
-            *([build_ipv6_search_regex(alert_filter.text)] if is_ipv6(alert_filter.text) else []),
-        ]
-        finds = re.compile("|".join(patterns)).search
-        tests.append(lambda alert, line: finds(line) is not None)
+        finds, finds_entities = (
+            re.compile(build_text_regex(alert_filter.text.lower(), "alerts", with_entities=wish)).search
+            for wish in (False, True)
+        )
+        tests.append(lambda alert, line: (finds_entities if "&" in line else finds)(line) is not None)
     if alert_filter.rule_group:
         tests.append(lambda alert, line: alert_filter.rule_group in get_field_texts(alert, "rule.groups"))
     if alert_filter.where is not None:

@@ -14,6 +14,7 @@ from typing import Any
 
 from garrison.alerts.plain_alert import ESCAPES_MARK
 from garrison.core.agent_scope import END_MS
+from garrison.core.windows_values import escape_xml_text, list_entity_patterns
 from garrison.history.columns import COALESCED_COLUMNS, COPIED_COLUMNS, RELATED, TEXTS
 from garrison.history.search.messages import AlertFilter, CountAlerts, CountValues, FindSorted
 from garrison.history.segments import Kind
@@ -97,6 +98,9 @@ _PERIODS_OF_COUNTED_AGENTS = """CASE WHEN contains(record, '"correlation":') THE
 _split_at_escapes = re.compile(r'[\\"&<>\x00-\x1f]').split
 """Splits a text at the characters that Windows events escape."""
 _SEARCHED = {"alerts": "record", "events": '"event.original"'}
+_TEXT_TEST = """CASE WHEN contains({0}, '&') THEN regexp_matches({0}, ?, 'i')
+    ELSE regexp_matches({0}, ?, 'i') END"""
+"""SQL for a free text. Only a record with `&` needs the larger regular expression that knows the entities."""
 
 
 def _build_select(
@@ -294,15 +298,11 @@ def _build_filter_condition_sql(alert_filter: AlertFilter) -> Statement:
     if alert_filter.rule_group:
         add_condition('list_contains("rule.groups", ?)', alert_filter.rule_group)
     if alert_filter.text:
-        texts = [
-            escape_json_text(text) if alert_filter.kind == "alerts" else text
-            for text in list_alternative_spellings(alert_filter.text, "~")
-        ]
-        patterns = [
-            *map(escape_for_re2, texts),
-            *([build_ipv6_search_regex(alert_filter.text)] if is_ipv6(alert_filter.text) else []),
-        ]
-        add_condition(f"regexp_matches({_SEARCHED[alert_filter.kind]}, ?, 'i')", "|".join(patterns))
+        add_condition(
+            _TEXT_TEST.format(_SEARCHED[alert_filter.kind]),
+            build_text_regex(alert_filter.text, alert_filter.kind, with_entities=True),
+            build_text_regex(alert_filter.text, alert_filter.kind, with_entities=False),
+        )
     if alert_filter.where is not None:
         where = build_sql_condition(
             alert_filter.where,
@@ -333,6 +333,26 @@ def _build_ip_address_condition_sql(address: str, record_kind: Kind) -> Statemen
             '(contains("event.original", ?) AND regexp_matches("event.original", ?))', (address, whole)
         )
     return join_statements([*parts, in_log] if record_kind == "events" else parts, " OR ")
+
+
+def build_text_regex(text: str, record_kind: Kind, *, with_entities: bool) -> str:
+    """Return a regular expression that finds a free text in an alert's JSON line or in an event's log.
+
+    `with_entities` adds the form of a Windows value, in which an entity may stand for any character.
+    """
+
+    def quote(spelling: str) -> str:
+        return escape_for_re2(escape_json_text(spelling) if record_kind == "alerts" else spelling)
+
+    patterns = list(map(quote, list_alternative_spellings(text, "~")))
+    if is_ipv6(text):
+        patterns.append(build_ipv6_search_regex(text))
+    if with_entities:
+        choices = (
+            (quote(escape_xml_text(character)), *list_entity_patterns(character)) for character in text
+        )
+        patterns.append("".join(f"(?:{'|'.join(spellings)})" for spellings in choices))
+    return "|".join(patterns)
 
 
 def is_ipv6(text: str) -> bool:
@@ -376,7 +396,7 @@ def escape_json_text(text: str) -> str:
 def list_required_substrings(alert_filter: AlertFilter) -> list[bytes]:
     """Return substrings that every matching record must contain: an alert's JSON line, or an event's values.
 
-    They are lowercase ASCII, and must be compared without regard to letter case.
+    They are lowercase ASCII. Compare them with the result of `append_resolved_text`, without regard to letter case.
     """
     address = "" if ":" in alert_filter.address else alert_filter.address  # IPv6 has many spellings
     free_texts = [] if is_ipv6(alert_filter.text) else _split_at_escapes(alert_filter.text)
