@@ -63,6 +63,17 @@ async def test_the_links_of_an_alert_lead_to_pages_that_find_this_alert(tmp_path
 
 
 @played
+async def test_the_page_of_a_forwarded_computer_finds_its_alerts(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        alert = samples.make_alert(
+            5, "a login", "collector", data={"win": {"system": {"computer": "PC7.corp.example"}}}
+        )
+        keep_alerts(lab, alert | {"decoder": {"name": "windows_eventchannel"}})
+        page = await lab.get("/find?q=pc7.corp.example")
+        assert kinds_on(page) == ["host"] and "<b>1</b>Alerts" in page
+
+
+@played
 async def test_an_ambiguous_word_shows_its_agent_its_host_its_user_and_their_incidents(
     tmp_path: Path,
 ) -> None:

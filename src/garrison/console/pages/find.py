@@ -217,11 +217,10 @@ def _build_filters(entity: Entity, kind: str) -> dict[str, Any]:
         case "file":
             return {"q": build_equality_query("file.path", value)}
     by_id = [f"agent.id={value.zfill(3)}"] if re.fullmatch("[0-9]{1,8}", value) else []
-    return {
-        "q": ",".join(
-            [*(build_equality_query(name, value) for name in ("agent.name", "host.hostname")), *by_id]
-        )
-    }
+    by_name = [build_equality_query(name, value) for name in ("agent.name", "host.hostname")]
+    computer = build_equality_query("data.win.system.computer", value)
+    forwarded = f"(decoder.name=windows_eventchannel;{computer})"  # the column saves reading other records
+    return {"q": ",".join([*by_name, *by_id, forwarded])}
 
 
 def _list_state_searches(entity: Entity) -> dict[str, str]:
