@@ -65,6 +65,18 @@ class Activity(Struct, kw_only=True):
         return [Host(self.host.agent_id, name or self.host.name) for name in self.computers]
 
     @property
+    def may_have_more_computers(self) -> bool:
+        """True if the list of computers is full."""
+        return len(self.computers) >= MAX_COMPUTERS
+
+    def has_host(self, name: str) -> bool:
+        """Return True for the agent's name, and for a computer's name in any letter case, with or without its domain."""
+        computers = map(str.lower, self.computers)
+        return name == self.host.name or any(
+            name.lower() in (full, full.partition(".")[0]) for full in computers
+        )
+
+    @property
     def span_ms(self) -> tuple[int, int]:
         """The times of the first and the last alert in milliseconds."""
         return round(self.first_at * 1000), round(self.last_at * 1000)
@@ -137,6 +149,18 @@ class Incident(Struct, kw_only=True):
         """The hosts as people read them: a collector of Windows events gives way to the computers behind it."""
         ordered = sorted(self.activities, key=lambda activity: activity.first_at)
         return list(dict.fromkeys(host for activity in ordered for host in activity.named_hosts))
+
+    @property
+    def may_have_more_hosts(self) -> bool:
+        """True if `named_hosts` may lack hosts, because a list of computers or that of the activities is full."""
+        return self.unlisted_count > 0 or any(
+            activity.may_have_more_computers for activity in self.activities
+        )
+
+    @property
+    def may_have_more_accounts(self) -> bool:
+        """True if the alerts may have accounts that no activity names."""
+        return self.unlisted_count > 0 or any(len(item.accounts) >= MAX_ACCOUNTS for item in self.activities)
 
     @property
     def title_rule_id(self) -> str:

@@ -46,7 +46,7 @@ def build_record(change: str, incident: Incident, work: Work, at: datetime, host
     facts = {
         "Score": f"{incident.score:g}" if activities else "",
         "Alerts": str(incident.alert_count or ""),
-        "Hosts": join_first([host.name for host in hosts], 5),
+        "Hosts": join_first([host.name for host in hosts], 5) + " (or more)" * incident.may_have_more_hosts,
         "From": join_first(names["addresses"], 3),
         "Accounts": join_first(names["accounts"], 3),
         "Owner": work.owner,
@@ -82,6 +82,7 @@ def build_record(change: str, incident: Incident, work: Work, at: datetime, host
             **{name: format_iso_time(seconds * 1000) for name, seconds in period.items()},
             "alert_count": incident.alert_count,
             "host_count": len(hosts),
+            **({"may_have_more_hosts": True} if incident.may_have_more_hosts else {}),
             "hosts": [{"id": host.agent_id, "name": host.name} for host in hosts[:MAX_RECORD_NAMES]],
             **{name: values[:MAX_RECORD_NAMES] for name, values in names.items()},
             "reasons": [describe_reason(reason) for reason in incident.reasons],

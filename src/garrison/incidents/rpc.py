@@ -52,6 +52,8 @@ class IncidentSummary(Struct, frozen=True, kw_only=True):
     accounts: Sequence[Text]
     work: Work
     is_partial: bool = False
+    may_have_more_hosts: bool = False
+    """True if `host_count` is a lower bound."""
 
 
 class IncidentPage(Struct, frozen=True, kw_only=True):

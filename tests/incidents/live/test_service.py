@@ -15,8 +15,10 @@ from garrison.core.errors import CoordinationError, Refused
 from garrison.core.rpc import encode
 from garrison.history.copies.copy_store import CopyStore
 from garrison.incidents.live import signal_server, store
+from garrison.incidents.live.answers import COMPUTERS_GAP, FILTER_GAP
 from garrison.incidents.live.rpc import ExportIncidents, ImportIncidents, SavedIncidents
-from tests.incidents.lab import START
+from garrison.incidents.model import MAX_ACCOUNTS, MAX_COMPUTERS
+from tests.incidents.lab import START, alert_line
 from tests.incidents.live.lab import TODAY, Lab, append_alerts, make_alert, restrict_to
 from tests.support.played import played
 
@@ -260,3 +262,26 @@ async def test_a_backup_that_waits_on_disk_is_restored_at_the_first_start(tmp_pa
     await lab.group()
     assert await lab.counts() == {1: 1}
     assert not (lab.folder / "m1" / "restored").exists()
+
+
+@pytest.mark.parametrize("is_cut", [False, True])
+@played
+async def test_an_incident_with_unlisted_computers_says_so(tmp_path: Path, is_cut: bool) -> None:
+    lab, last = Lab(tmp_path), MAX_COMPUTERS if is_cut else 2
+    names = [f"PC{number}.corp.example" for number in range(last + 1)]
+    await lab.group(*(alert_line(data={"win": {"system": {"computer": name}}}) for name in names))
+    whole, first, other = [await lab.page(host=host) for host in ("", "pc0", "002")]
+    assert [row.may_have_more_hosts for row in whole.items] == [is_cut]
+    assert (first.total, other.total, [*whole.gaps, *first.gaps, *other.gaps]) == (1, 0, [])
+    for page in (await lab.page(host=names[last]), await lab.page(text=names[last])):
+        assert (page.total, page.gaps) == ((0, [FILTER_GAP]) if is_cut else (1, []))
+    assert (await lab.page(host=names[last], rule_id="2")).gaps == []
+    assert (await lab.show(1)).gaps == [COMPUTERS_GAP] * is_cut
+
+
+@played
+async def test_a_filter_by_an_unlisted_account_reports_a_gap(tmp_path: Path) -> None:
+    lab = Lab(tmp_path)
+    await lab.group(*(alert_line(data={"dstuser": f"u{number}"}) for number in range(MAX_ACCOUNTS + 1)))
+    listed, unlisted = await lab.page(account="u0"), await lab.page(account=f"u{MAX_ACCOUNTS}")
+    assert (listed.total, listed.gaps, unlisted.total, unlisted.gaps) == (1, [], 0, [FILTER_GAP])

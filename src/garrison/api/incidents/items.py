@@ -53,6 +53,8 @@ class SummaryItem(WorkItem, frozen=True, kw_only=True):
     alert_count: int
     rule_count: int
     host_count: int
+    may_have_more_hosts: bool = False
+    """True if `host_count` is a lower bound."""
     hosts: Sequence[HostItem]
     addresses: Sequence[str]
     accounts: Sequence[str]
@@ -270,6 +272,7 @@ def build_detail_item(detail: IncidentDetail, *, may_update: bool) -> DetailItem
         alert_count=incident.alert_count,
         rule_count=len({activity.rule_id for activity in activities}),
         host_count=len(incident.named_hosts),
+        may_have_more_hosts=incident.may_have_more_hosts,
         hosts=[build_host_item(host) for host in incident.named_hosts],
         addresses=_list_distinct(activity.address for activity in ranked),
         accounts=_list_distinct(account for activity in ranked for account in activity.accounts),

@@ -181,6 +181,7 @@ def _list_incidents(options: argparse.Namespace) -> int:
 def _format_row(item: SummaryItem) -> tuple[object, ...]:
     hosts = ", ".join(host.name for host in item.hosts[:2])
     hosts += f" and {item.host_count - 2} more" if item.host_count > 2 else ""
+    hosts += " (or more)" * item.may_have_more_hosts
     state = item.verdict or item.status
     address = "".join(item.addresses[:1]) + (" and more" if item.addresses[1:] else "")
     return item.id, item.score, state, item.owner, item.last_at, item.alert_count, hosts, address, item.title

@@ -34,6 +34,9 @@ MAX_NOTES_BYTES = 300 << 10
 MAX_PART_BYTES = 450 << 10
 """The activities or the notes in one answer, so that it fits into a message between nodes. A gap names the rest."""
 
+FILTER_GAP = "the filter may miss incidents that are too large to list all their values: search the alerts"
+COMPUTERS_GAP = "the incident may have more computers than it lists: search the alerts"
+
 Rights = PastRights | None
 """The permitted agents and periods; None for all."""
 
@@ -96,20 +99,34 @@ def _restrict(case: Case, rights: Rights, baseline: Baseline) -> Case | None:
 def list_incidents(
     cases: Iterable[Case], baseline: Baseline, request: ListIncidents, rights: Rights
 ) -> IncidentPage:
-    """Return one page of the queue, without gaps."""
-    statuses, rows = dict.fromkeys(STATUSES, 0), []
+    """Return one page of the queue, with a gap if the filter may have missed an incident."""
+    statuses, rows, may_miss = dict.fromkeys(STATUSES, 0), [], False
     for case in cases:
         view = _restrict(case, rights, baseline) if case.is_listed else None
-        if view is not None and _matches(view, request):
+        if view is None:
+            continue
+        has_status = not request.statuses or view.work.status in request.statuses
+        if _matches(view, request):
             statuses[view.work.status] += 1
-            if not request.statuses or view.work.status in request.statuses:
+            if has_status:
                 rows.append(view.summary if view is case else replace(view.summary, is_partial=True))
+        elif has_status and not may_miss:
+            may_miss = _matches(view, _drop_undecidable_filters(request, view.incident))
     sort_key = _SORT_KEYS[request.sort]
     rows.sort(key=lambda row: (sort_key(row), row.id), reverse=request.is_descending)
     items = rows[request.offset : request.offset + request.limit]
     if len(encode(items)) > 2 * MAX_PART_BYTES:
         items = [replace(row, hosts=row.hosts[:1], addresses=(), accounts=()) for row in items]
-    return IncidentPage(items=items, total=len(rows), statuses=statuses)
+    return IncidentPage(items=items, total=len(rows), statuses=statuses, gaps=[FILTER_GAP] * may_miss)
+
+
+def _drop_undecidable_filters(request: ListIncidents, incident: Incident) -> ListIncidents:
+    """Return the request without the filters whose value may be among those that the incident does not list."""
+    if incident.unlisted_count:
+        return replace(request, host="", address="", account="", rule_id="", text="")
+    if incident.may_have_more_hosts:
+        request = replace(request, host=request.host if request.host.isdigit() else "", text="")
+    return replace(request, account="", text="") if incident.may_have_more_accounts else request
 
 
 def _matches(case: Case, request: ListIncidents) -> bool:
@@ -120,11 +137,7 @@ def _matches(case: Case, request: ListIncidents) -> bool:
         and request.owner in (None, case.work.owner)
         and row.last_at >= request.since
         and (not request.until or row.first_at <= request.until)
-        and (
-            not host
-            or host in case.agent_ids
-            or any(host in (item.host.name, *item.computers) for item in activities)
-        )
+        and (not host or host in case.agent_ids or any(item.has_host(host) for item in activities))
         and (not request.address or any(item.address == request.address for item in activities))
         and (not request.account or any(request.account in item.accounts for item in activities))
         and (not request.rule_id or any(item.rule_id == request.rule_id for item in activities))
@@ -151,6 +164,8 @@ def show_incident(ledger: Ledger, incident_id: int, rights: Rights) -> IncidentD
         notes = notes[len(notes) // 8 + 1 :]
     if incident is not view.incident or notes is not view.notes:
         gaps.append("the incident is too large to show in full: old notes or minor activities are left out")
+    if any(item.may_have_more_computers for item in incident.activities):
+        gaps.append(COMPUTERS_GAP)
     return IncidentDetail(
         incident=incident, work=view.work, notes=notes, is_partial=view is not case, gaps=gaps
     )

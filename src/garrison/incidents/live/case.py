@@ -85,6 +85,7 @@ class Case(Struct, frozen=True, kw_only=True, dict=True):
             alert_count=incident.alert_count,
             rule_count=len({item.rule_id for item in incident.activities}),
             host_count=len(hosts),
+            may_have_more_hosts=incident.may_have_more_hosts,
             hosts=hosts[:MAX_SUMMARY_NAMES],
             addresses=_list_first_names(item.address for item in activities),
             accounts=_list_first_names(name for item in activities for name in item.accounts),

@@ -186,7 +186,7 @@ class IncidentService:
         page = await asyncio.to_thread(
             answers.list_incidents, cases, baseline, request, self._build_rights(request)
         )
-        return replace(page, gaps=self._list_gaps(request))
+        return replace(page, gaps=[*page.gaps, *self._list_gaps(request)])
 
     @handler
     async def _show_incident(self, request: ShowIncident) -> IncidentDetail:
