@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -123,6 +124,41 @@ def test_memory_that_a_cut_off_node_could_not_claim_is_reported_and_merged_later
         cluster.hub.changed()
         await asyncio.sleep(15)
         await refuse_at(cluster, node, 1)
+
+    assert simulate(tmp_path, scene) == [BRUTE_FORCE]
+
+
+@pytest.mark.parametrize("next_node", ["n1", "n2"])
+def test_a_node_that_has_not_heard_of_a_move_does_not_take_the_memory_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, next_node: str
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        former, owner = cluster.nodes["n3"], cluster.nodes["n2"]
+        await refuse_at(cluster, former, 2)
+        monkeypatch.setattr(former.statuses, "get", {"001": former.statuses.get("001")}.get)
+        await refuse_at(cluster, owner, 1)
+        await former.service.memory.claim(["001"])
+        assert "001" in owner.service.memory.owned and "001" not in former.service.memory.owned
+        await refuse_at(cluster, owner, 2)
+        await refuse_at(cluster, cluster.nodes[next_node], 1)
+
+    assert simulate(tmp_path, scene) == [BRUTE_FORCE]
+
+
+def test_a_claim_that_a_node_wrongly_calls_outdated_is_tried_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scene(cluster: Cluster) -> None:
+        node, mistaken = cluster.nodes["n2"], cluster.nodes["n3"]
+        await refuse_at(cluster, mistaken, 1)
+        await refuse_at(cluster, cluster.nodes["n1"], 1)
+        with monkeypatch.context() as patch:
+            patch.setattr(mistaken.statuses, "get", lambda agent: SimpleNamespace(node="n1", epoch=99))
+            await refuse_at(cluster, node, 1)
+            assert "001" not in node.service.memory.owned
+        await asyncio.sleep(2)
+        assert "001" in node.service.memory.owned
+        await refuse_at(cluster, node, 3)
 
     assert simulate(tmp_path, scene) == [BRUTE_FORCE]
 

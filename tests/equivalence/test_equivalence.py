@@ -20,6 +20,11 @@ def test_a_cluster_under_a_fault_raises_the_alerts_of_one_undisturbed_analyzer(s
     assert outcome.max_delay_s < (2 if fault in ("none", "move") else 15)
 
 
+def test_a_stopping_node_that_claims_an_agent_which_has_left_hides_no_counts() -> None:
+    fault, outcome = run_seed(1514)
+    assert (fault, outcome.failures) == ("restart", [])
+
+
 def test_the_comparison_fails_when_the_nodes_count_alone() -> None:
     _, outcome = run_seed(0, is_sharing=False)
     assert outcome.missed and outcome.extra and outcome.failures

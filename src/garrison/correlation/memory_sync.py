@@ -5,7 +5,8 @@
     a merge        a node that did not answer a claim is asked again, and a newer chain of it is added
 
 A node owns the scope of an agent whose last connection it has. It may also get late events of an agent that has moved
-on, from its write-ahead log. It then reads the agent's memory as a guest, and saves nothing.
+on, from its write-ahead log. It then reads the agent's memory as a guest, and saves nothing. So does a node whose
+claim is outdated: another node knows a later connection of the agent.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from dataclasses import dataclass
 from itertools import filterfalse, islice
 from typing import Annotated, Any, TypeVar
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from garrison.coordination.dispatcher import call_node, gather_responses, handler
@@ -96,10 +97,12 @@ class Heads(Struct, frozen=True):
     """The end of each claimed chain that a node has.
 
     `is_partial` if it withholds some from a restricted node, or if its disk has not taken their end yet.
+    `moved` are the claimed agents that have connected elsewhere since. The node has not given those up.
     """
 
     heads: Annotated[dict[ScopeName, Head], Meta(max_length=MAX_CLAIMED)]
     is_partial: bool = False
+    moved: Scopes = []
 
 
 class Page(Struct, frozen=True):
@@ -115,6 +118,8 @@ class ClaimMemory(NodeRequest[Heads], frozen=True):
 
     owned: Scopes
     visited: Scopes
+    epochs: Annotated[dict[ScopeName, Number], Meta(max_length=MAX_CLAIMED)] = field(default_factory=dict)
+    """The epoch of each owned agent's last connection, as the sender knows it. Release 0.4.0 sends none."""
 
 
 @rpc("read_memory", Via.CALL, 10.0)
@@ -193,6 +198,8 @@ class MemorySync:
         """The scopes of which each node may have a newer chain than their claim has loaded."""
         self.claiming: set[str] = set()
         """The scopes whose claim is under way. The caller of `claim` keeps this set."""
+        self._outdated: dict[str, int] = {}
+        """The epoch of each agent's connection that another node has called outdated."""
         self._replaced = 0
         self.store_error = self.copy_error = ""
         self.incomplete_claims = 0
@@ -240,7 +247,17 @@ class MemorySync:
         """Return True if this node is the one that may continue the scope's chain."""
         if scope == SHARED:
             return self._view.get_master() == self._link.node_name
-        return not scope.isdigit() or self._view.locate_agent(scope)[0] in ("", self._link.node_name)
+        if not scope.isdigit():
+            return True
+        node, epoch = self._view.locate_agent(scope)
+        return node in ("", self._link.node_name) and self._outdated.get(scope) != epoch
+
+    def take_outdated_claims(self) -> list[str]:
+        """Return the agents whose claim was outdated, and allow another try, because the other node may be wrong."""
+        agents = list(filterfalse(self.claiming.__contains__, self._outdated))
+        for agent in agents:
+            del self._outdated[agent]
+        return agents
 
     # -- claims
 
@@ -360,7 +377,8 @@ class MemorySync:
         """
         own_name, is_restricted = self._link.node_name, self._view.is_restricted()
         owned = sorted(former_nodes)
-        request = ClaimMemory(own_name, is_restricted, owned, sorted(set(scopes) - set(owned)))
+        epochs = {scope: self._get_fencing_epoch(scope) for scope in owned if scope.isdigit()}
+        request = ClaimMemory(own_name, is_restricted, owned, sorted(set(scopes) - set(owned)), epochs)
         requests = {name: request for name, _ in self._view.list_peers()}
         restricted = set() if is_restricted else set(self._view.list_reporting_nodes()) - requests.keys()
         for node in sorted(restricted):
@@ -378,6 +396,8 @@ class MemorySync:
                     for scope in requests[node].owned
                     if scope in heads and self._is_plausible(scope, heads[scope])
                 }
+            else:
+                self._outdated |= {agent: epochs[agent] for agent in response.moved if agent in epochs}
             offers[node] = heads
         return offers, {
             own_name,
@@ -502,11 +522,19 @@ class MemorySync:
     @handler
     async def _release_and_list_heads(self, request: ClaimMemory) -> Heads:
         owned = self._keep_permitted(request, request.owned)
-        await self.release(owned)
+        moved = {scope for scope in owned if self._is_claim_outdated(request, scope)}
+        await self.release([scope for scope in owned if scope not in moved])
         scopes = [*owned, *self._keep_permitted(request, request.visited)]
         heads = await asyncio.to_thread(self._store.read_heads, scopes[:MAX_CLAIMED])
         is_unstored = bool(self.store_error) and not {row.scope for row in self._unstored}.isdisjoint(scopes)
-        return Heads(heads, is_partial=len(owned) < len(request.owned) or is_unstored)
+        return Heads(heads, is_partial=len(owned) < len(request.owned) or is_unstored, moved=sorted(moved))
+
+    def _is_claim_outdated(self, request: ClaimMemory, scope: str) -> bool:
+        """Return True if the agent has left the sender. A chain that began there would hide the new owner's."""
+        if scope not in request.epochs:
+            return False
+        node, epoch = self._view.locate_agent(scope)
+        return node != request.node and epoch > request.epochs[scope]
 
     @handler
     async def _read_checkpoints(self, request: ReadMemory) -> Page:

@@ -402,6 +402,8 @@ class CorrelationService:
         for batch in _split(list(removed)):
             await self.memory.save(batch)
         await self.memory.save()
+        for agent in self.memory.take_outdated_claims():
+            self.notify_agent_moved(agent)
         now = self._clock.monotonic()
         if removed or now - self._swept_at >= SWEEP_INTERVAL_S:
             self._swept_at = now
