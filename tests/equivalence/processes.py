@@ -7,6 +7,7 @@ The fault hits the master halfway. The agents number their lines, and send them 
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import random
 import re
@@ -231,7 +232,12 @@ def run_on_processes(
         )
 
 
-def main(faults: list[str]) -> int:
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.equivalence.processes")
+    parser.add_argument("faults", nargs="*", metavar="FAULT", help=f"{', '.join(FAULTS)} (all)")
+    faults = parser.parse_args().faults
+    if unknown := [fault for fault in faults if fault not in FAULTS]:
+        parser.error(f"unknown fault: {', '.join(unknown)}")
     outcomes = {}
     for fault in faults or FAULTS:
         with tempfile.TemporaryDirectory() as folder:
@@ -241,4 +247,4 @@ def main(faults: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main())
