@@ -109,6 +109,16 @@ def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None
     assert b"$(" not in verdict.description
 
 
+@pytest.mark.parametrize("rule_id", [200123, 200124, 200653, 200656, 202345, 203103, 204207, 204902])
+def test_a_rule_for_many_values_stays_quiet_if_fewer_values_repeat(rule_id: int) -> None:
+    sample = next(param.values[0] for param in samples() if param.values[0]["rule"] == rule_id)
+    messages = expanded(sample)
+    for repeated in (messages[:2] * len(messages), messages[:-1] * 2, [messages[0]] * 20 + [messages[1]]):
+        # At the pace of a slow sample, no count of plain failures answers first.
+        verdicts = judge_all(repeated, sample.get("every_s", 1.0) / 2, sample.get("queue", "1"))
+        assert rule_id not in [verdict.rule.id for verdict in verdicts if verdict.rule]
+
+
 def test_every_rule_has_a_matching_and_a_non_matching_sample_log() -> None:
     answers, misses = set(), set()
     for param in samples():

@@ -238,7 +238,7 @@
     <if_sid>200104</if_sid>
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_srcip />
-    <different_user />
+    <distinct>user</distinct>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: $(srcip) tries many users (password spraying).</description>
     <mitre>

@@ -264,7 +264,7 @@
   <rule id="200653" level="10" frequency="8" timeframe="45">
     <if_matched_sid>200651</if_matched_sid>
     <same_srcip />
-    <different_dstport />
+    <distinct>dstport</distinct>
     <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <dstport type="pcre2">.</dstport>
     <description>Packet filter: $(srcip) scans ports.</description>
@@ -290,7 +290,7 @@
     <match> SYN </match>
     <if_matched_sid>200655</if_matched_sid>
     <same_srcip />
-    <different_dstport />
+    <distinct>dstport</distinct>
     <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <description>Packet filter: $(srcip) scans ports.</description>
     <mitre><id>T1046</id></mitre>

@@ -42,7 +42,7 @@
   <rule id="203103" level="10" frequency="6" timeframe="600">
     <if_matched_sid>203101</if_matched_sid>
     <same_field>win.eventdata.ipAddress</same_field>
-    <different_field>win.eventdata.targetUserName</different_field>
+    <distinct>win.eventdata.targetUserName</distinct>
     <throttle timeframe="3600" series="login">srcip, win.system.computer?</throttle>
     <description>Windows: $(win.eventdata.ipAddress) tries many users (password spraying).</description>
     <mitre>

@@ -163,7 +163,7 @@
   <rule id="202345" level="10" frequency="5" timeframe="900">
     <if_matched_sid>202342</if_matched_sid>
     <same_srcip />
-    <different_user />
+    <distinct>user</distinct>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Dovecot: $(srcip) tries many users (password spraying).</description>
     <mitre>

@@ -71,7 +71,7 @@
   <rule id="204207" level="10" frequency="10" timeframe="300">
     <if_matched_sid>204206</if_matched_sid>
     <same_srcuser />
-    <different_action />
+    <distinct>action</distinct>
     <throttle timeframe="3600">srcuser, account?</throttle>
     <description>CloudTrail: $(srcuser) was denied many different calls.</description>
     <mitre><id>T1580</id></mitre>

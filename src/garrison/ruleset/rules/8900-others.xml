@@ -118,7 +118,7 @@
     <dstport type="pcre2">.</dstport>
     <if_matched_group>device_drop</if_matched_group>
     <same_srcip />
-    <different_dstport />
+    <distinct>dstport</distinct>
     <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <description>Firewall: $(srcip) scans ports.</description>
     <mitre><id>T1046</id></mitre>
