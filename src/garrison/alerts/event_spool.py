@@ -88,7 +88,7 @@ class SpoolEncoder:
             packed_verdict = _pack(
                 (
                     None if rule is None else rules.get(rule) or self._encode_rule(verdict, rule),
-                    None if rule is None else _make_description_plain(verdict),
+                    None if rule is None else make_description_plain(verdict),
                     arrival.queue.encode(),
                     event.program_name,
                     None if decoder is None else decoder.name,
@@ -159,7 +159,8 @@ class SpoolEncoder:
         return self._rules[rule]
 
 
-def _make_description_plain(verdict: Verdict) -> bytes:
+def make_description_plain(verdict: Verdict) -> bytes:
+    """Return the verdict's description without the escapes of Windows values."""
     event, description = verdict.event, verdict.description
     if event.queue != FROM_WINDOWS or (b"\\" not in description and b"&" not in description):
         return description

@@ -234,6 +234,21 @@ def test_the_alerts_of_the_starter_layer_are_listed_beside_an_equal_verdict(home
     assert report.has_differences and not report.differences
 
 
+def test_new_and_added_alerts_are_described_with_the_values_of_their_first_record(home: FormerHome) -> None:
+    home.write(
+        "etc/rules/zz.xml",
+        '<group name="own,"><rule id="110" level="6"><if_sid>200834</if_sid>'
+        "<description>$(program_name) refused a login.</description></rule></group>",
+    )
+    new = Stored(0, "Mar  3 10:00:00 web sshd[1]: Failed password for ana from 203.0.113.9 port 22 ssh2")
+    added = Stored(1, "Mar  3 10:00:00 web sshd[9]: quiet: authentication failure", 102)
+    home.store([new, added], "archives.json")
+    report = MigrationReport()
+    compare_records(home.root, try_import(home.root, report), report, 0, NOW)
+    assert [one.description for one in report.differences] == ["sshd: login of ana failed from 203.0.113.9."]
+    assert [one.description for one in report.added_alerts] == ["sshd refused a login."]
+
+
 def test_a_windows_record_that_no_message_of_an_agent_gives_is_not_compared(home: FormerHome) -> None:
     logs = [
         '{"win":{"system":{"eventID":"4625"},"eventdata":{"image":"C:\\\\\\\\a &amp; b"}}}',

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 
+from garrison.alerts.event_spool import make_description_plain
 from garrison.alerts.rotation import ARCHIVES_JSON
 from garrison.analysis.event import FROM_NETWORK, FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.memory import MAX_ACCUMULATED_AGE_S
@@ -99,6 +100,8 @@ class VerdictComparison:
             return
         self._report.records += 1
         before, after = record.rule, _to_match(verdict, record)
+        if before is None and after is not None and verdict is not None:
+            record.description = make_description_plain(verdict)
         obstacle = obstacle or record.obstacle
         if obstacle is None and before == after:
             self._report.same += 1
@@ -182,7 +185,7 @@ class VerdictComparison:
                 )
             elif verdict.rule is not None and verdict.is_alert and record.at >= self._since:
                 added = RuleMatch(verdict.rule.id, verdict.rule.level)
-                _count_change(self._added, record, added, verdict.rule.description, "")
+                _count_change(self._added, record, added, make_description_plain(verdict), "")
         return verdicts[0]
 
     def _find_present_match(self, stored: RuleMatch) -> RuleMatch | None:
