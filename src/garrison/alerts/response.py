@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from garrison.analysis.event import LOCAL_AGENT, Event, RuleInfo, Verdict
-from garrison.analysis.patterns.languages import MatchPattern, RegexPattern
+from garrison.analysis.patterns import OSMATCH, OSREGEX, Pattern, compile_pattern
 from garrison.config.model import RespondingConfig, ResponseConfig
 from garrison.core.user_names import SAFE_USER_NAME
 from garrison.wire.audit_event import AUDIT_QUEUE
@@ -174,7 +174,7 @@ def _encode_alert(alert: Any) -> bytes:
 
 
 def _compile_rules_group_matcher(response: ResponseConfig) -> Callable[[bytes], bool] | None:
-    return RegexPattern(response.rules_group.encode()).test if response.rules_group else None
+    return compile_pattern(response.rules_group.encode(), OSREGEX).test if response.rules_group else None
 
 
 def rule_triggers_response(
@@ -240,12 +240,12 @@ class WhiteList:
 
     def __init__(self, entries: Sequence[str]) -> None:
         self._networks: list[Network] = []
-        self._patterns: list[MatchPattern] = []
+        self._patterns: list[Pattern] = []
         for text in entries:
             try:
                 self._networks.append(ipaddress.ip_network(text.removeprefix("!"), strict=False))
             except ValueError:
-                self._patterns.append(MatchPattern(text.encode()))
+                self._patterns.append(compile_pattern(text.encode(), OSMATCH))
 
     def __contains__(self, address: bytes) -> bool:
         """Return True if the list has this address in any spelling, because a response blocks all of them."""

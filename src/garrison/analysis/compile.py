@@ -6,12 +6,11 @@ import re
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from garrison.analysis.decoders.tree import ForestBuilder, decoder_names, iter_decoder_nodes
+from garrison.analysis.decoders.tree import ForestBuilder, decoder_names
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.parsed_files import ParsedFiles
-from garrison.analysis.patterns.prefilter import Prefilter, RequiredTexts, TextSet
-from garrison.analysis.program import DecoderNode, Program, Rule, StarterLayer
+from garrison.analysis.program import Program, Rule, StarterLayer
 from garrison.analysis.rules import cdb
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.rules.tree import TreeBuilder
@@ -26,13 +25,12 @@ _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.
 """Matches the decoder names in a broken file, so that rules which refer to them cause no follow-up errors."""
 
 
-def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles | None = None) -> Program:
-    """Compile a ruleset's files into an executable `Program`.
+def compile_program(source: Source, *, parsed: ParsedFiles | None = None) -> Program:
+    """Compile a ruleset's files into a `Program`.
 
     Raises `RuleError` with all errors; warnings go to `Program.warnings`.
 
-    With `filters=False`, no prefilter or rule index is used; this changes only the speed, not the results. `parsed` is
-    a cache of files parsed by earlier compilations.
+    `parsed` is a cache of files parsed by earlier compilations.
     """
     parsed = parsed or ParsedFiles(max_bytes=0)
     if source.thresholds.is_strict:
@@ -44,7 +42,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         name: cdb.CdbList(text, is_strict=source.thresholds.is_strict) for name, text in source.lists.items()
     }
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
-    sigma = parsed.get_sigma_program(sigma_sets, source.thresholds, filters=filters)
+    sigma = parsed.get_sigma_program(sigma_sets, source.thresholds)
     files = [
         parsed.parse_rules(file) for file in _sort_starter_files_first(source.rules) if file not in sigma_sets
     ]
@@ -82,7 +80,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
             ),
             is_base=not order.has_own_roots,
         )
-    program = Program(
+    return Program(
         decoders=forests.site if order.has_own_roots else forests.build_merged_forest(),
         roots=tree.roots if starter is None else tree.select_roots(lambda rule: not rule.is_starter),
         starter=starter,
@@ -101,9 +99,6 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         sigma=replace(sigma, exceptions=exceptions.by_uuid) if exceptions.by_uuid else sigma,
         warnings=tuple(diagnostics),
     )
-    if filters:
-        _add_prefilter(program)
-    return program
 
 
 def _leave_out_further_layers(source: Source, parsed: ParsedFiles) -> Source:
@@ -229,32 +224,6 @@ class _RuleOrder:
         )
 
 
-def compile_ruleset_pair(first: Source, second: Source) -> tuple[Program, Program]:
-    """Compile two versions of a ruleset, and return both programs. Raises `RuleError`.
-
-    If the decoder files are identical, the programs share their decoders and prefilter. An event then needs to be
-    decoded only once for both.
-    """
-    parsed, shares = ParsedFiles(), first.decoders == second.decoders
-    programs = []
-    for source in (first, second):
-        sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
-        parsed.get_sigma_program(
-            sets, source.thresholds, filters=True
-        )  # the next line then finds them with their index
-        programs.append(compile_program(source, filters=not shares, parsed=parsed))
-    one, other = programs
-    if shares and (one.starter and one.starter.is_base) == (other.starter and other.starter.is_base):
-        other.decoders = one.decoders
-        if one.starter is not None and other.starter is not None:
-            other.starter.decoders = one.starter.decoders
-        _add_prefilter(one, other)
-    elif shares:
-        _add_prefilter(one)
-        _add_prefilter(other)
-    return one, other
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartialProgram:
     """A program compiled from a ruleset's valid files, with the paths of the broken files that were skipped."""
@@ -285,47 +254,3 @@ def compile_skipping_broken_files(source: Source) -> PartialProgram:
         )
         if len(source.decoders) + len(source.rules) + len(source.faults) == before:
             return PartialProgram(program=Program(), left_out=tuple(left_out))
-
-
-def _add_prefilter(first: Program, *others: Program) -> None:
-    """Build one shared prefilter for programs that have the same decoders."""
-    programs = (first, *others)
-    prefilter = _build_prefilter(
-        first.list_root_decoders(), [rule for program in programs for rule in program.rules]
-    )
-    for program in programs:
-        program.prefilter = prefilter
-
-
-def _build_prefilter(decoders: list[DecoderNode], rules: Iterable[Rule]) -> Prefilter | None:
-    """Build the prefilter for decoders and rules; None if Hyperscan is not installed."""
-    if not Prefilter.is_available():
-        return None
-    required_texts = RequiredTexts()
-    roots = set(decoders)
-    for node in iter_decoder_nodes(decoders):
-        if node.prematch is not None:
-            add = required_texts.add if node in roots else required_texts.add_if_selective
-            node.prefilter_id = add(node.prematch.required_substrings())
-            node.first_bytes = node.prematch.first_bytes() if not node.prematch_is_after_parent else None
-        if node.regex is not None:
-            node.regex_prefilter_id = required_texts.add_if_selective(node.regex.required_substrings())
-    for rule in rules:
-        log_patterns = (
-            condition.pattern
-            for condition in rule.conditions
-            if condition.subject == "log" and not condition.negated
-        )
-        required = (pattern.required_substrings() for pattern in log_patterns if pattern is not None)
-        rule.prefilter_id = required_texts.add(
-            max(required, key=_prefilter_selectivity_sort_key, default=frozenset())
-        )
-    return Prefilter(required_texts.text_sets)
-
-
-def _prefilter_selectivity_sort_key(texts: TextSet) -> tuple[int, int]:
-    """Return a sort key that ranks a set of required substrings by how few logs are likely to contain one.
-
-    Longer substrings rank higher, and then smaller sets.
-    """
-    return min(map(len, texts), default=0), -len(texts)

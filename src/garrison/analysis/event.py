@@ -2,7 +2,7 @@
 
     Arrival  --analyze-->  Verdict(event=Event(...), rule=RuleInfo(...) | None, ...)
 
-`Event` and `Verdict` define `__init__` by hand, because the one that `dataclass` generates stays slow when compiled.
+The core has the same values (`native/src/event.rs`, `verdict.rs`), and converts them where Python needs one.
 Source: docs/protocol/decoding.md 1, 2, 4.
 """
 
@@ -24,9 +24,6 @@ FROM_WINDOWS: Final = "f"
 
 OTLP_LOCATION: Final = b"otlp/"
 """Prefix of the location of events received over OTLP. The names of their source follow the prefix."""
-
-MAX_LATE_EVENTS: Final = 64
-"""Late events that one count across agents keeps beyond those that its rule needs. The oldest go first."""
 
 STATIC_FIELDS = (
     "protocol",
@@ -96,7 +93,7 @@ class ForwardedAlert:
     dstuser: bytes | None = None
 
 
-@dataclass(slots=True, kw_only=True, eq=False, init=False)
+@dataclass(slots=True, eq=False)
 class Event:
     """A decoded event. Only the analysis changes it; readers of a `Verdict` must not.
 
@@ -126,11 +123,6 @@ class Event:
     static: dict[str, bytes] = field(default_factory=dict)
     dynamic: list[tuple[bytes, bytes]] = field(default_factory=list)
     by_name: dict[bytes, bytes] = field(default_factory=dict)
-    mark: int = 0
-    """The level of the composite (frequency) rule that has already counted this event.
-
-    Composite rules of this level or lower stop at this event when they search back through earlier events.
-    """
     age_s: float = 0.0
     """The time by which the event is late. Rules count it at `at - age_s`, the time of its reading."""
     log_span_s: int = 0
@@ -152,57 +144,6 @@ class Event:
     """The reason why the matching decoder could not read the log; None without an error."""
     dashed_names: tuple[bytes, ...] = ()
     """The names of a Windows event's values that are `-`. They become no fields, but Sigma rules see them."""
-
-    def __init__(
-        self,
-        at: float,
-        queue: str,
-        agent_id: bytes,
-        location: bytes,
-        hostname: bytes,
-        full_log: bytes,
-        log: bytes,
-        size: int,
-        timestamp: bytes | None = None,
-        program_name: bytes | None = None,
-        header_host: bytes | None = None,
-        *,
-        decoder: DecoderInfo | None = None,
-        category: str = "syslog",
-        static: dict[str, bytes] | None = None,
-        dynamic: list[tuple[bytes, bytes]] | None = None,
-        by_name: dict[bytes, bytes] | None = None,
-        mark: int = 0,
-        extra: Mapping[str, Any] | None = None,
-        forwarded: ForwardedAlert | None = None,
-        is_first_seen: bool | None = None,
-    ) -> None:
-        self.at = at
-        self.queue = queue
-        self.agent_id = agent_id
-        self.location = location
-        self.hostname = hostname
-        self.full_log = full_log
-        self.log = log
-        self.size = size
-        self.timestamp = timestamp
-        self.program_name = program_name
-        self.header_host = header_host
-        self.decoder = decoder
-        self.category = category
-        self.static = static if static is not None else {}
-        self.dynamic = dynamic if dynamic is not None else []
-        self.by_name = by_name if by_name is not None else {}
-        self.mark = mark
-        self.extra = extra
-        self.forwarded = forwarded
-        self.is_first_seen = is_first_seen
-        self.age_s = 0.0
-        self.log_span_s = 0
-        self.replaced = 0
-        self.lacks_fields = False
-        self.refusal = None
-        self.dashed_names = ()
 
     @property
     def read_at(self) -> float:
@@ -229,33 +170,22 @@ class Event:
             return self.dynamic
         return [(name, unescape_field(name, value)) for name, value in self.dynamic]
 
-    def copy(self) -> Event:
-        """Return a copy of the event with separate field containers, because `<alias>` and `<throttle>` add fields."""
-        copy = Event(
-            at=self.at,
-            queue=self.queue,
-            agent_id=self.agent_id,
-            location=self.location,
-            hostname=self.hostname,
-            full_log=self.full_log,
-            log=self.log,
-            size=self.size,
-            timestamp=self.timestamp,
-            program_name=self.program_name,
-            header_host=self.header_host,
-            decoder=self.decoder,
-            category=self.category,
-            static=self.static.copy(),
-            dynamic=self.dynamic.copy(),
-            by_name=self.by_name.copy(),
-            mark=self.mark,
-            extra=self.extra,
-            forwarded=self.forwarded,
-            is_first_seen=self.is_first_seen,
-        )
-        copy.replaced, copy.lacks_fields, copy.refusal = self.replaced, self.lacks_fields, self.refusal
-        copy.age_s, copy.log_span_s, copy.dashed_names = self.age_s, self.log_span_s, self.dashed_names
-        return copy
+
+@dataclass(slots=True, eq=False)
+class Fact:
+    """The part of one event's evaluation that the master must finish.
+
+    `reached` are the ids of the shared rules whose stateless conditions hold. `matched` are the ids of the local rules
+    for which shared windows count the event. `is_answered` is True for a fact of the starter layer about an event that
+    has a rule in the first layer.
+    """
+
+    event: Event
+    reached: list[int]
+    matched: list[int]
+    is_for_sigma: bool
+    first_seen_line: bytes | None = None
+    is_answered: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -304,8 +234,14 @@ class RuleInfo:
     matches: tuple[SigmaMatch, ...] = ()
     """All Sigma rules that matched the event, highest level first; empty for a Wazuh XML rule."""
 
+    def build_table(self) -> tuple[Any, ...]:
+        """Return the members that the core reads, in the order of its struct."""
+        flags = self.is_logged, self.is_mailed, self.shows_full_log, self.shows_counter
+        texts = self.cve, self.info, self.mitre, self.matches
+        return self.id, self.level, self.description, self.groups, self.frequency, *flags, *texts
 
-@dataclass(slots=True, kw_only=True, eq=False, init=False)
+
+@dataclass(slots=True, eq=False)
 class Verdict:
     """The result of analyzing one event with the ruleset.
 
@@ -341,43 +277,6 @@ class Verdict:
 
     Such a verdict orders no active response.
     """
-
-    def __init__(
-        self,
-        event: Event,
-        rule: RuleInfo | None = None,
-        description: bytes = b"",
-        fired_times: int = 0,
-        previous: tuple[bytes, ...] = (),
-        previous_log: bytes | None = None,
-        *,
-        is_recorded: bool = False,
-        is_alert: bool = False,
-        is_mailed: bool = False,
-        further: tuple[Verdict, ...] = (),
-        layer: str = "",
-        is_added: bool = False,
-        responds_by_id_only: bool = False,
-        counted_senders: tuple[bytes, ...] = (),
-        correlation_key: bytes = b"",
-        log_span_s: int = 0,
-    ) -> None:
-        self.event = event
-        self.rule = rule
-        self.description = description
-        self.fired_times = fired_times
-        self.previous = previous
-        self.previous_log = previous_log
-        self.is_recorded = is_recorded
-        self.is_alert = is_alert
-        self.is_mailed = is_mailed
-        self.further = further
-        self.layer = layer
-        self.responds_by_id_only = responds_by_id_only
-        self.is_added = is_added
-        self.counted_senders = counted_senders
-        self.correlation_key = correlation_key
-        self.log_span_s = log_span_s
 
     def find_further(self, layer: str) -> Verdict | None:
         """Return the further verdict of this layer; None if the layer has none."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2
+from garrison.analysis.patterns import OSMATCH, OSREGEX, PCRE2
 from garrison.analysis.syntax import RuleElementNode, Spot
 from garrison.core.errors import Diagnostic
 from garrison.core.log import printable

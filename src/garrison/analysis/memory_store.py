@@ -18,9 +18,9 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote_from_bytes, unquote_to_bytes
 
-from garrison.analysis.memory import MAX_DIFFERENCE_BYTES, DifferenceKey, SeenLine
-from garrison.analysis.memory_table import STORED
-from garrison.analysis.state import State
+from garrison_core import MAX_DIFFERENCE_BYTES
+
+from garrison.analysis.state import STORED, DifferenceKey, SeenLine, State
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
 
@@ -54,8 +54,11 @@ class MemoryStore:
 
         `timestamp` is the current time. Unreadable files count as missing.
         """
-        state.first_seen.restore(self._read_first_seen_lines(), timestamp)
-        state.differences.restore(self._read_check_diff_logs(), timestamp)
+        for sender, line in self._read_first_seen_lines():
+            state.memory.add_line(line, sender, timestamp)
+        state.memory.track_changes()
+        for (host, rule_id), log in self._read_check_diff_logs():
+            state.memory.restore_log(host, rule_id, log, timestamp)
 
     def _read_first_seen_lines(self) -> Iterator[SeenLine]:
         sender = STORED

@@ -52,17 +52,15 @@ class ParsedFiles:
             cached = self._cache_parse_result("rules", file, read_rule_file(file.text, report), report)
         return cached[0], _copy_diagnostic_report(cached[1])
 
-    def get_sigma_program(
-        self, files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool
-    ) -> SigmaProgram:
+    def get_sigma_program(self, files: tuple[SourceFile, ...], thresholds: Thresholds) -> SigmaProgram:
         """Return the compiled Sigma rules of `files`.
 
         The last result is cached, so that changes to other ruleset files do not recompile them.
         """
         key, program = self._sigma
-        if key not in ((files, thresholds, True), (files, thresholds, filters)):
-            program = compile_sigma(files, thresholds, filters=filters)
-            self._sigma = (files, thresholds, filters), program
+        if key != (files, thresholds):
+            program = compile_sigma(files, thresholds)
+            self._sigma = (files, thresholds), program
         return program
 
     def _get_cached_parse_result(

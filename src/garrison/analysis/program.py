@@ -1,22 +1,21 @@
-"""Data classes for a compiled ruleset. The module `compile` builds them, and the module `run` evaluates them.
+"""A compiled ruleset as plain data. The module `compile` builds it, and `tables` passes it to the core.
 
 Decoders form two lists of roots, each with one level of children. Rules form a tree, in which a rule with several
-parents has one node. Each decoder and rule has a `prefilter_id`, which identifies the literal strings that its pattern
-requires. One scan of the log (`prefilter`) finds all ids that occur. The id -1 means that the pattern is always tried.
+parents has one node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
-from garrison.analysis.child_index import ChildIndex
-from garrison.analysis.event import DecoderInfo, Event, RuleInfo
-from garrison.analysis.patterns.languages import Pattern
-from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
+from garrison_core import Ruleset
+
+from garrison.analysis.event import DecoderInfo, RuleInfo
+from garrison.analysis.patterns import Pattern
 from garrison.analysis.rules.cdb import MAX_NAMED, CdbList, describe_new_lines
-from garrison.analysis.rules.throttle import ThrottleOption
+from garrison.analysis.rules.conditions import Check, Field
 from garrison.analysis.sigma.program import SigmaProgram
 from garrison.core.errors import Diagnostic
 from garrison.core.log import join_first
@@ -29,27 +28,82 @@ AFTER_REGEX: Final = "after_regex"
 MIN_GAIN: Final = 3
 """A starter rule adds an alert to that of the first layer if its level is higher by at least this number."""
 
-Test = Callable[[Event], bool]
+ENVELOPE: Final = "Envelope_Decoder"
+"""The plugin that unwraps the JSON logs of journald, Docker and laurel. The decoders then run again on the inner log."""
+CATEGORY_PLUGINS: Final = ("SonicWall_Decoder", "OSSECAlert_Decoder")
+"""The plugins that choose an event's category themselves."""
+PLUGINS: Final = (
+    "JSON_Decoder",
+    "SonicWall_Decoder",
+    "PF_Decoder",
+    "SymantecWS_Decoder",
+    "OSSECAlert_Decoder",
+    "KeyValue_Decoder",
+    "Audit_Decoder",
+    "CEF_Decoder",
+    ENVELOPE,
+)
+"""The decoders that are programs in the core."""
+
+COUNT_FIELD: Final = b"throttle.count"
+"""The field with the number of events in a throttled series so far. Every event but the first gets it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class RuleCondition:
     """One stateless condition of a rule, such as `<match>` or `<srcip>`.
 
-    The predicate `test` evaluates it; the other fields are used for traces and the rule index.
+    The core evaluates `check`; the other members serve explanations.
 
     `option` is the element's name (`match`, `field`, `srcip`, `time` ...) and `text` its content. `subject` is the
-    value that `pattern` reads: `log`, a name that `conditions.static_or_builtin_field_getter` knows, or a dynamic
-    field's name in lower case as bytes. `subject` is None if the condition has no pattern.
+    value that it tests: a static or built-in field's name, or a dynamic field's name in lower case as bytes.
     """
 
-    test: Test
+    check: Check
     option: str
     line: int
     text: bytes = b""
     subject: str | bytes | None = None
-    pattern: Pattern | None = None
     negated: bool = False
+
+
+class Alias(NamedTuple):
+    """The rule option `<alias name="srcip">src_ip, id.orig_h</alias>`, which gives a product's field the common name too.
+
+    The first of `sources` with a value fills the field `name`, unless that has a value already. `srcip` and `dstip`
+    take only valid addresses. This happens when the rule's stateless conditions hold, so the rules below it see the
+    common name. Source: docs/decisions/031-rules-for-current-software.md.
+    """
+
+    name: bytes
+    sources: tuple[Field, ...]
+
+
+class Lookup(NamedTuple):
+    """One `<list>` of a rule. `kind` is one of `cdb.LOOKUPS`; those that end in `_value` test the value with `check`."""
+
+    field: Field
+    cdb_list: CdbList
+    kind: str
+    check: Pattern | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ThrottleOption:
+    """The rule option `<throttle>`, which limits the alerts for a series of similar events.
+
+    An event must have all `values` to be throttled. It may lack the `optional_values`, whose names end in `?`. Each
+    value is the first of its fields that is not empty. If `opens` is False, the rule only adds to an existing series.
+    `joins` names another series that counts the event instead. That series must be active, have the same values, and
+    have at least the event's level. Source: docs/decisions/031-rules-for-current-software.md.
+    """
+
+    series: bytes
+    timeframe_s: int
+    values: tuple[tuple[Field, ...], ...]
+    optional_values: tuple[tuple[Field, ...], ...] = ()
+    opens: bool = True
+    joins: bytes = b""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,8 +130,6 @@ class DecoderNode:
     """One compiled `<decoder>` with its children.
 
     `goes_on` is True if a later decoder of the same name continues the extraction.
-
-    A matching log begins with one of `first_bytes` (lower case); None if the pattern does not fix the first byte.
     """
 
     info: DecoderInfo
@@ -98,9 +150,6 @@ class DecoderNode:
     joins_arrays: bool = False
     goes_on: bool = False
     children: list[DecoderNode] = field(default_factory=list)
-    prefilter_id: int = NO_PREFILTER
-    regex_prefilter_id: int = NO_PREFILTER
-    first_bytes: frozenset[int] | None = None
     is_starter: bool = False
 
 
@@ -158,7 +207,7 @@ class Rule:
 
     `number` is its zero-based position in the ruleset, and indexes the per-rule counters.
 
-    `tests` holds the predicates of the stateless `conditions`. The stateful checks follow in this order:
+    The stateless `conditions` come first. The stateful checks follow in this order:
     `keeps_difference` (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the
     correlation windows that record this rule's matches; a window may occur several times. `definition` is a hash of the
     rule's XML.
@@ -168,19 +217,16 @@ class Rule:
     info: RuleInfo
     category: str
     decoded_as: bytes | None = None
-    tests: tuple[Test, ...] = ()
     conditions: tuple[RuleCondition, ...] = ()
     keeps_difference: bool = False
     asks_first_seen: bool = False
-    lookups: tuple[Test, ...] = ()
+    lookups: tuple[Lookup, ...] = ()
     search: Search | None = None
     is_silent: bool = False
     ignore_s: int = 0
     throttle: ThrottleOption | None = None
-    aliases: tuple[Callable[[Event], None], ...] = ()
-    describe: Callable[[Event], bytes] = field(default=lambda event: b"")
+    aliases: tuple[Alias, ...] = ()
     feeds: tuple[int, ...] = ()
-    prefilter_id: int = NO_PREFILTER
     definition: bytes = b""
     is_starter: bool = False
     """True if only the starter layer has the rule: it is a starter rule, or stands only below such rules."""
@@ -200,15 +246,10 @@ class Rule:
 
 @dataclass(slots=True, eq=False)
 class RuleNode:
-    """The node of one rule, which all its parents share. Children are in evaluation order.
-
-    `child_indexes` maps the name of the event's decoder to an index of the children. `rules.index` fills it when
-    events arrive. It stays empty if there are few children.
-    """
+    """The node of one rule, which all its parents share. Children are in evaluation order."""
 
     rule: Rule
     children: list[RuleNode] = field(default_factory=list)
-    child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = field(default_factory=dict)
     has_many_parents: bool = False
 
 
@@ -271,7 +312,7 @@ class StarterLayer:
 class Program:
     """A compiled ruleset: decoders, rules and CDB lists, linked and ready to run.
 
-    Only its indexes grow; `Analyzer` holds the changing state.
+    It never changes; `State` holds what does.
     """
 
     decoders: DecoderForest = field(default_factory=DecoderForest)
@@ -301,12 +342,13 @@ class Program:
     """The windows whose counts do not mark an event as counted for other windows."""
     revived_counts: Mapping[int, list[int]] = field(default_factory=dict)
     """Maps the id of a count by group to the rules whose events a site's `if_matched_sid` takes from it in Wazuh 4.x."""
-    prefilter: Prefilter | None = None
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
     lists: Mapping[str, CdbList] = field(default_factory=dict)
     sigma: SigmaProgram = field(default_factory=SigmaProgram)
     warnings: tuple[Diagnostic, ...] = ()
+    loaded: Ruleset | None = field(default=None, init=False)
+    """The result of `tables.load_into_core`."""
 
     @property
     def rule_count(self) -> int:
@@ -338,3 +380,27 @@ class Program:
         """Return the root decoders of all layers."""
         roots = self.decoders.roots()
         return roots + self.starter.decoders.roots() if self.starter and not self.starter.is_base else roots
+
+
+def find_shared_rules(program: Program) -> dict[int, RuleNode]:
+    """Return the node of each rule that only the master evaluates, by the rule's id.
+
+    A rule is shared if it has `<global_frequency/>`, stands below a shared rule, or counts the matches of one. If a
+    stateless one also stands elsewhere, any node evaluates it there.
+    """
+    nodes = list_rule_nodes(program.list_root_rules())
+    shared: dict[int, RuleNode] = {}
+    fed_windows: set[int] = set()
+    while True:
+        added = [
+            node
+            for node in nodes
+            if (search := node.rule.search) is not None
+            and node.rule.info.id not in shared
+            and (search.correlation.crosses_agents or search.window in fed_windows)
+        ]
+        if not added:
+            return shared
+        for node in list_rule_nodes(added):
+            shared.setdefault(node.rule.info.id, node)
+            fed_windows.update(node.rule.feeds)

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.analysis import rule_set
-from garrison.analysis.patterns.languages import RegexPattern
+from garrison.analysis.patterns import OSREGEX, Pattern, compile_pattern
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile, Thresholds, loading_order
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
@@ -297,9 +297,9 @@ def _select_rule_or_decoder_paths(
     return paths
 
 
-def _compile_file_name_pattern(folder: FolderConfig, diagnostics: list[Diagnostic]) -> RegexPattern | None:
+def _compile_file_name_pattern(folder: FolderConfig, diagnostics: list[Diagnostic]) -> Pattern | None:
     try:
-        return RegexPattern(folder.pattern.encode())
+        return compile_pattern(folder.pattern.encode(), OSREGEX)
     except BadOsRegex as error:
         problem = f"pattern {folder.pattern!r} of folder {folder.path}: {error}"
         diagnostics.append(Diagnostic(path="<ruleset>", line=0, found=problem, expected="an OS_Regex"))

@@ -242,14 +242,10 @@ class _PrintVersion(argparse.Action):
     def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
         import platform
 
-        from garrison.analysis.run import get_build_variant
         from garrison.coordination.nats.program import find_nats_server_executable
         from garrison.core.errors import ConfigError
 
-        print(
-            f"garrison {version.GARRISON} ({get_build_variant()}, Python "
-            f"{platform.python_version()}, {platform.machine()})"
-        )
+        print(f"garrison {version.GARRISON} (Python {platform.python_version()}, {platform.machine()})")
         try:
             print(find_nats_server_executable())
         except ConfigError as error:

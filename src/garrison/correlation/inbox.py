@@ -13,8 +13,7 @@ from hashlib import blake2b
 
 import msgspec
 
-from garrison.analysis.event import STATIC_FIELDS
-from garrison.analysis.sharing import Fact
+from garrison.analysis.event import STATIC_FIELDS, Fact
 from garrison.correlation.messages import Report, ReportedEvent, ReportedFact
 from garrison.correlation.outbox import MAX_OUTBOX_BYTES, Item, to_item
 

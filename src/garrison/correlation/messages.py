@@ -67,7 +67,7 @@ class EventFields(Record, frozen=True):
 
 
 class ReportedFact(Record, frozen=True, tag=0):
-    """See `analysis.sharing.Fact`. `raised` has the rules whose alerts the node has written while it counted alone."""
+    """See `analysis.event.Fact`. `raised` has the rules whose alerts the node has written while it counted alone."""
 
     token: Token
     at: Time

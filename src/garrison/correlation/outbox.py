@@ -14,8 +14,7 @@ from itertools import islice
 import msgspec
 
 from garrison.analysis.decoders.fields import add_dynamic_field
-from garrison.analysis.event import Arrival, DecoderInfo, Event
-from garrison.analysis.sharing import Fact
+from garrison.analysis.event import Arrival, DecoderInfo, Event, Fact
 from garrison.correlation import messages
 from garrison.correlation.messages import (
     MAX_QUESTIONS,

@@ -11,7 +11,7 @@ import orjson
 
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.plain_alert import make_alert_plain
-from garrison.analysis.patterns.osmatch import compile_match
+from garrison.analysis.patterns import OSMATCH, compile_pattern
 from garrison.config.outputs.model import OutputFilter
 from garrison.history.search.hints import format_missing_field_hint
 from garrison.history.search.lines import parse_alert_line
@@ -214,6 +214,6 @@ def _make_os_match_predicate(pattern: str, get_texts: Callable[[OutgoingAlert], 
 
     If the pattern starts with `!`, the predicate is true only if no text matches.
     """
-    match = compile_match(pattern.encode())
+    match = compile_pattern(pattern.encode(), OSMATCH)
     combine = all if match.is_negated else any
     return lambda alert: combine(match.test(text.encode()) for text in get_texts(alert))

@@ -21,10 +21,9 @@ from garrison.alerts.relay import RecordRelay, RelayedRecords
 from garrison.alerts.response import ResponseOrder
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.memory import DifferenceKey, SeenLine
 from garrison.analysis.modules.assessment_results import DumpRequest
-from garrison.analysis.run import Analyzer, decoding_order
-from garrison.analysis.sharing import SharingAnalyzer
+from garrison.analysis.run import Analyzer
+from garrison.analysis.state import DifferenceKey, SeenLine
 from garrison.core.errors import Refused
 from garrison.core.tasks import start_task
 from garrison.correlation.messages import MAIN, Checkpoint, Command, Receive, Save, Saved
@@ -46,7 +45,6 @@ LOG_INTERVAL_S = 60.0
 FLUSH_TIMEOUT_S = 1.0
 """Time for which checkpoints wait for their alerts to be written. They wait for the next round then."""
 
-_In = TypeVar("_In")
 _Out = TypeVar("_Out")
 
 _arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
@@ -159,7 +157,6 @@ class EventPipeline:
         """Replaces the analyzer from the next event on."""
         self._analyzer = analyzer
         if self._session is not None:
-            assert isinstance(analyzer, SharingAnalyzer)
             self._session.replace_analyzer(analyzer)
 
     async def execute(self, command: Command[_Out], analyzer: int = MAIN) -> _Out:
@@ -220,7 +217,7 @@ class EventPipeline:
         if session.added:
             added, session.added = session.added, []
             self._write_verdicts([(verdict, b"") for verdict in added])
-        self.failed, session.failed = self.failed + session.failed, 0
+        self._count_failed_events()
         count = self.router.find_oldest_position(session.count_finished(self.received))
         if count > self._finished:
             self._finished = count
@@ -332,17 +329,17 @@ class EventPipeline:
         This logs slow and undecodable events, and passes on the analyzer's requests for SCA results.
         """
         state = self._analyzer.state
-        if count := self._slow.pop_increase(state.unfinished, self._now):
+        if count := self._slow.pop_increase(state.memory.unfinished, self._now):
             log.warning(
                 "%d events took too long: part of their patterns counted as not matching. "
                 "garrison logtest --explain shows which pattern is slow for a log.",
                 count,
             )
-        if count := self._undecodable.pop_increase(state.modules.refused, self._now):
+        if count := self._undecodable.pop_increase(state.memory.undecoded, self._now):
             log.warning(
                 "%d events could not be decoded and have no fields or no alert. The last one is from %s",
                 count,
-                state.modules.refusal,
+                state.describe_last_refusal(),
             )
         for request in state.modules.results.take_dump_requests():
             self._on_dump_request(request)
@@ -372,19 +369,15 @@ class EventPipeline:
         self._analyze_here(position, self.router.divide(position, arrivals))
 
     def _analyze_here(self, position: int, arrivals: list[Arrival]) -> None:
-        """Decode events, apply the rules, and write the resulting alerts and archives.
-
-        Each stage handles the whole batch before the next begins. This keeps its data in the CPU caches and saves a
-        third of the time.
-        """
+        """Decode events, apply the rules, and write the resulting alerts and archives."""
         session, began_cpu_s = self._session, time.thread_time()
-        analyzer = self._analyzer
-        decoded = self._run_analysis_stage(analyzer.decode, arrivals, decoding_order(arrivals))
-        if session is not None:
-            session.begin_batch()
-        apply_rules = analyzer.apply_rules if session is None else partial(session.evaluate, position)
-        verdicts = self._run_analysis_stage(apply_rules, decoded, range(len(decoded)))
-        events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
+        verdicts = (
+            self._analyzer.analyze_batch(arrivals)
+            if session is None
+            else session.evaluate(position, arrivals)
+        )
+        self._count_failed_events()
+        events = verdicts.to_list()
         self._write_alerts_and_trigger_responses(events)
         self._outputs.spool_for_history(events)
         if session is None:
@@ -398,24 +391,9 @@ class EventPipeline:
         self._agentless += event_count
         self._on_agentless(self._agentless)
 
-    def _run_analysis_stage(
-        self, stage: Callable[[_In], _Out | None], events: Sequence[_In | None], order: Iterable[int]
-    ) -> list[_Out | None]:
-        """Call the function `stage` on each event, in the order of the indexes in `order`.
-
-        Return the results in the events' original order, with None where there is no result.
-
-        An exception is logged and counted, so that the other events are still analyzed.
-        """
-        results: list[_Out | None] = [None] * len(events)
-        for index in order:
-            try:
-                if (event := events[index]) is not None:
-                    results[index] = stage(event)
-            except Exception:
-                self.failed += 1
-                log.exception("An event could not be analyzed.")
-        return results
+    def _count_failed_events(self) -> None:
+        state = self._analyzer.state
+        self.failed, state.failed = self.failed + state.failed, 0
 
     def _write_alerts_and_trigger_responses(self, events: list[tuple[Arrival, Verdict]]) -> None:
         verdicts: list[tuple[Verdict, bytes]] = []
@@ -439,6 +417,6 @@ class EventPipeline:
                     self._orders.trigger_responses(verdict, line, layers[: layers.index(verdict)])
                 if line is not None and self._on_alert is not None:
                     self._on_alert(verdict.level, line)
-            except Exception:  # as in `_run_analysis_stage`
+            except Exception:  # a bug that one alert triggers must not cost the others their responses
                 self.failed += 1
                 log.exception("An alert could not be passed to its responses or listeners.")

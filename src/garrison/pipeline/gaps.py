@@ -7,13 +7,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 
-from garrison.analysis import memory_table
-from garrison.analysis.memory_table import STORED, Cut
-from garrison.analysis.patterns.languages import RegexPattern
-from garrison.analysis.patterns.osmatch import compile_match
+from garrison.analysis.patterns import OSMATCH, OSREGEX, compile_pattern
 from garrison.analysis.program import Program
 from garrison.analysis.rules.cdb import find_idle_line_warnings
 from garrison.analysis.starter import ADD_STOCK, is_stock_rule_id
+from garrison.analysis.state import STORED, Cut
 from garrison.config.model import ResponseConfig
 from garrison.config.outputs.model import OutputConfig
 from garrison.core.log import printable
@@ -32,13 +30,13 @@ MAX_NAMED = 10
 """Maximum number of responses and outputs that a message about starter rules names. Others are counted."""
 
 _NOUNS = {
-    memory_table.WINDOWS: "counts of",
-    memory_table.SIGMA_GROUPS: "groups of Sigma rule",
-    memory_table.IGNORE_PERIODS: "ignore periods of",
-    memory_table.THROTTLES: "series of throttle",
-    memory_table.FIRST_SEEN: "first-seen lines",
-    memory_table.DIFFERENCES: "logs for check_diff",
-    memory_table.ACCUMULATED: "accumulated fields",
+    "events": "counts of",
+    "sigma_groups": "groups of Sigma rule",
+    "ignore_periods": "ignore periods of",
+    "throttles": "series of throttle",
+    "first_seen": "first-seen lines",
+    "differences": "logs for check_diff",
+    "accumulated": "accumulated fields",
 }
 _REMEDY = "its rules can miss or repeat alerts; look for a flood, or raise garrison.detection_memory_mb"
 
@@ -95,7 +93,9 @@ def find_responses_matching_no_rule(program: Program, responses: Iterable[Respon
         if response.rules_id and ids.isdisjoint(response.rules_id):
             named = ", ".join(map(str, response.rules_id[:10]))
             yield f"{start} in <rules_id> ({named}): {_advise_on_rule_ids(program, response.rules_id)}"
-        if response.rules_group and not any(map(RegexPattern(response.rules_group.encode()).test, groups)):
+        if response.rules_group and not any(
+            map(compile_pattern(response.rules_group.encode(), OSREGEX).test, groups)
+        ):
             yield f"{start} in <rules_group>: use a group that garrison logtest shows for your logs"
 
 
@@ -112,7 +112,9 @@ def find_outputs_matching_no_rule(program: Program, outputs: Iterable[OutputConf
             map(str.encode, output_filter.group_names)
         )
         if output_filter.group_pattern:
-            has_group = any(map(compile_match(output_filter.group_pattern.encode()).test, names | groups))
+            has_group = any(
+                map(compile_pattern(output_filter.group_pattern.encode(), OSMATCH).test, names | groups)
+            )
         if not has_group:
             yield f"{start} in <group>: use a group that garrison logtest shows for your logs"
 

@@ -13,13 +13,11 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext
 
-from garrison.analysis.memory import DifferenceKey, SeenLine
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.program import Program
-from garrison.analysis.run import Analyzer, get_build_variant
-from garrison.analysis.sharing import SharingAnalyzer
+from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source
-from garrison.analysis.state import new_state, transfer_state
+from garrison.analysis.state import DifferenceKey, SeenLine, State
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
@@ -53,22 +51,25 @@ def make_first_analyzer(
     program: Program, config: ManagerConfig, host_name: str, home: Home, memory: MemoryStore
 ) -> Analyzer:
     """Return an analyzer with the memory that the files of the home folder have."""
-    state = new_state(program, _detection_memory_limit_bytes(config))
+    state = State(_detection_memory_limit_bytes(config))
     memory.load(state, time.time())
     state.modules.former = StoredStates(store_path(home.root), derive_node_host_id(config.cluster.node_name))
-    kind = SharingAnalyzer if config.internal.garrison_shared_detection else Analyzer
-    return _configure(kind(program, host_name=host_name.encode(), state=state), config)
+    return _build_analyzer(program, config, host_name, state, bool(config.internal.garrison_shared_detection))
 
 
 def make_analyzer(program: Program, config: ManagerConfig, host_name: str, former: Analyzer) -> Analyzer:
     """Return an analyzer for another ruleset, with the memory of `former`."""
-    state = transfer_state(former.state, former.program, program, _detection_memory_limit_bytes(config))
-    return _configure(type(former)(program, host_name=host_name.encode(), state=state), config)
+    former.state.memory.set_limit(_detection_memory_limit_bytes(config))
+    return _build_analyzer(program, config, host_name, former.state, former.shares)
 
 
-def _configure(analyzer: Analyzer, config: ManagerConfig) -> Analyzer:
-    analyzer.ignores_each_sender = bool(config.internal.garrison_ignore_each_agent)
-    return analyzer
+def _build_analyzer(
+    program: Program, config: ManagerConfig, host_name: str, state: State, shares: bool
+) -> Analyzer:
+    ignores_each = bool(config.internal.garrison_ignore_each_agent)
+    return Analyzer(
+        program, host_name=host_name.encode(), state=state, shares=shares, ignores_each_sender=ignores_each
+    )
 
 
 class RulesetReloader:
@@ -100,7 +101,7 @@ class RulesetReloader:
         self.guard_swap: Callable[[ManagerConfig, str], AbstractAsyncContextManager[None]] = (
             lambda config, digest: nullcontext()
         )
-        log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, get_build_variant())
+        log.info("Ruleset loaded: %d rules", self.program.rule_count)
 
     def _stamp_history(self) -> None:
         """Tell later rehearsals which ruleset gives the verdicts from now on. A stand-in matches no ruleset."""
@@ -111,7 +112,7 @@ class RulesetReloader:
         self, clock: Clock, entropy: Entropy, wake: Callable[[], None]
     ) -> DetectionSession | None:
         """Return the session for this analyzer's pipeline; None if the node detects alone by its settings."""
-        if not isinstance(self.analyzer, SharingAnalyzer):
+        if not self.analyzer.shares:
             return None
         return DetectionSession(self.analyzer, self.config.cluster.node_name, clock, entropy, wake)
 
@@ -161,7 +162,7 @@ class RulesetReloader:
         """
         return (
             *self._ruleset_problems,
-            *memory_eviction_problems(self.analyzer.state.table.list_evictions(), timestamp),
+            *memory_eviction_problems(self.analyzer.state.list_cuts(), timestamp),
         )
 
     # -- reloading
@@ -224,13 +225,13 @@ class RulesetReloader:
     ) -> None:
         """Save the first-seen lines and the `check_diff` logs of an analyzer process with this process's own."""
         for sender, line in lines:
-            self.analyzer.state.first_seen.add(line, sender, time.time())
+            self.analyzer.state.memory.add_line(line, sender, time.time())
         self._other_differences.update(differences)
 
     def _log_memory_evictions(self, now: float) -> None:
         if now < self._next_log_at:
             return
-        cuts = [cut for cut in self.analyzer.state.table.list_evictions() if cut.at > self._logged_cut_at]
+        cuts = [cut for cut in self.analyzer.state.list_cuts() if cut.at > self._logged_cut_at]
         if cuts:
             self._logged_cut_at, self._next_log_at = (
                 max(cut.at for cut in cuts),
@@ -244,15 +245,15 @@ class RulesetReloader:
 
         Only the first of consecutive failures is logged.
         """
-        state = self.analyzer.state
-        lines, differences = state.first_seen.take_changes(), state.differences.take_changes()
+        memory = self.analyzer.state.memory
+        lines, differences = memory.take_new_lines(), dict(memory.take_changed_logs())
         differences, self._other_differences = differences | self._other_differences, {}
         if not lines and not differences:
             return
         try:
             await asyncio.to_thread(self._memory.save, lines, differences)
             if self._memory.needs_fts_file_rewrite:
-                await asyncio.to_thread(self._memory.rewrite_fts_file, state.first_seen.all_lines())
+                await asyncio.to_thread(self._memory.rewrite_fts_file, memory.list_lines())
         except StoreError as error:
             if not self._memory_error:
                 log.error(

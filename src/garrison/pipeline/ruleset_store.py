@@ -19,6 +19,7 @@ from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import build_thresholds, load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
+from garrison.analysis.tables import load_into_core
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.allocator import release_free_memory
@@ -69,6 +70,7 @@ class RulesetStore:
         try:
             with gc_disabled():
                 program = compile_program(source, parsed=PARSED_FILES_CACHE)
+                load_into_core(program)  # here, so that a reload does not pause the event loop
         except RuleError as error:
             self._record_and_log_errors(error)
             raise
@@ -150,7 +152,9 @@ class RulesetStore:
         if copy is None or self.copy_digest != digest:
             raise StoreError(str(self._copy), "it is not the ruleset of the main process")
         with gc_disabled():
-            return compile_program(copy)
+            program = compile_program(copy)
+            load_into_core(program)
+        return program
 
     def _load_last_good_copy(self, thresholds: Thresholds) -> Source | None:
         """Read the saved copy of the last valid ruleset, and combine it with the current alert `thresholds`.

@@ -1,4 +1,4 @@
-r"""Tolerant JSON parser for logs, compatible with the one that existing rules rely on. Pure.
+r"""Reads and prints JSON as cJSON does, for the modules that Python decodes. The core has the tolerant parser. Pure.
 
 It reads one value at the start of a text and ignores the rest. Bytes up to 0x20 count as white space. Control bytes and
 invalid UTF-8 inside strings stay, and members with equal names are all kept. One bad character must not cost an event
@@ -13,33 +13,16 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
+import garrison_core
 import orjson
-
-from garrison.analysis.decoders.members import Members as Members
 
 MAX_DEPTH: Final = 1_000
 """Maximum JSON nesting depth, as in Wazuh 4.x. Deeper JSON is rejected."""
 MAX_NUMBER_BYTES: Final = 63
 """Maximum length of a number's text in a decoded field, as in Wazuh 4.x."""
-_MAX_INT, _MIN_INT = 2_147_483_647, -2_147_483_648
-"""The range of an `int` in C, which cJSON uses for whole numbers."""
+_MAX_INT = 2_147_483_647
+"""The largest `int` in C, which cJSON uses for whole numbers."""
 
-_SPACE: Final = re.compile(rb"[\x00-\x20]*")
-_NUMBER: Final = re.compile(rb"(?:-?[0-9]++(?:\.[0-9]*+)?|-\.[0-9]++)(?:[eE][+-]?[0-9]++)?")
-_STRING: Final = re.compile(rb'"([^"\\]*+(?:\\.[^"\\]*+)*+)"', re.DOTALL)
-_ESCAPE: Final = re.compile(rb"\\(u[0-9a-fA-F]{4}|.?)", re.DOTALL)
-_PLAIN_ESCAPES: Final = {
-    b"b": b"\b",
-    b"f": b"\f",
-    b"n": b"\n",
-    b"r": b"\r",
-    b"t": b"\t",
-    b'"': b'"',
-    b"\\": b"\\",
-    b"/": b"/",
-}
-_REPLACEMENT: Final = "\ufffd".encode()
-_NULS: Final = re.compile(rb"\0+")
 _PRINTED: Final = {8: "\\b", 9: "\\t", 10: "\\n", 12: "\\f", 13: "\\r", 34: '\\"', 92: "\\\\"}
 _TO_ESCAPE: Final = re.compile(r'[\x00-\x1f"\\]')
 _MINUS_ZERO: Final = re.compile(rb"[\x00-\x20\[,:]-0[eE,\]}\x00-\x20]")
@@ -52,19 +35,32 @@ class NotJson(ValueError):
     """The text does not begin with a JSON value."""
 
 
+class Members(list[tuple[str, Any]]):
+    """The (key, value) pairs of a JSON object in their original order, including duplicate keys.
+
+    On the root object, `replaced` is the number of invalid characters that the parser replaced in the whole text.
+    """
+
+    replaced = 0
+
+
 def parse(text: bytes) -> Any:
     """Parse the JSON value at the start of `text`, ignoring anything after it. Raises `NotJson`."""
-    return _JsonParser(text).parse_first_value()
+    try:
+        value, replaced, _ = garrison_core.parse_json(text, Members)
+    except ValueError as error:
+        raise NotJson(error.args[0]) from None
+    if replaced and isinstance(value, Members):
+        value.replaced = replaced
+    return value
 
 
 def find_stop_position(text: bytes) -> int:
     """Return the byte index at which JSON parsing of `text` stops: at the first error, or after the first value."""
-    parser = _JsonParser(text)
     try:
-        parser.parse_first_value()
-    except NotJson:
-        pass
-    return parser.position
+        return garrison_core.parse_json(text, Members)[2]
+    except ValueError as error:
+        return int(error.args[1])
 
 
 def parse_with_fast_path(text: bytes) -> Any:
@@ -137,168 +133,10 @@ def count_object_keys(value: Any) -> int:
     return count
 
 
-class _JsonParser:
-    """A tolerant JSON parser that uses an explicit stack, so that deep nesting causes no recursion."""
-
-    def __init__(self, text: bytes) -> None:
-        self._text = text
-        self._offset = 3 if text.startswith(b"\xef\xbb\xbf") else 0
-        self._replaced = 0
-
-    @property
-    def position(self) -> int:
-        """The current position in the text."""
-        return self._offset
-
-    def parse_first_value(self) -> Any:
-        root: list[Any] = []
-        stack: list[Any] = [root]
-        self._parse_value(root, stack)
-        while len(stack) > 1:
-            if len(stack) > MAX_DEPTH + 1:
-                raise NotJson("too many nested levels")
-            self._parse_next_member_or_close(stack)
-        if self._replaced and isinstance(root[0], Members):
-            root[0].replaced = self._replaced
-        return root[0]
-
-    def _skip_whitespace(self) -> int:
-        match = _SPACE.match(self._text, self._offset)
-        self._offset = match.end() if match else self._offset
-        return self._text[self._offset] if self._offset < len(self._text) else -1
-
-    def _parse_next_member_or_close(self, stack: list[Any]) -> None:
-        """Parse one more member of the innermost open object or array, or its end."""
-        inner = stack[-1]
-        is_object = isinstance(inner, Members)
-        byte = self._skip_whitespace()
-        if byte == (0x7D if is_object else 0x5D):
-            self._offset += 1
-            stack.pop()
-            return
-        if inner:
-            if byte != 0x2C:
-                raise NotJson("expected ',' or an end")
-            self._offset += 1
-            self._skip_whitespace()
-        if is_object:
-            name = self._parse_string()
-            if self._skip_whitespace() != 0x3A:
-                raise NotJson("expected ':'")
-            self._offset += 1
-            slot: list[Any] = []
-            self._parse_value(slot, stack)
-            inner.append((name, slot[0]))
-        else:
-            self._parse_value(inner, stack)
-
-    def _parse_value(self, target: list[Any], stack: list[Any]) -> None:
-        """Parse the next JSON value and append it to `target`.
-
-        An object or array is appended empty and pushed on `stack`, to be filled later.
-        """
-        byte = self._skip_whitespace()
-        text = self._text
-        if byte == 0x22:
-            target.append(self._parse_string())
-        elif byte == 0x7B:
-            self._offset += 1
-            target.append(Members())
-            stack.append(target[-1])
-        elif byte == 0x5B:
-            self._offset += 1
-            target.append([])
-            stack.append(target[-1])
-        elif text.startswith(b"true", self._offset):
-            self._append_literal(target, True, 4)
-        elif text.startswith(b"false", self._offset):
-            self._append_literal(target, False, 5)
-        elif text.startswith(b"null", self._offset):
-            self._append_literal(target, None, 4)
-        else:
-            self._parse_number(target)
-
-    def _append_literal(self, target: list[Any], value: bool | None, length: int) -> None:
-        target.append(value)
-        self._offset += length
-
-    def _parse_number(self, target: list[Any]) -> None:
-        match = _NUMBER.match(self._text, self._offset)
-        if match is None:
-            raise NotJson("expected a value")
-        target.append(float(match[0]))
-        self._offset = match.end()
-
-    def _parse_string(self) -> str:
-        match = _STRING.match(self._text, self._offset)
-        if match is None:
-            raise NotJson("expected a string")
-        self._offset = match.end()
-        raw = match[1]
-        if ord("\\") in raw:
-            raw, replaced = _unescape_json_string(raw)
-            self._replaced += replaced
-        if 0 in raw:
-            raw, replaced = replace_nuls(raw)
-            self._replaced += replaced
-        return raw.decode("utf-8", "surrogateescape")
-
-
-def replace_nuls(raw: bytes) -> tuple[bytes, int]:
-    """Strip NUL bytes from both ends of the text, and replace each inner run of NULs with U+FFFD.
-
-    Returns the new text and the number of replacements.
-    """
-    return _NULS.subn(_REPLACEMENT, raw.strip(b"\0"))
-
-
-def _unescape_json_string(raw: bytes) -> tuple[bytes, int]:
-    """Resolve the backslash escapes of a JSON string. Returns the text and the number of invalid escapes in it."""
-    chunks: list[bytes] = []
-    position = replaced = high = 0
-    for match in _ESCAPE.finditer(raw):
-        between, code = raw[position : match.start()], match[1]
-        position = match.end()
-        number = int(code[1:], 16) if len(code) == 5 else -1
-        if high:
-            if not between and 0xDC00 <= number <= 0xDFFF:
-                chunks.append(chr(0x10000 + ((high - 0xD800) << 10) + (number - 0xDC00)).encode())
-                high = 0
-                continue
-            chunks.append(_REPLACEMENT)
-            replaced, high = replaced + 1, 0
-        chunks.append(between)
-        if 0xD800 <= number <= 0xDBFF:
-            high = number
-        elif 0xDC00 <= number <= 0xDFFF:
-            chunks.append(_REPLACEMENT)
-            replaced += 1
-        elif number >= 0:
-            chunks.append(chr(number).encode())
-        elif code in _PLAIN_ESCAPES:
-            chunks.append(_PLAIN_ESCAPES[code])
-        else:
-            chunks.append(match[0])
-            replaced += 1
-    if high:
-        chunks.append(_REPLACEMENT)
-        replaced += 1
-    chunks.append(raw[position:])
-    return b"".join(chunks), replaced
-
-
 def format_field_number(value: float) -> str:
-    """Format a JSON number as a field value: a plain integer if it is whole and fits in 32 bits, otherwise with six
-    decimals.
-    """
-    if (
-        value == value
-        and abs(value) != float("inf")
-        and value == int(value)
-        and _MIN_INT <= value <= _MAX_INT
-    ):
-        return str(int(value))
-    return f"{float(value):f}"[:MAX_NUMBER_BYTES]
+    """Return a number as the value of a field: a whole one that fits into 32 bits as it is, else with six decimals."""
+    is_whole = -_MAX_INT - 1 <= value <= _MAX_INT and value == int(value)
+    return str(int(value)) if is_whole else f"{float(value):f}"[:MAX_NUMBER_BYTES]
 
 
 def format_array(value: list[Any]) -> str:

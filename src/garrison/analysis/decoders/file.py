@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from garrison.analysis.decoders.plugins import PLUGINS
 from garrison.analysis.event import DecoderInfo
 from garrison.analysis.fault_report import (
     CATEGORIES,
@@ -20,11 +19,12 @@ from garrison.analysis.fault_report import (
     get_pattern_language,
     printable_excerpt,
 )
-from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
+from garrison.analysis.patterns import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
 from garrison.analysis.program import (
     AFTER_PARENT,
     AFTER_PREMATCH,
     AFTER_REGEX,
+    PLUGINS,
     DecoderNode,
     FirstSeen,
     OrderWord,

@@ -19,7 +19,7 @@ from collections import OrderedDict, deque
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from garrison.analysis.memory import FirstSeenLines
+from garrison_core import Memory
 
 MAX_RESULTS = 200_000
 """Maximum number of SCA check results in memory, over all agents."""
@@ -101,7 +101,7 @@ class AssessmentResults:
     The size is limited; the least recently used policies are dropped first.
     """
 
-    def __init__(self, first_seen: FirstSeenLines) -> None:
+    def __init__(self, first_seen: Memory) -> None:
         self._policies: OrderedDict[tuple[bytes, str], AssessedPolicy] = OrderedDict()
         self._count = 0
         self._requests: deque[DumpRequest] = deque(maxlen=MAX_REQUESTS)
@@ -221,7 +221,7 @@ class AssessmentResults:
         if policy.compute_results_hash() != policy.hash:
             return False
         policy.requests, policy.next_request_at = 0, 0.0
-        self.seen.add(_encode_policy_state(agent, policy_id, policy), agent, timestamp)
+        self.seen.add_line(_encode_policy_state(agent, policy_id, policy), agent, timestamp)
         return True
 
     def _request_full_results_from_agent(

@@ -16,8 +16,14 @@ from typing import Any
 
 from garrison.analysis.decoders import cjson
 from garrison.analysis.modules.module_json import encode_text, get_member, is_object, iter_members
-from garrison.analysis.modules.windows_event import ATTRIBUTES
 from garrison.core.windows_values import may_be_escaped, restore_xml_text
+
+ATTRIBUTES = {
+    "Provider": {"Name": "providerName", "Guid": "providerGuid", "EventSourceName": "eventSourceName"},
+    "TimeCreated": {"SystemTime": "systemTime"},
+    "Execution": {"ProcessID": "processID", "ThreadID": "threadID"},
+}
+"""The fields that the core's decoder makes of the attributes of the elements in `System`."""
 
 _ATTRIBUTES_BY_FIELD = {
     field: (tag, attribute) for tag, fields in ATTRIBUTES.items() for attribute, field in fields.items()

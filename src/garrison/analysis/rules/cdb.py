@@ -1,4 +1,4 @@
-"""Parses Wazuh CDB lists (`key:value` files), and builds the list lookups that rules use. Pure.
+"""Parses Wazuh CDB lists (`key:value` files), for the lookups of rules. Pure.
 
     key:value            "key with : in it":"value"        the first of equal keys counts
     192.0.2.7    192.0.2.0/25:value    2001:db8::6:value    lines that never match in Wazuh 4.x, but here
@@ -10,10 +10,9 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Callable, Iterator, Mapping
-from typing import Final
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
 
-from garrison.analysis.patterns.languages import MatchPattern
 from garrison.core.errors import Diagnostic
 from garrison.core.log import join_first
 
@@ -69,7 +68,6 @@ class CdbList:
         self._is_strict = is_strict
         for number, line in self._read_plain_lines(text):
             self._read_address_line(number, line)
-        self._sizes = sorted({network[:2] for network in self._networks})
 
     def _read_plain_lines(self, text: bytes) -> list[tuple[int, bytes]]:
         """Store the lines that mean the same in Wazuh 4.x, and return the others with their numbers."""
@@ -128,51 +126,23 @@ class CdbList:
                 return None if pair is None else (line[:end].rstrip(), pair[1])
         return None
 
-    def compile_lookup(
-        self, rule_id: int, lookup_type: str, value_pattern: MatchPattern | None, *, tests_address: bool
-    ) -> Callable[[bytes], bool]:
-        """Return a predicate that looks up an event's field value, and remember that the rule uses this list.
-
-        `lookup_type` is one of `LOOKUPS`. The `*_value` lookups also test the stored value against `value_pattern`;
-        without a pattern, no stored value matches. `tests_address` says that the field is `srcip` or `dstip`.
-        """
-        is_by_address = "address" in lookup_type
+    def note_lookup(self, rule_id: int, kind: str, *, tests_address: bool) -> None:
+        """Remember that a rule uses this list. `kind` is one of LOOKUPS; `tests_address` means `srcip` or `dstip`."""
         self.rule_ids.append(rule_id)
-        self._has_address_lookup |= is_by_address
-        self._tests_addresses_alone &= is_by_address or tests_address
-        find = self._find_address if is_by_address else self._find_key
+        self._has_address_lookup |= "address" in kind
+        self._tests_addresses_alone &= "address" in kind or tests_address
 
-        def has_matching_value(key: bytes) -> bool:
-            value = find(key)
-            return value is not None and value_pattern is not None and value_pattern.test(value)
-
-        if lookup_type == "match_key_value":
-            return has_matching_value
-        if lookup_type == "address_match_key_value":
-            return lambda key: not has_matching_value(key)
-        is_negated = lookup_type.startswith("not_")
-        return lambda key: (find(key) is None) == is_negated
-
-    def _find_key(self, key: bytes) -> bytes | None:
-        value = self.values.get(key)
-        if value is not None or not self._networks or b"/" in key:
-            return value
-        address = _parse_network(key)
-        return None if address is None else self._networks.get(address)
-
-    def _find_address(self, text: bytes) -> bytes | None:
-        """Return the value of the narrowest key or network that holds the address."""
-        key = next((key for key in list_ip_prefix_lookup_keys(text) if key in self.values), None)
-        address = _parse_network(text) if self._networks and key != text and b"/" not in text else None
-        if address is not None:
-            bits, _, number = address
-            key_host_bits = bits + 1 if key is None else bits - 8 * key.count(b".")
-            for width, host_bits in self._sizes:
-                if width == bits and host_bits < key_host_bits:
-                    value = self._networks.get((bits, host_bits, number >> host_bits))
-                    if value is not None:
-                        return value
-        return None if key is None else self.values[key]
+    def build_table(self) -> dict[str, Any]:
+        """Return the list as the core reads it; see `analysis.tables`. A list that no rule uses is empty there."""
+        values, networks = (self.values, self._networks) if self.rule_ids else ({}, {})
+        return {
+            "values": values,
+            "networks": {
+                (*network[:2], network[2].to_bytes(16)): value for network, value in networks.items()
+            },
+            "sizes": sorted({network[:2] for network in networks}),
+            "max_key_bytes": max(map(len, values), default=0),
+        }
 
     def list_idle_lines(self) -> list[int]:
         """Return the numbers of the lines that no rule's lookup can match."""
@@ -254,14 +224,3 @@ def _parse_key_value_line(line: bytes) -> tuple[bytes, bytes] | None:
         if not closed:
             return None
     return key, value
-
-
-def list_ip_prefix_lookup_keys(address: bytes) -> list[bytes]:
-    """Return the CDB keys to look up for an IP address: the address, then its prefixes that end in a dot, longest
-    first.
-    """
-    keys = [address]
-    position = len(address)
-    while (position := address.rfind(b".", 0, position)) >= 0:
-        keys.append(address[: position + 1])
-    return keys

@@ -1,143 +1,141 @@
-"""Builds predicates on events for the stateless conditions of rules: patterns, addresses, times and weekdays. Pure.
+"""The conditions of rules that need no memory, as plain data, and their parsers. Pure.
 
-Source: docs/protocol/rules.md 2.3, 7.2.
+The core evaluates them (`native/src/rules/conditions.rs`). Source: docs/protocol/rules.md 2.3, 7.2.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import json
 import re
-import time
-from collections.abc import Callable, Sequence
-from functools import lru_cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
-from garrison.analysis.event import FROM_WINDOWS, STATIC_FIELDS, Event
-from garrison.analysis.patterns.languages import Pattern
-from garrison.analysis.program import Test
-from garrison.core.windows_values import unescape_field, unescape_values
+from msgspec import Struct
 
-Value = Callable[[Event], bytes | None]
+from garrison.analysis.event import STATIC_FIELDS
+from garrison.analysis.patterns import Pattern
 
-MAX_ADDRESS_BYTES = 64
-"""Maximum length of an IP address. Longer strings are rejected before they reach the parsing cache."""
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+
+BUILTIN_FIELDS = ("log", "program_name", "hostname", "location", "user")
+"""The values of an event that are no decoded fields. `user` is `dstuser`, or else `srcuser`."""
+
+COMPILED_RULES = (
+    "is_simple_http_request",
+    "check_id_size",
+    "comp_srcuser_dstuser",
+    "is_valid_crawler",
+    "comp_mswin_targetuser_calleruser_diff",
+)
+"""The built-in tests of `<compiled_rule>`."""
 
 
 class BadCondition(ValueError):
     """A rule condition, such as `<time>` or `<srcip>`, has invalid text. The message describes the expected format."""
 
 
-def static_field_getter(name: str) -> Value:
-    """Return a function that reads the static field `name` from an event."""
-    return lambda event: event.static.get(name)
+class Field(NamedTuple):
+    """Names a value of an event.
 
-
-@lru_cache(maxsize=1024)  # many rules test the same field
-def dynamic_field_getter(name: bytes) -> Value:
-    """Return a function that reads the dynamic field `name` from an event, ignoring the case of the name."""
-    lowered = name.lower()
-    return lambda event: event.by_name.get(lowered)
-
-
-def plain_field_getter(name: bytes) -> Value:
-    """Return a function like that of `field_getter`, which gives the plain form of a Windows event's values."""
-    get_value, lowered = field_getter(name), name.lower()
-
-    def get_plain_value(event: Event) -> bytes | None:
-        value = get_value(event)
-        return unescape_field(lowered, value) if value and event.queue == FROM_WINDOWS else value
-
-    return get_plain_value
-
-
-def get_plain_log(event: Event) -> bytes:
-    """Return the event's log. That of a Windows event is JSON, and gets the plain values."""
-    if event.queue != FROM_WINDOWS:
-        return event.log
-    log = json.loads(event.log.decode("utf-8", "surrogateescape"))
-    unescape_values(log["win"])
-    return json.dumps(log, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogateescape")
-
-
-def get_dst_or_src_user(event: Event) -> bytes | None:
-    """Return the destination user, else the source user."""
-    destination = event.static.get("dstuser")
-    return event.static.get("srcuser") if destination is None else destination
-
-
-def get_src_or_dst_user(event: Event) -> bytes | None:
-    """Return the event's source user, or else its destination user. CDB list lookups use this order for `user`."""
-    source = event.static.get("srcuser")
-    return event.static.get("dstuser") if source is None else source
-
-
-SPECIAL_GETTERS: dict[str, Value] = {
-    "log": lambda event: event.log,
-    "program_name": lambda event: event.program_name,
-    "hostname": lambda event: event.hostname,
-    "location": lambda event: event.location,
-    "user": get_dst_or_src_user,
-}
-
-
-def static_or_builtin_field_getter(name: str) -> Value:
-    """Return a function that reads from an event the static field or built-in value `name`, such as `srcip` or
-    `hostname`.
+    `builtin` is a static field or one of BUILTIN_FIELDS. `dynamic` is any other field, whose name is in lower case.
+    `plain` is such a field with the plain form of a Windows event's value.
     """
-    return SPECIAL_GETTERS.get(name) or static_field_getter(name)
+
+    kind: Literal["builtin", "dynamic", "plain"]
+    name: bytes
 
 
-def field_getter(name: bytes) -> Value:
-    """Return a function that reads the field `name` from an event.
+LOG = Field("builtin", b"log")
+PLAIN_LOG = Field("builtin", b"plain_log")
+"""The log. That of a Windows event is JSON, and has the plain values."""
+LIST_USER = Field("builtin", b"list_user")
+"""`srcuser`, or else `dstuser`. Lookups in lists use this order."""
 
-    The name may refer to a static field, a built-in value such as `hostname`, or a dynamic field.
+
+def builtin_field(name: str) -> Field:
+    """Return a static field, or one of BUILTIN_FIELDS."""
+    return Field("builtin", name.encode())
+
+
+def dynamic_field(name: bytes) -> Field:
+    """Return the dynamic field of this name, in any case."""
+    return Field("dynamic", name.lower())
+
+
+def name_field(name: bytes, *, is_plain: bool = False) -> Field:
+    """Return the static, built-in or dynamic field that a rule means by `name`."""
+    if name.decode("latin-1") in (*STATIC_FIELDS, *BUILTIN_FIELDS):
+        return Field("builtin", name)
+    return Field("plain" if is_plain else "dynamic", name.lower())
+
+
+class _Check(Struct, frozen=True, tag_field="op"):
+    pass
+
+
+class PatternCheck(_Check, frozen=True, tag="pattern"):
+    """Holds if the field matches, or with `negated` if it does not. An event without the field never passes.
+
+    With a `plain_field`, one of the two fields must match, or with `negated` neither.
     """
-    field_name = name.decode("latin-1")
-    return (
-        static_or_builtin_field_getter(field_name)
-        if field_name in STATIC_FIELDS or field_name in SPECIAL_GETTERS
-        else dynamic_field_getter(name)
-    )
 
-
-def condition_subject_getter(subject: str | bytes) -> Value:
-    """Return a function that reads from an event the value that a rule condition tests.
-
-    A bytes `subject` names a dynamic field. A str names a static field or a built-in value, such as `hostname`.
-    """
-    return (
-        dynamic_field_getter(subject)
-        if isinstance(subject, bytes)
-        else static_or_builtin_field_getter(subject)
-    )
-
-
-def build_field_predicate(get_value: Value, pattern: Pattern, *, negated: bool) -> Test:
-    """Return a predicate that tests an event's field against `pattern`.
-
-    `negated` inverts the match. An event without the field never passes.
-    """
-    if negated:
-        return lambda event: (field_value := get_value(event)) is not None and not pattern.test(field_value)
-    return lambda event: (field_value := get_value(event)) is not None and pattern.test(field_value)
-
-
-def build_log_predicate(pattern: Pattern, *, negated: bool) -> Test:
-    """Return a predicate that tests an event's log text against `pattern`. `negated` inverts the result."""
-    if negated:
-        return lambda event: not pattern.test(event.log)
-    return lambda event: pattern.test(event.log)
+    field: Field
+    pattern: Pattern
+    negated: bool
+    plain_field: Field | None = None
 
 
 class AddressRange(NamedTuple):
-    """An IPv4 or IPv6 network, given as an integer `base` address and `mask`."""
+    """A network of addresses with 32 or 128 `bits`. `base` and `mask` are big-endian numbers."""
 
-    version: int
-    base: int
-    mask: int
+    bits: int
+    base: bytes
+    mask: bytes
 
+
+class NetworkCheck(_Check, frozen=True, tag="network"):
+    """Holds if the field's address is in one of `networks`, where None stands for any. IP versions never mix.
+
+    `negated` inverts the result, also for a value that is no address.
+    """
+
+    field: Field
+    networks: tuple[AddressRange | None, ...]
+    negated: bool
+
+
+class SizeCheck(_Check, frozen=True, tag="size"):
+    """A rule's `maxsize`. Despite that name, it holds for logs of this size or more."""
+
+    min_bytes: int
+
+
+class EndCheck(_Check, frozen=True, tag="end"):
+    """Holds for events that were received before this Unix time."""
+
+    at: float
+
+
+class TimeCheck(_Check, frozen=True, tag="time"):
+    """Holds from the local time `begin` to `end`, both as hhmm and inclusive; with `negated` at all other times."""
+
+    begin: int
+    end: int
+    negated: bool
+
+
+class WeekdayCheck(_Check, frozen=True, tag="weekday"):
+    """Holds on these local days, from 0 for Monday."""
+
+    days: tuple[int, ...]
+
+
+class CompiledCheck(_Check, frozen=True, tag="compiled"):
+    """One of COMPILED_RULES."""
+
+    name: str
+
+
+Check = PatternCheck | NetworkCheck | SizeCheck | EndCheck | TimeCheck | WeekdayCheck | CompiledCheck
 
 _MAPPED = re.compile(r"::ffff:(?=\d+\.)", re.IGNORECASE)
 
@@ -151,22 +149,21 @@ def parse_network(text: str) -> AddressRange | None:
     if text == "any":
         return None
     address, slash, suffix = _MAPPED.sub("", text, count=1).partition("/")
-    parsed = _parse_address(address.encode("utf-8", "replace"))
-    mask = None if parsed is None else _parse_netmask(parsed[0], suffix if slash else "")
+    parsed = _parse_address(address)
+    mask = None if parsed is None else _parse_netmask(parsed.max_prefixlen, suffix)
     if parsed is None or mask is None or (slash and not suffix):
         raise BadCondition("use an address, a network such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or any")
-    return AddressRange(parsed[0], parsed[1] & mask, mask)
+    return AddressRange(parsed.max_prefixlen, (int(parsed) & mask).to_bytes(16), mask.to_bytes(16))
 
 
-def _parse_netmask(ip_version: int, mask_text: str) -> int | None:
+def _parse_netmask(width: int, mask_text: str) -> int | None:
     """Convert a prefix length or a dotted netmask to an integer bit mask.
 
     Empty text gives the mask of a single host. Return None for invalid text.
     """
-    width = 32 if ip_version == 4 else 128
-    if ip_version == 4 and "." in mask_text:
-        dotted = _parse_address(mask_text.encode("utf-8", "replace"))
-        return None if dotted is None else dotted[1]
+    if width == 32 and "." in mask_text:
+        dotted = _parse_address(mask_text)
+        return None if dotted is None else int(dotted)
     if mask_text and not (mask_text.isascii() and mask_text.isdigit() and int(mask_text[:4]) <= width):
         return None
     bits = int(mask_text[:4]) if mask_text else width
@@ -175,80 +172,32 @@ def _parse_netmask(ip_version: int, mask_text: str) -> int | None:
 
 def is_ip_address(text: bytes) -> bool:
     """Return True for an IPv4 or IPv6 address without a zone."""
-    return _parse_address(text) is not None
+    return _parse_address(text.decode("latin-1")) is not None
 
 
-def _parse_address(text: bytes) -> tuple[int, int] | None:
-    """Parse an IP address into (IP version, integer value). Return None for other text and for addresses with a zone."""
-    return _parse_address_cached(text) if len(text) <= MAX_ADDRESS_BYTES else None
-
-
-@lru_cache(maxsize=8192)
-def _parse_address_cached(text: bytes) -> tuple[int, int] | None:
+def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
-        address = ipaddress.ip_address(text.decode("ascii"))
+        return None if "%" in text else ipaddress.ip_address(text)
     except ValueError:
         return None
-    return None if b"%" in text else (address.version, int(address))
-
-
-def build_network_predicate(
-    get_value: Value, networks: Sequence[AddressRange | None], *, negated: bool
-) -> Test:
-    """Return a predicate that is true if the IP address in an event's field is in one of `networks`.
-
-    `negated` inverts the result, also for a value that is not an IP address.
-
-    IP versions never mix: `::ffff:10.0.0.1` in an event is not an IPv4 address.
-    """
-
-    def is_match(event: Event) -> bool:
-        field_value = get_value(event)
-        if field_value is None:
-            return False
-        address = _parse_address(field_value)
-        if address is None:
-            return negated
-        version, number = address
-        inside = any(
-            net is None or (net.version == version and number & net.mask == net.base) for net in networks
-        )
-        return inside != negated
-
-    return is_match
-
-
-def build_min_log_size_predicate(size: int) -> Test:
-    """Return the predicate for a rule's `maxsize`. Despite that name, it matches logs of `size` bytes or more."""
-    return lambda event: event.size >= size
-
-
-def build_end_predicate(end: float) -> Test:
-    """Return a predicate that is true for events received before the Unix time `end`."""
-    return lambda event: event.at < end
 
 
 _CLOCK = re.compile(r" *(\d{1,2})(?::(\d{2}))? *(am|pm)? *", re.IGNORECASE | re.ASCII)
 _TIME_FORM = "write hh:mm-hh:mm, such as 18:30-6:00 or 6 pm - 8 am"
 
 
-def parse_time_condition(text: str) -> Test:
-    """Parse a rule's `<time>` range, `hh[:mm][am|pm] - hh[:mm][am|pm]`, into a predicate.
-
-    The predicate uses local time in whole minutes, and includes both ends of the range.
+def parse_time_condition(text: str) -> TimeCheck:
+    """Parse a rule's `<time>` range, `hh[:mm][am|pm] - hh[:mm][am|pm]`.
 
     A leading `!` negates the range. A range over midnight means "not between the end and the begin": both ends are
     excluded, and a `!` has no effect. Minutes above 59 are accepted. Raises `BadCondition`.
     """
     text = text.lstrip(" ")
-    negated = text.startswith("!")
     first, dash, second = text.removeprefix("!").partition("-")
     if not dash:
         raise BadCondition(_TIME_FORM)
     begin, end = _parse_time_of_day(first), _parse_time_of_day(second)
-    if begin > end:
-        return lambda event: not end <= _event_local_time_as_hhmm(event) <= begin
-    return lambda event: (begin <= _event_local_time_as_hhmm(event) <= end) != negated
+    return TimeCheck(end, begin, True) if begin > end else TimeCheck(begin, end, text.startswith("!"))
 
 
 def _parse_time_of_day(text: str) -> int:
@@ -266,13 +215,8 @@ def _parse_time_of_day(text: str) -> int:
     return hour * 100 + minute
 
 
-def _event_local_time_as_hhmm(event: Event) -> int:
-    local = time.localtime(event.at)
-    return local.tm_hour * 100 + local.tm_min
-
-
-def parse_weekday_condition(text: str) -> Test:
-    """Parse a rule's `<weekday>` (day names, their first three letters, `weekdays` or `weekends`) into a predicate.
+def parse_weekday_condition(text: str) -> WeekdayCheck:
+    """Parse a rule's `<weekday>`: day names, their first three letters, `weekdays` or `weekends`.
 
     Raises `BadCondition`.
     """
@@ -288,40 +232,4 @@ def parse_weekday_condition(text: str) -> Test:
             if not day_numbers:
                 raise BadCondition("use names of days, weekdays or weekends, without a !")
             days.update(day_numbers)
-    return lambda event: time.localtime(event.at).tm_wday in days
-
-
-_CRAWLERS = (b"66.249.", b"72.14.", b"209.85.", b"65.55.", b"207.46.", b"74.6.", b"72.30.", b"67.195.")
-
-
-def _is_simple_http_request(event: Event) -> bool:
-    url = event.static.get("url")
-    return url is not None and (url == b"/" or b"?" not in url)
-
-
-def _has_same_src_and_dst_user(event: Event) -> bool:
-    source, destination = event.static.get("srcuser"), event.static.get("dstuser")
-    return source is None or destination is None or source == destination
-
-
-def _is_windows_caller_not_target_user(event: Event) -> bool:
-    names = [_text_after_label(event.log, label) for label in (b"Target Account Name", b"Caller User Name")]
-    return None not in names and names[0] != names[1]
-
-
-def _text_after_label(log: bytes, label: bytes) -> bytes | None:
-    position = log.find(label)
-    if position < 0:
-        return None
-    text = log[position + len(label) :].partition(b":")[2]
-    return re.split(rb"\t|  ", text, maxsplit=1)[0]
-
-
-COMPILED_RULE_TESTS: dict[str, Test] = {
-    "is_simple_http_request": _is_simple_http_request,
-    "check_id_size": lambda event: len(event.static.get("id", b"")) >= 10,
-    "comp_srcuser_dstuser": _has_same_src_and_dst_user,
-    "is_valid_crawler": lambda event: event.log.startswith(_CRAWLERS),
-    "comp_mswin_targetuser_calleruser_diff": _is_windows_caller_not_target_user,
-}
-"""The built-in tests of `<compiled_rule>`, by name."""
+    return WeekdayCheck(tuple(sorted(days)))

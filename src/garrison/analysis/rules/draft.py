@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from garrison.analysis.event import MitreMark
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
-from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, Pattern, compile_pattern
+from garrison.analysis.patterns import OSMATCH, OSREGEX, Pattern, compile_pattern
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
 from garrison.analysis.rules.text import RuleText
@@ -226,21 +226,14 @@ def _compile_pattern_conditions(draft: RuleDraft) -> None:
         )
         if pattern is None:
             continue
-        if name in ("match", "regex"):
-            test, subject = conditions.build_log_predicate(pattern, negated=option.negated), "log"
-        else:
-            test = conditions.build_field_predicate(
-                conditions.static_or_builtin_field_getter(name), pattern, negated=option.negated
-            )
-            subject = name
+        subject = "log" if name in ("match", "regex") else name
         draft.rule.conditions.append(
             RuleCondition(
-                test=test,
+                check=conditions.PatternCheck(conditions.builtin_field(subject), pattern, option.negated),
                 option=name,
                 line=option.spot.line,
                 text=pattern.source,
                 subject=subject,
-                pattern=pattern,
                 negated=option.negated,
             )
         )
@@ -248,29 +241,27 @@ def _compile_pattern_conditions(draft: RuleDraft) -> None:
 
 def _accept_plain_windows_values(condition: RuleCondition) -> RuleCondition:
     """Return a condition of a silence that also matches the plain form, because people see and type that form."""
-    subject, pattern, negated = condition.subject, condition.pattern, condition.negated
-    if pattern is None or not _FORM_DEPENDENT.search(condition.text):
+    check = condition.check
+    if not isinstance(check, conditions.PatternCheck):
         return condition
-    if subject == "log":
-        get_plain: conditions.Value = conditions.get_plain_log
-    elif isinstance(subject, bytes) and subject.startswith(b"win."):
-        get_plain = conditions.plain_field_getter(subject)
+    if check.field == conditions.LOG and _FORM_DEPENDENT.search(condition.text):
+        plain_field = conditions.PLAIN_LOG
+    elif check.field.name.startswith(b"win."):
+        plain_field = conditions.name_field(check.field.name, is_plain=True)
     else:
         return condition
-    tests = condition.test, conditions.build_field_predicate(get_plain, pattern, negated=negated)
-    combine = all if negated else any
-    # Without a pattern, no index rejects the rule because of the escaped form.
-    return replace(condition, test=lambda event: combine(test(event) for test in tests), pattern=None)
+    return replace(
+        condition, check=conditions.PatternCheck(check.field, check.pattern, check.negated, plain_field)
+    )
 
 
 def _build_ip_address_conditions(draft: RuleDraft) -> None:
     for name, networks in draft.networks.items():
-        test = conditions.build_network_predicate(
-            conditions.static_field_getter(name), networks.found, negated=networks.negated
-        )
         draft.rule.conditions.append(
             RuleCondition(
-                test=test,
+                check=conditions.NetworkCheck(
+                    conditions.builtin_field(name), tuple(networks.found), networks.negated
+                ),
                 option=name,
                 line=networks.spot.line,
                 text=",".join(networks.texts).encode(),

@@ -163,7 +163,8 @@ def _read_numeric_attribute(
     elif name == "accuracy":
         rule.sorts_last = number == 0
     elif number:
-        test = conditions.build_min_log_size_predicate(number)
         rule.conditions.append(
-            RuleCondition(test=test, option="maxsize", line=element.line, text=b"%d" % number)
+            RuleCondition(
+                check=conditions.SizeCheck(number), option="maxsize", line=element.line, text=b"%d" % number
+            )
         )

@@ -8,11 +8,9 @@ Source: docs/protocol/rules.md 2.2 to 2.4, 5.5, 6.2.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from difflib import get_close_matches
 
-from garrison.analysis.decoders.fields import add_dynamic_field
-from garrison.analysis.event import STATIC_FIELDS, Event
 from garrison.analysis.fault_report import (
     CATEGORIES,
     LANGUAGES,
@@ -20,10 +18,10 @@ from garrison.analysis.fault_report import (
     get_pattern_language,
     printable_excerpt,
 )
-from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, STRING, MatchPattern
-from garrison.analysis.program import RuleCondition, Test
+from garrison.analysis.patterns import OSMATCH, OSREGEX, STRING, compile_pattern
+from garrison.analysis.program import Alias, RuleCondition, ThrottleOption
 from garrison.analysis.rules import cdb, conditions
-from garrison.analysis.rules.conditions import BadCondition, Value, field_getter, is_ip_address
+from garrison.analysis.rules.conditions import BadCondition, Check, Field, name_field
 from garrison.analysis.rules.draft import (
     PATTERN_ELEMENTS,
     Networks,
@@ -32,7 +30,6 @@ from garrison.analysis.rules.draft import (
     compile_pattern_or_report_error,
 )
 from garrison.analysis.rules.text import CORRELATION_OPTIONS, ListCondition
-from garrison.analysis.rules.throttle import ThrottleOption, first_present_getter
 from garrison.analysis.syntax import RuleElementNode
 from garrison.core.times import parse_iso_time
 
@@ -70,56 +67,6 @@ _NO_EFFECT = {
     "same_agent": "events of one agent are compared by default; <global_frequency/> compares those of all agents",
     "not_same_agent": "use <global_frequency/> to compare events of all agents",
 }
-
-
-# The rule option `<alias>`: gives a product's own field the common name too.
-#
-#     <alias name="srcip">src_ip, id.orig_h</alias>
-#
-# The first listed field with a value fills the named field, unless that has a value already. This happens when the
-# rule's stateless conditions hold, so the rules below it see the common name.
-# Source: docs/decisions/031-rules-for-current-software.md.
-
-_NO_VALUE = frozenset({b"", b"-", b"null", b"N/A"})
-_ADDRESS = re.compile(rb'\[?"?(?:(?:::ffff:)?(\d+\.[\d.]++)|([0-9A-Fa-f:]++))(?:$|[\]":%])')
-
-
-def compile_alias(name: bytes, sources: Sequence[Value]) -> Callable[[Event], None]:
-    """Compile a rule's `<alias>` into a function that fills the event's field `name` from the first non-empty field in
-    `sources`.
-
-    An existing value is kept.
-
-    `srcip` and `dstip` accept only valid addresses.
-    """
-    field_name, get_current_value = name.decode("latin-1"), field_getter(name)
-    is_static, takes_address = field_name in STATIC_FIELDS, field_name in ("srcip", "dstip")
-
-    def apply_alias(event: Event) -> None:
-        if get_current_value(event):
-            return
-        for source in sources:
-            value = source(event)
-            if value is not None and takes_address:
-                value = extract_ip_address(value)
-            if value is None or value in _NO_VALUE:
-                continue
-            if is_static:
-                event.static[field_name] = value
-            else:
-                add_dynamic_field(event, name, value)
-            return
-
-    return apply_alias
-
-
-def extract_ip_address(text: bytes) -> bytes | None:
-    """Extract the IP address from forms such as `192.0.2.1:443`, `[::1]:443`, `::ffff:192.0.2.1` or `["192.0.2.1",
-    ...]`; None if there is none.
-    """
-    match = _ADDRESS.match(text)
-    address = b"" if match is None else match[1] or match[2]
-    return address if is_ip_address(address) else None
 
 
 def read_option(element: RuleElementNode, draft: RuleDraft) -> None:
@@ -264,14 +211,11 @@ def _parse_field_element(element: RuleElementNode, draft: RuleDraft) -> None:
     if pattern is not None:
         draft.rule.conditions.append(
             RuleCondition(
-                test=conditions.build_field_predicate(
-                    conditions.dynamic_field_getter(name), pattern, negated=negated
-                ),
+                check=conditions.PatternCheck(conditions.dynamic_field(name), pattern, negated),
                 option="field",
                 line=element.line,
                 text=element.text,
                 subject=name.lower(),
-                pattern=pattern,
                 negated=negated,
             )
         )
@@ -289,9 +233,9 @@ def _parse_end_field(element: RuleElementNode, draft: RuleDraft) -> None:
         problem = f"the end of the rule is {printable_excerpt(element.text)!r}"
         draft.report.error(element.spot, problem, "write 2026-03-01 or 2026-03-01T08:15Z")
         return
-    test = conditions.build_end_predicate(end.timestamp())
+    check = conditions.EndCheck(end.timestamp())
     draft.rule.conditions.append(
-        RuleCondition(test=test, option="until", line=element.line, text=element.text)
+        RuleCondition(check=check, option="until", line=element.line, text=element.text)
     )
 
 
@@ -321,22 +265,21 @@ def _parse_cdb_list_element(element: RuleElementNode, draft: RuleDraft) -> None:
     if lookup.endswith("_value") and check is None:
         report.warn(element.spot, f"lookup {lookup} without check_value", 'add check_value="PATTERN"')
     word = name.decode("latin-1").lower()
-    value: conditions.Value
     if word == "user":
-        value = conditions.get_src_or_dst_user
+        field = conditions.LIST_USER
     elif word in LIST_FIELDS:
-        value = conditions.static_or_builtin_field_getter(word)
+        field = conditions.builtin_field(word)
     else:
-        value = conditions.dynamic_field_getter(name.lstrip(b" ").partition(b" ")[0])
-    pattern = MatchPattern(check) if check is not None else None
+        field = conditions.dynamic_field(name.lstrip(b" ").partition(b" ")[0])
+    pattern = compile_pattern(check, OSMATCH) if check is not None else None
     path = element.text.decode("utf-8", "surrogateescape")
     draft.rule.lists += (
-        ListCondition(path, element.spot, lookup, value, pattern, word in ("srcip", "dstip")),
+        ListCondition(path, element.spot, lookup, field, pattern, word in ("srcip", "dstip")),
     )
 
 
 def _make_time_or_weekday_parser(
-    parse_condition: Callable[[str], Test],
+    parse_condition: Callable[[str], Check],
 ) -> Callable[[RuleElementNode, RuleDraft], None]:
     def parse_time_element(child: RuleElementNode, draft: RuleDraft) -> None:
         try:
@@ -348,21 +291,21 @@ def _make_time_or_weekday_parser(
 
 
 def _parse_compiled_rule_element(element: RuleElementNode, draft: RuleDraft) -> None:
-    test = conditions.COMPILED_RULE_TESTS.get(element.text.decode("latin-1"))
-    if test is None:
-        valid_names = ", ".join(conditions.COMPILED_RULE_TESTS)
+    name = element.text.decode("latin-1")
+    if name not in conditions.COMPILED_RULES:
+        valid_names = ", ".join(conditions.COMPILED_RULES)
         draft.report.error(
             element.spot,
             f"<compiled_rule> is {printable_excerpt(element.text)!r}",
             f"use one of {valid_names}",
         )
     else:
-        _set_or_replace_condition(test, element, draft)
+        _set_or_replace_condition(conditions.CompiledCheck(name), element, draft)
 
 
-def _set_or_replace_condition(predicate: Test, element: RuleElementNode, draft: RuleDraft) -> None:
+def _set_or_replace_condition(check: Check, element: RuleElementNode, draft: RuleDraft) -> None:
     name = element.name.lower()
-    draft.single[name] = RuleCondition(test=predicate, option=name, line=element.line, text=element.text)
+    draft.single[name] = RuleCondition(check=check, option=name, line=element.line, text=element.text)
 
 
 def _parse_if_matched_sid_element(element: RuleElementNode, draft: RuleDraft) -> None:
@@ -420,9 +363,9 @@ def _parse_distinct_element(element: RuleElementNode, draft: RuleDraft) -> None:
         draft.rule.distinct = name
 
 
-def _build_getters_for_listed_fields(element: RuleElementNode) -> tuple[conditions.Value, ...]:
+def _list_plain_fields(element: RuleElementNode) -> tuple[Field, ...]:
     names = filter(None, map(bytes.strip, element.text.split(b",")))
-    return tuple(map(conditions.plain_field_getter, names))
+    return tuple(name_field(name, is_plain=True) for name in names)
 
 
 def _parse_throttle_element(element: RuleElementNode, draft: RuleDraft) -> None:
@@ -453,28 +396,30 @@ def _parse_throttle_element(element: RuleElementNode, draft: RuleDraft) -> None:
         draft.rule.throttle = ThrottleOption(
             series=series or b"%d" % draft.rule.id,
             timeframe_s=int(seconds),
-            values=tuple(_throttle_field_getter(name) for name in names if not name.endswith(b"?")),
-            optional_values=tuple(_throttle_field_getter(name[:-1]) for name in names if name.endswith(b"?")),
+            values=tuple(_list_alternative_fields(name) for name in names if not name.endswith(b"?")),
+            optional_values=tuple(
+                _list_alternative_fields(name[:-1]) for name in names if name.endswith(b"?")
+            ),
             opens=opens == b"yes",
             joins=joins,
         )
 
 
-def _throttle_field_getter(text: bytes) -> conditions.Value:
-    return first_present_getter([conditions.field_getter(name.strip()) for name in text.split(b"|")])
+def _list_alternative_fields(text: bytes) -> tuple[Field, ...]:
+    return tuple(name_field(name.strip()) for name in text.split(b"|"))
 
 
 def _parse_alias_element(element: RuleElementNode, draft: RuleDraft) -> None:
-    name, sources = element.get_attribute("name"), _build_getters_for_listed_fields(element)
+    name, sources = element.get_attribute("name"), _list_plain_fields(element)
     if not name or not sources:
         expected = 'expected <alias name="srcip">FIELD, FIELD</alias>'
         draft.report.error(element.spot, "<alias> without a name or without fields", expected)
-    elif name.decode("latin-1") in conditions.SPECIAL_GETTERS:
+    elif name.decode("latin-1") in conditions.BUILTIN_FIELDS:
         draft.report.error(
             element.spot, f"<alias> cannot set {printable_excerpt(name)}", "use a field such as dstuser"
         )
     else:
-        draft.rule.aliases += (compile_alias(name, sources),)
+        draft.rule.aliases += (Alias(name, sources),)
 
 
 _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {

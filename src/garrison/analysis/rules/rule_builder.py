@@ -1,4 +1,4 @@
-"""Builds an executable rule from a parsed `<rule>`: its alert metadata, predicates and correlation search.
+"""Builds an executable rule from a parsed `<rule>`: its alert metadata, conditions and correlation search.
 
 The module `tree` decides the rule's position in the rule tree. Pure.
 
@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from garrison.analysis.event import Event, RuleInfo
+from garrison.analysis.event import RuleInfo
 from garrison.analysis.fault_report import DiagnosticReport
-from garrison.analysis.program import Correlation, Rule, Search, Test
+from garrison.analysis.program import Correlation, Lookup, Rule, Search
 from garrison.analysis.rules import cdb
-from garrison.analysis.rules.description import compile_description
-from garrison.analysis.rules.text import ListCondition, RuleText
+from garrison.analysis.rules.text import RuleText
 from garrison.analysis.source import Thresholds
-from garrison.analysis.starter import is_starter_ruleset_file
 
 MAX_EFFECTIVE_LISTS = 2
 """Only this many `<list>` elements of a rule (the last ones) take effect, as in Wazuh 4.x."""
@@ -34,7 +32,7 @@ class RuleBuilder:
         self,
         parsed_rule: RuleText,
         rule_index: int,
-        lookups: tuple[Test, ...],
+        lookups: tuple[Lookup, ...],
         overwritten: Rule | None,
         *,
         shows_frequency: bool,
@@ -50,7 +48,6 @@ class RuleBuilder:
             info=self._build_alert_metadata(parsed_rule, description, shows_frequency=shows_frequency),
             category=overwritten.category if overwritten is not None else parsed_rule.category or "syslog",
             decoded_as=parsed_rule.decoded_as,
-            tests=tuple(condition.test for condition in parsed_rule.conditions),
             conditions=tuple(parsed_rule.conditions),
             keeps_difference=parsed_rule.keeps_difference,
             asks_first_seen=parsed_rule.asks_first_seen,
@@ -59,9 +56,6 @@ class RuleBuilder:
             ignore_s=parsed_rule.ignore_s,
             throttle=parsed_rule.throttle,
             aliases=parsed_rule.aliases,
-            describe=compile_description(
-                description, shows_plain_values=is_starter_ruleset_file(parsed_rule.path)
-            ),
             definition=(overwritten.definition if overwritten is not None else b"") + parsed_rule.definition,
         )
 
@@ -112,9 +106,11 @@ class RuleBuilder:
             ),
         )
 
-    def build_list_lookups(self, parsed_rule: RuleText, report: DiagnosticReport) -> tuple[Test, ...] | None:
-        """Return the predicates for a rule's `<list>` (CDB) lookups. Warn and return None if a list is not configured."""
-        tests: list[Test] = []
+    def build_list_lookups(
+        self, parsed_rule: RuleText, report: DiagnosticReport
+    ) -> tuple[Lookup, ...] | None:
+        """Return a rule's `<list>` (CDB) lookups. Warn and return None if a list is not configured."""
+        lookups: list[Lookup] = []
         for condition in parsed_rule.lists:
             table = self._lists.get(condition.name)
             if table is None:
@@ -125,13 +121,14 @@ class RuleBuilder:
                     condition.spot, problem, "add a <list> of exactly that name to <ruleset>"
                 )
                 return None
-            tests.append(_build_cdb_lookup_predicate(parsed_rule.id, condition, table))
+            table.note_lookup(parsed_rule.id, condition.lookup, tests_address=condition.tests_address)
+            lookups.append(Lookup(condition.field, table, condition.lookup, condition.check))
         for condition in parsed_rule.lists[:-MAX_EFFECTIVE_LISTS]:
             problem = f"<list> {condition.name!r} has no effect"
             report.warn(
                 condition.spot, problem, f"only the last {MAX_EFFECTIVE_LISTS} <list> of a rule count"
             )
-        return tuple(tests[-MAX_EFFECTIVE_LISTS:])
+        return tuple(lookups[-MAX_EFFECTIVE_LISTS:])
 
 
 def evaluation_priority(parsed_rule: RuleText) -> int:
@@ -165,16 +162,3 @@ def _effective_options(parsed_rule: RuleText, thresholds: Thresholds) -> set[str
         else:
             flags.add(option)
     return flags
-
-
-def _build_cdb_lookup_predicate(rule_id: int, condition: ListCondition, cdb_list: cdb.CdbList) -> Test:
-    value = condition.value
-    holds = cdb_list.compile_lookup(
-        rule_id, condition.lookup, condition.check, tests_address=condition.tests_address
-    )
-
-    def is_match(event: Event) -> bool:
-        field_value = value(event)
-        return field_value is not None and holds(field_value)
-
-    return is_match

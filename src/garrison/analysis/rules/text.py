@@ -6,15 +6,13 @@ Source: docs/protocol/rules.md 2.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import repeat
 
-from garrison.analysis.event import Event, MitreMark
-from garrison.analysis.patterns.languages import MatchPattern, Pattern
-from garrison.analysis.program import RuleCondition
-from garrison.analysis.rules.conditions import Value
-from garrison.analysis.rules.throttle import ThrottleOption
+from garrison.analysis.event import MitreMark
+from garrison.analysis.patterns import Pattern
+from garrison.analysis.program import Alias, RuleCondition, ThrottleOption
+from garrison.analysis.rules.conditions import Field
 from garrison.analysis.syntax import RuleElementNode, Spot
 
 NO_SPOT = Spot(0, 0)
@@ -75,8 +73,8 @@ class ListCondition:
     name: str
     spot: Spot
     lookup: str
-    value: Value
-    check: MatchPattern | None
+    field: Field
+    check: Pattern | None
     tests_address: bool
 
 
@@ -112,7 +110,7 @@ class RuleText:
     timeframe_s: int | None = None
     ignore_s: int = 0
     throttle: ThrottleOption | None = None
-    aliases: tuple[Callable[[Event], None], ...] = ()
+    aliases: tuple[Alias, ...] = ()
     is_silent: bool = False
     overwrites: bool = False
     same: frozenset[str] = frozenset()

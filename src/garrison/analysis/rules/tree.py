@@ -14,8 +14,8 @@ from hashlib import blake2b
 from itertools import islice
 
 from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
-from garrison.analysis.patterns import osmatch
-from garrison.analysis.program import Rule, RuleNode, Search, Test
+from garrison.analysis.patterns import OSMATCH, compile_pattern, compile_word_match
+from garrison.analysis.program import Lookup, Rule, RuleNode, Search
 from garrison.analysis.rules.cdb import CdbList
 from garrison.analysis.rules.file import MAX_FREQUENCY, MAX_LEVEL
 from garrison.analysis.rules.rule_builder import RuleBuilder, evaluation_priority
@@ -177,7 +177,7 @@ class TreeBuilder:
     # -- placing ----------------------------------------------------------------------------------------------------
 
     def _insert_new_rule(
-        self, parsed_rule: RuleText, cdb_lookups: tuple[Test, ...], report: DiagnosticReport
+        self, parsed_rule: RuleText, cdb_lookups: tuple[Lookup, ...], report: DiagnosticReport
     ) -> bool:
         number = len(self.rules)
         self._weights[number] = evaluation_priority(parsed_rule)
@@ -291,7 +291,7 @@ class TreeBuilder:
     def _nodes_in_group(self, group_pattern: bytes) -> list[RuleNode]:
         """Return the nodes of all rules whose groups match `group_pattern`, in loading order."""
         seen, matching = self._matching_groups.get(group_pattern, (0, []))
-        matches = osmatch.compile_word_match(group_pattern)
+        matches = compile_word_match(group_pattern)
         matching += filter(matches, islice(self._nodes_by_groups, seen, None))
         self._matching_groups[group_pattern] = len(self._nodes_by_groups), matching
         nodes = [node for groups in matching for node in self._nodes_by_groups[groups]]
@@ -353,7 +353,7 @@ class TreeBuilder:
             window = self._create_correlation_window(parsed_rule.id, b"group " + parsed_rule.matched_group)
             if is_starter_ruleset_file(parsed_rule.path):
                 self._starter_windows.add(window)
-            matches = osmatch.compile_match(parsed_rule.matched_group).test
+            matches = compile_pattern(parsed_rule.matched_group, OSMATCH).test
             counts_starter = rule.is_starter or self._site_decoders is None
             for groups in filter(matches, self._nodes_by_groups):
                 for node in self._nodes_by_groups[groups]:
@@ -422,7 +422,7 @@ class TreeBuilder:
     # -- overwriting --------------------------------------------------------------------------------------------------
 
     def _overwrite_existing_rule(
-        self, parsed_rule: RuleText, cdb_lookups: tuple[Test, ...], report: DiagnosticReport
+        self, parsed_rule: RuleText, cdb_lookups: tuple[Lookup, ...], report: DiagnosticReport
     ) -> None:
         node = self._by_id[parsed_rule.id]
         old, first = node.rule, self._texts[parsed_rule.id]

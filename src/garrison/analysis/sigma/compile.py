@@ -6,19 +6,16 @@ from collections.abc import Container, Mapping
 from dataclasses import replace
 
 from garrison.analysis.event import MitreMark, RuleInfo, SigmaMatch
-from garrison.analysis.sigma.conditions import RecordTest, compile_formula
-from garrison.analysis.sigma.index import RequirementIndex
+from garrison.analysis.sigma.conditions import check_formula
 from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, Formula, decode_rule_set
-from garrison.analysis.sigma.program import SigmaProgram, SourceRules
-from garrison.analysis.sigma.sources import DECODER_SOURCE, get_readers_for_sources, is_known_source
+from garrison.analysis.sigma.program import SigmaProgram
+from garrison.analysis.sigma.sources import DECODER_SOURCE, is_known_source
 from garrison.analysis.source import SourceFile, Thresholds
 from garrison.core.errors import Diagnostic
 
 
-def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool) -> SigmaProgram:
+def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds) -> SigmaProgram:
     """Compile Sigma rule set files into a `SigmaProgram`. Errors and warnings are returned in its `faults` field.
-
-    If `filters` is False, no prefilter index is built.
 
     If two files contain the same Sigma rule, the first file wins. So a local copy can replace a public rule.
     """
@@ -26,7 +23,7 @@ def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filt
     for file in files:
         for line, rule in decode_rule_set(file, builder.diagnostics).items():
             builder.add_rule(rule, _build_rule_info(rule, file.path, line, thresholds))
-    return builder.build_program(filters)
+    return builder.build_program()
 
 
 def list_duplicate_rule_id_warnings(program: SigmaProgram, xml_rule_ids: set[int]) -> list[Diagnostic]:
@@ -48,9 +45,9 @@ def list_unknown_decoder_warnings(program: SigmaProgram, decoder_names: Containe
     """
     return [
         _make_diagnostic(
-            program.rules[source_rules.rules[0][0]], f"it cannot match, the decoder {name[:60]!r} is unknown"
+            program.rules[next(iter(formulas))], f"it cannot match, the decoder {name[:60]!r} is unknown"
         )
-        for source, source_rules in program.sources.items()
+        for source, formulas in program.sources.items()
         if (name := source.removeprefix(DECODER_SOURCE)) != source and name.encode() not in decoder_names
     ]
 
@@ -79,7 +76,6 @@ class _SigmaBuilder:
     def __init__(self) -> None:
         self.diagnostics: list[Diagnostic] = []
         self._rules: dict[str, RuleInfo] = {}
-        self._tests: dict[str, RecordTest] = {}
         self._formulas: dict[str, dict[str, Formula]] = {}
         self._correlations: dict[str, CorrelationLogic] = {}
 
@@ -100,15 +96,17 @@ class _SigmaBuilder:
             return
         else:
             try:
-                self._tests[rule.uuid] = compile_formula(logic.condition)
+                check_formula(logic.condition)
             except ValueError as error:
                 self.diagnostics.append(_make_diagnostic(info, str(error)[:200], is_warning=False))
                 return
             self._formulas.setdefault(logic.source, {})[rule.uuid] = logic.condition
         self._rules[rule.uuid] = info
 
-    def build_program(self, with_index: bool) -> SigmaProgram:
-        correlations = sort_correlations_by_dependency(self._correlations, self._tests)
+    def build_program(self) -> SigmaProgram:
+        correlations = sort_correlations_by_dependency(
+            self._correlations, self._rules.keys() - self._correlations.keys()
+        )
         for uuid in self._correlations:
             if uuid not in correlations:
                 reason = "the correlation counts a missing rule or itself"
@@ -120,16 +118,9 @@ class _SigmaBuilder:
         }
         return SigmaProgram(
             rules=self._rules,
-            sources={
-                source: SourceRules(
-                    rules=[(uuid, self._tests[uuid]) for uuid in formulas],
-                    index=RequirementIndex(list(formulas.values())) if with_index else None,
-                )
-                for source, formulas in self._formulas.items()
-            },
+            sources=self._formulas,
             correlations=correlations,
             silent=frozenset(uuid for uuid, _ in counted if (uuid, True) not in counted),
-            readers=get_readers_for_sources(self._formulas),
             faults=tuple(self.diagnostics),
         )
 

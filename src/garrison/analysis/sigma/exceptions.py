@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Container
 
 from garrison.analysis.fault_report import DiagnosticReport
-from garrison.analysis.program import Test
+from garrison.analysis.rules.conditions import Check
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.sigma.program import SigmaProgram
 
@@ -28,7 +28,7 @@ class SigmaExceptions:
         self._uuids = {info.id: uuid for uuid, info in program.rules.items()}
         self._tree_ids = xml_rule_ids
         self.left_out = 0
-        self.by_uuid: dict[str, list[tuple[Test, ...]]] = {}
+        self.by_uuid: dict[str, list[tuple[Check, ...]]] = {}
 
     def try_add_exception(self, rule: RuleText, report: DiagnosticReport) -> bool:
         """Register an XML rule as an exception that suppresses the Sigma rules named in its `if_sid`.
@@ -48,7 +48,7 @@ class SigmaExceptions:
         else:
             for uuid in uuids:
                 self.by_uuid.setdefault(uuid, []).append(
-                    tuple([condition.test for condition in rule.conditions])
+                    tuple([condition.check for condition in rule.conditions])
                 )
         return True
 

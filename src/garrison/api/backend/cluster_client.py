@@ -204,7 +204,7 @@ class ApiCluster:
         try:
             source = self._read_ruleset_with(path, content)
             with gc_disabled():
-                program = compile_program(source, filters=False, parsed=PARSED_FILES_CACHE)
+                program = compile_program(source, parsed=PARSED_FILES_CACHE)
         except RuleError as error:
             return None, error.faults
         except PeerError as error:

@@ -81,7 +81,7 @@ class ConfigurationHandlers:
                 return summarize_diagnostics(errors)
             source = self._deps.read_ruleset()
             if not matches_last_good_copy(self._deps.home, source):
-                compile_program(source, filters=False)
+                compile_program(source)
         except (ConfigError, RuleError) as error:
             return summarize_diagnostics(error.faults)
         return ""

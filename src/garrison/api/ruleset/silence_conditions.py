@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from garrison.analysis.event import STATIC_FIELDS
+from garrison.analysis.program import COUNT_FIELD
 from garrison.analysis.rules.options import END_FIELD, MAX_FIRST_BYTES, RESERVED_FIELDS
-from garrison.analysis.rules.throttle import COUNT_FIELD
 from garrison.analysis.syntax import RuleElementNode
 from garrison.core.log import printable
 

@@ -127,7 +127,7 @@ def print_rule_count_and_disabled_rules(home: Home) -> None:
     config = load_manager_config(home).config
     source = load_ruleset(config.ruleset, config.alerts, home.root)
     try:
-        program = compile_program(source, filters=False)
+        program = compile_program(source)
     except RuleError as error:
         broken = [str(diagnostic) for diagnostic in error.faults if not diagnostic.is_warning]
         print(

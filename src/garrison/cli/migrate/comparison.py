@@ -10,15 +10,15 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 
+from garrison_core import MAX_ACCUMULATED_AGE_S
+
 from garrison.alerts.event_spool import make_description_plain
 from garrison.alerts.rotation import ARCHIVES_JSON
 from garrison.analysis.event import FROM_NETWORK, FROM_WINDOWS, Arrival, Verdict
-from garrison.analysis.memory import MAX_ACCUMULATED_AGE_S
 from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.program import Program
-from garrison.analysis.sharing import SharingAnalyzer
+from garrison.analysis.run import Analyzer
 from garrison.analysis.starter import is_starter_ruleset_file
-from garrison.analysis.state import new_state
 from garrison.cli.migrate.memory_uses import MemoryUse, MemoryUses
 from garrison.cli.migrate.records import StoredRecord
 from garrison.cli.migrate.report import (
@@ -71,7 +71,7 @@ class VerdictComparison:
         memory_bytes: int,
     ) -> None:
         self._report, self._since, self._addresses = report, since, addresses
-        self._analyzer = SharingAnalyzer(program, host_name=host_name, state=new_state(program, memory_bytes))
+        self._analyzer = Analyzer(program, host_name=host_name, memory_bytes=memory_bytes, shares=True)
         self._detector = Detector(self._analyzer, self._analyzer, self._analyzer)
         self._uses = MemoryUses(program)
         self._rules = {rule.info.id: rule.info for rule in reversed(program.rules)}
@@ -120,7 +120,7 @@ class VerdictComparison:
             self._pauses.append(f"from {format_time(self._last_at)} to {format_time(now)}")
         for (_, (_, after)), record in self._unpaired.items():
             self._add_difference(record, after)
-        report, state = self._report, self._analyzer.state
+        report, memory = self._report, self._analyzer.state.memory
         report.differences = list(self._differences.values())
         report.added_alerts = list(self._added.values())
         report.not_compared = list(self._not_compared.values())
@@ -136,11 +136,11 @@ class VerdictComparison:
             report.gaps.append(
                 f"The files have no records {', '.join(self._pauses[:MAX_NAMED_PAUSES])}{more}."
             )
-        if state.unfinished:
+        if memory.unfinished:
             report.gaps.append(
-                f"{state.unfinished} events took too long: some patterns counted as not matching."
+                f"{memory.unfinished} events took too long: some patterns counted as not matching."
             )
-        if dropped := sum(state.table.forgotten.values()):
+        if dropped := sum(memory.count_evicted().values()):
             report.gaps.append(f"The memory of detection dropped {dropped} entries: counts may lack alerts.")
 
     def _track_gaps(self, record: StoredRecord) -> None:

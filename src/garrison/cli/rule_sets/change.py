@@ -201,7 +201,7 @@ class SetChange:
         config = self._config
         source = load_ruleset(config.ruleset, config.alerts, self._home.root, changed_sets=changed_sets)
         try:
-            return _Compiled(source, compile_program(source, filters=False, parsed=self._parsed))
+            return _Compiled(source, compile_program(source, parsed=self._parsed))
         except RuleError as error:
             return _Compiled(source, None, tuple(fault for fault in error.faults if not fault.is_warning))
 

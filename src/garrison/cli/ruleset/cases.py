@@ -14,7 +14,6 @@ import msgspec
 from garrison.analysis.event import FROM_WINDOWS, STARTER, Arrival, Event, Verdict
 from garrison.analysis.modules.stored_windows_event import to_agent_message
 from garrison.analysis.program import Program
-from garrison.analysis.rules.conditions import field_getter
 from garrison.analysis.run import Analyzer
 
 CASE_TIME = 1_795_608_000.0
@@ -103,5 +102,7 @@ def _compare_last_verdict(test_case: RuleCase, last: Verdict) -> list[str]:
 
 
 def _read_event_field(event: Event, name: str) -> str | None:
-    value = field_getter(name.encode())(event)
+    static = {"user": event.static.get("dstuser", event.static.get("srcuser")), **event.static}
+    is_builtin = name in ("log", "program_name", "hostname", "location")
+    value = getattr(event, name) if is_builtin else static.get(name, event.by_name.get(name.encode().lower()))
     return None if value is None else value.decode("utf-8", "replace")

@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace) -> int:
     if source is None:
         return 1
     try:
-        program = compile_program(source, filters=False)
+        program = compile_program(source)
     except RuleError as error:
         print(f"{_print_diagnostics(error.faults, source, arguments.quiet)}: the ruleset does not load")
         return 1

@@ -13,11 +13,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 
+from garrison_core import Decoded
+
 from garrison.analysis.event import FROM_NETWORK, LOCAL_AGENT, OTLP_LOCATION, Arrival, Event, Verdict
-from garrison.analysis.memory_table import Key
-from garrison.analysis.program import Rule
-from garrison.analysis.run import Analyzer, DecodedEvent
-from garrison.analysis.sharing import SharingAnalyzer, Suspended
+from garrison.analysis.program import Rule, find_shared_rules
+from garrison.analysis.run import Analyzer
 
 CLUSTER = ""
 """The owner that is no single node."""
@@ -60,70 +60,37 @@ def find_owners(arrival: Arrival, node: str, own_agents: Collection[bytes] | Non
 
 
 class Detector:
-    """Gives all verdicts on an event, with the analyzer of each of its `Owners`. It is its own `MemoryGate`.
+    """Gives all verdicts on an event, with the analyzer of each of its `Owners`.
 
-    A plain `Analyzer` as `sender` evaluates all rules in one step, as a node with `garrison.shared_detection=0` does.
+    A `sender` that does not share evaluates all rules in one step, as a node with `garrison.shared_detection=0` does.
     """
 
     def __init__(self, sender: Analyzer, decisions: Analyzer, facts: Analyzer) -> None:
         self.analyzer = sender
-        self._sharing = sender if isinstance(sender, SharingAnalyzer) else None
-        self._decisions = decisions.state
-        self._counting = facts if isinstance(facts, SharingAnalyzer) else None
-        self._access: MemoryAccess = "open"
+        self._decisions = decisions.state.memory
+        self._counting = facts
+        self._shared_ids = find_shared_rules(facts.program).keys() if facts.shares else ()
 
-    def detect(self, decoded: DecodedEvent, access: MemoryAccess) -> list[Verdict] | None:
+    def detect(self, decoded: Decoded, access: MemoryAccess) -> list[Verdict] | None:
         """Return the verdict of the rule tree, followed by the further verdicts on the event.
 
         Return None if the event needs the memory and the access is refused. The memory is unchanged then.
         """
-        sharing, self._access = self._sharing, access
-        try:
-            verdict = (
-                self.analyzer.apply_rules(decoded)
-                if sharing is None
-                else sharing.evaluate(decoded, self, None)
-            )
-        except Suspended:
+        if not self.analyzer.shares:
+            verdict = self.analyzer.core.analyze(decoded)[0]
+            return verdict and [verdict, *verdict.further]
+        judged = self.analyzer.core.replay(decoded, access, self._decisions)
+        if judged is None or (judged[1] and access == "refused"):
             return None
-        verdicts = [verdict, *verdict.further]
-        if sharing is not None and sharing.facts and self._counting is not None and access != "counted":
-            if access == "refused":
-                return None
-            for fact in sharing.facts:
-                fact.event.mark = 0  # the marks of local rules do not hold for shared ones
-                if (added := self._counting.count_fact(fact)) is not None:
-                    verdicts.append(added)
-        return verdicts
+        verdict, facts = judged
+        added = map(self._counting.core.count_fact, facts if access == "open" else ())
+        return [verdict, *verdict.further, *filter(None, added)]
 
     def is_shared(self, rule_id: int) -> bool:
         """Return True if the rule's verdict stands beside the event's own one."""
-        return self._counting is not None and rule_id in self._counting.shared_nodes
+        return rule_id in self._shared_ids
 
     def count_correlated_events(self, rule: Rule, event: Event) -> int:
         """Return the number of earlier events that a composite rule counts for the event that was evaluated last."""
-        windows = self.analyzer.state.earlier
-        if self._counting is not None and self.is_shared(rule.info.id):
-            windows = self._counting.get_shared_windows()
-        assert rule.search is not None
-        return windows.count_correlated_events(rule.search, rule.info.level, event)
-
-    # -- the gate of the analyzer: see `MemoryGate`
-
-    def open_memory(self, event: Event) -> bool:
-        """Return False if the memory has counted the event before. Raises `Suspended` if the access is refused."""
-        if self._access == "refused":
-            raise Suspended
-        return self._access == "open"
-
-    def is_first_seen(self, event: Event, line: bytes) -> bool:
-        """Return True if no earlier event had this `if_fts` line."""
-        return self._decisions.first_seen.add(line, event.sender_id(), event.at)
-
-    def starts_ignore_period(self, event: Event, key: Key, period_s: int) -> bool:
-        """Return True if no `ignore` period of this key runs. One begins now then."""
-        periods = self._decisions.ignore_periods
-        if periods.find_start(key, period_s, event.read_at) is not None:
-            return False
-        periods.start(key, period_s, event.sender_id(), event.read_at, age_s=event.age_s)
-        return True
+        analyzer = self._counting if self.is_shared(rule.info.id) else self.analyzer
+        return analyzer.core.count_earlier_events(rule.number, event)

@@ -15,7 +15,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
-from garrison.analysis.patterns.prefilter import Prefilter
+from garrison_core import TextFinder
+
 from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.log import printable
 from garrison.history.rehearsal.orders import MAX_INDICATORS
@@ -110,15 +111,14 @@ class IndicatorSearch:
             else:
                 self._words[indicator.encode()] = indicator
         texts.update(word.removeprefix(b"www.")[:PREFILTER_BYTES] for word in self._words)
-        text_sets = [frozenset([text]) for text in texts]  # findings/hyperscan-shared-id-compiles-slowly.sh
-        self._scanner = Prefilter(text_sets).create_scanner() if Prefilter.is_available() else None
+        self._finder = TextFinder(list(texts))
 
     def find_indicators(self, log: bytes) -> set[str]:
         """Return the indicators of compromise that occur in the log line.
 
         An indicator is also found directly after an escape sequence, such as `%20` in a URL.
         """
-        if self._scanner is not None and self._scanner.scan(log) == set():
+        if not self._finder.occurs_in(log):
             return set()
         lowered = log.lower()
         texts = {lowered, _ESCAPE.sub(b" ", lowered)}

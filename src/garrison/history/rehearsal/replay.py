@@ -5,7 +5,7 @@
                         └─▶ changed rules, own memory ─┘
 
 Both sides detect as running nodes do (see `detector`). They take the time from the events, so composite rules count as
-they did then. Each event is decoded once if both rulesets have the same decoders, and twice otherwise.
+they did then.
 """
 
 from __future__ import annotations
@@ -14,14 +14,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from garrison.analysis.compile import compile_ruleset_pair
+from garrison.analysis.compile import compile_program
 from garrison.analysis.event import STARTER, Arrival, RuleInfo, Verdict
 from garrison.analysis.explain import explain_outcome_for_rule
+from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.program import Program, Rule, map_rule_parents
-from garrison.analysis.run import Analyzer, DecodedEvent, decoding_order
-from garrison.analysis.sharing import SharingAnalyzer
+from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, is_set_member
-from garrison.analysis.state import new_state
 from garrison.analysis.trace import Trace, TracingAnalyzer
 from garrison.core.log import printable
 from garrison.core.times import DAY_S
@@ -70,7 +69,11 @@ class RulesetReplay:
         shares_detection: bool = True,
         ignores_each_agent: bool = False,
     ) -> None:
-        self._programs = old, new = compile_ruleset_pair(current, changed)
+        parsed = ParsedFiles()
+        self._programs = old, new = (
+            compile_program(current, parsed=parsed),
+            compile_program(changed, parsed=parsed),
+        )
         self._shares_detection, self._ignores_each_agent = shares_detection, ignores_each_agent
         self._analyzers: dict[str, list[Analyzer]] = {}
         """The analyzers of the present and of the changed ruleset, for each owner of memory."""
@@ -90,8 +93,11 @@ class RulesetReplay:
         """Event counts, keyed by day and by the outcome under each ruleset."""
         self._samples: dict[tuple[int, SampleKind], list[ChangeSample]] = defaultdict(list)
         self._sample_characters = 0
+        has_same_base = (old.starter and old.starter.is_base) == (new.starter and new.starter.is_base)
         self.may_use_stored_verdicts = (
-            old.decoders is new.decoders and current.lists == changed.lists and not self._sigma_ids
+            has_same_base
+            and (current.decoders, current.lists) == (changed.decoders, changed.lists)
+            and not self._sigma_ids
         )
         """False if all events need a replay. The history lacks the verdicts of Sigma rules."""
         self._stored_check: StoredVerdictCheck | None = None
@@ -99,13 +105,16 @@ class RulesetReplay:
 
     def add_owner(self, name: str, host_name: bytes, memory_bytes: int) -> None:
         """Give a node an empty memory of its own, so that `Owners` may name it."""
-        analyzer_type = SharingAnalyzer if self._shares_detection else Analyzer
         self._analyzers[name] = [
-            analyzer_type(program, host_name=host_name, state=new_state(program, memory_bytes))
+            Analyzer(
+                program,
+                host_name=host_name,
+                memory_bytes=memory_bytes,
+                shares=self._shares_detection,
+                ignores_each_sender=self._ignores_each_agent,
+            )
             for program in self._programs
         ]
-        for analyzer in self._analyzers[name]:
-            analyzer.ignores_each_sender = self._ignores_each_agent
 
     @property
     def warm_up_s(self) -> int:
@@ -135,7 +144,7 @@ class RulesetReplay:
         old, new = self._programs
         old_warnings = set(old.warnings)
         warnings = [str(diagnostic) for diagnostic in new.warnings if diagnostic not in old_warnings]
-        if slow := sum(analyzer.state.unfinished for _, analyzer in self._analyzers.values()):
+        if slow := sum(analyzer.state.memory.unfinished for _, analyzer in self._analyzers.values()):
             warnings.insert(0, f"{slow} events took too long: some of their patterns counted as not matching")
         if (span_s := self._longest_rule_window_s()) > MAX_WARM_UP_S:
             warnings.append(
@@ -146,8 +155,8 @@ class RulesetReplay:
 
     def list_memory_losses(self) -> list[str]:
         """Return a note if the memory of detection was full."""
-        tables = [analyzer.state.table for pair in self._analyzers.values() for analyzer in pair]
-        cut = sum(sum(table.forgotten.values()) for table in tables)
+        memories = [analyzer.state.memory for pair in self._analyzers.values() for analyzer in pair]
+        cut = sum(sum(memory.count_evicted().values()) for memory in memories)
         note = f"The memory of detection dropped {cut} entries: rules that count may have missed alerts"
         return [note] if cut else []
 
@@ -191,17 +200,13 @@ class RulesetReplay:
     def _analyze(self, arrivals: Sequence[Arrival], owners: Owners, access: MemoryAccess) -> list[Arrival]:
         """Count the outcomes of the events, and return those that were left out because they need the memory."""
         old, new = self._get_detectors(owners)
-        order = decoding_order(arrivals)
-        if access == "refused":
-            order = [index for index in order if arrivals[index].queue not in REMEMBERING_QUEUES]
-        first = _decode_events(old.analyzer, arrivals, order)
-        if old.analyzer.program.decoders is new.analyzer.program.decoders:
-            second = [decoded_event and decoded_event.copy() for decoded_event in first]
-        else:
-            second = _decode_events(new.analyzer, arrivals, order)
-        verdicts = [None if decoded is None else old.detect(decoded, access) for decoded in first]
         left_out = []
-        for arrival, decoded_before, before, decoded in zip(arrivals, first, verdicts, second, strict=True):
+        for arrival in arrivals:
+            if access == "refused" and arrival.queue in REMEMBERING_QUEUES:
+                left_out.append(arrival)
+                continue
+            decoded_before, decoded = old.analyzer.decode(arrival), new.analyzer.decode(arrival)
+            before = None if decoded_before is None else old.detect(decoded_before, access)
             after = None if before is None or decoded is None else new.detect(decoded, access)
             if before is None or after is None:
                 # Only the decoders of modules refuse messages. Such a message is no event for any ruleset.
@@ -373,15 +378,6 @@ def _find_rules_with_changed_alerts(
         for rule in old | new
         if old.get(rule) != new.get(rule)
     ]
-
-
-def _decode_events(
-    analyzer: Analyzer, arrivals: Sequence[Arrival], decoding_indexes: Sequence[int]
-) -> list[DecodedEvent | None]:
-    decoded: list[DecodedEvent | None] = [None] * len(arrivals)
-    for index in decoding_indexes:
-        decoded[index] = analyzer.decode(arrivals[index])
-    return decoded
 
 
 class _WrittenRule(NamedTuple):

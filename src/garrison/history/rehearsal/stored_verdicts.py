@@ -17,10 +17,16 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
-from garrison.analysis.decoders.plugins import CATEGORY_PLUGINS, ENVELOPE
 from garrison.analysis.event import FROM_NETWORK, RuleInfo
-from garrison.analysis.modules import windows_event
-from garrison.analysis.program import Program, Rule, RuleNode, find_ancestors, map_rule_parents
+from garrison.analysis.program import (
+    CATEGORY_PLUGINS,
+    ENVELOPE,
+    Program,
+    Rule,
+    RuleNode,
+    find_ancestors,
+    map_rule_parents,
+)
 
 _LOG_QUEUES = ("1", FROM_NETWORK)
 _WINDOWS_QUEUE = "f"
@@ -100,7 +106,7 @@ class _ProgramSearches:
         """Return all rules that may have been tried on the way to this verdict; None if the verdict does not tell."""
         queue, decoder, rule_id = stored
         categories: Collection[str] | None = self._categories.get(decoder)
-        if queue == _WINDOWS_QUEUE and decoder == windows_event.INFO.name:
+        if queue == _WINDOWS_QUEUE and decoder == b"windows_eventchannel":
             categories = ("ossec",)
         elif queue not in _LOG_QUEUES or categories is None:
             return None

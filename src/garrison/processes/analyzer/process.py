@@ -22,7 +22,6 @@ from garrison.alerts.response import ResponseOrder
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.program import Program
-from garrison.analysis.sharing import SharingAnalyzer
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.allocator import release_free_memory
@@ -71,7 +70,6 @@ class BatchAnalyzer:
         # A reloaded configuration may switch the shared detection off, which only a restart does.
         shared = replace(config, internal=replace(config.internal, garrison_shared_detection=1))
         self._analyzer = make_first_analyzer(program, shared, begin.host_name, home, MemoryStore(home.queue))
-        assert isinstance(self._analyzer, SharingAnalyzer)
         self.responses = ActiveResponseTrigger(
             config, self._relay.format_alert_line, self._orders.append, clock
         )
@@ -108,8 +106,8 @@ class BatchAnalyzer:
             self._finished,
             self._orders.copy(),
             self._dump_requests.copy(),
-            state.first_seen.take_changes(),
-            list(state.differences.take_changes().items()),
+            state.memory.take_new_lines(),
+            state.memory.take_changed_logs(),
         )
         self._orders.clear()
         self._dump_requests.clear()
@@ -119,7 +117,7 @@ class BatchAnalyzer:
         """Return the figures for the node's status."""
         state = self._analyzer.state
         counts = {"failed": self.pipeline.failed, "dropped_responses": self.responses.dropped}
-        problems = memory_eviction_problems(state.table.list_evictions(), time.time())
+        problems = memory_eviction_problems(state.list_cuts(), time.time())
         return AnalyzerFigures(load, {**state.get_drop_counts(), **counts}, tuple(problems))
 
 

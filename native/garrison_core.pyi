@@ -1,0 +1,249 @@
+"""The path of an event through a Garrison manager. The crate in `native/` has the code.
+
+Times are in seconds: `at` since 1970, and `now` monotonic. A method that runs rules raises `CoreFault` for a fault of
+the core, except that a batch lists its failed events.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final, Literal, final
+
+from garrison.analysis.event import Arrival, Event, Fact, RuleInfo, Verdict
+
+MASTER_WAIT_S: Final[float]
+MEMORY_WAIT_S: Final[float]
+"""The longest waits of an event: for the master's decision, and for the stored memory of its agent."""
+MAX_ACCUMULATED_AGE_S: Final[float]
+MAX_CHECKPOINT_BYTES: Final[int]
+MAX_DIFFERENCE_BYTES: Final[int]
+MAX_DYNAMIC_FIELDS: Final[int]
+
+_Trace = list[
+    tuple[
+        list[tuple[int, str, bool]],
+        list[tuple[int, int, bool, tuple[str, int, bytes | None] | None, int | None]],
+    ]
+]
+"""The decoders and the rules that each layer tried; see `garrison.analysis.trace`."""
+_Reports = list[tuple[Arrival, list[Fact], int | None]]
+"""Events with their facts, or with the position of their batch if the master must evaluate them."""
+_Question = tuple[Any, ...]
+"""The members of `garrison.correlation.messages.Question`."""
+
+class CoreFault(Exception):
+    """A panic of the core. The text names its place in the source."""
+
+def parse_json(text: bytes, make_object: Callable[[list[tuple[str, Any]]], Any]) -> tuple[Any, int, int]:
+    """Return the JSON value at the start of `text`, the number of replaced characters, and the position behind it.
+
+    All numbers are floats. Raises `ValueError(reason, position)`.
+    """
+
+@final
+class Pattern:
+    """A pattern in the language `osmatch`, `osregex`, `pcre2` or `string`. An invalid one raises `ValueError`."""
+
+    def __new__(cls, source: bytes, language: str) -> Pattern: ...
+    @property
+    def source(self) -> bytes: ...
+    @property
+    def language(self) -> str: ...
+    def test(self, subject: bytes) -> bool:
+        """Return True for a match. A search that reaches a limit is none."""
+
+    def search(self, subject: bytes, *, wants_captures: bool = True) -> tuple[int, list[bytes]] | None:
+        """Return the index of the last matched byte and the captures; None without a match."""
+
+@final
+class TextFinder:
+    """Finds any of many texts in one pass, without regard to ASCII case."""
+
+    def __new__(cls, texts: Sequence[bytes]) -> TextFinder: ...
+    def occurs_in(self, subject: bytes) -> bool: ...
+
+@final
+class Ruleset:
+    """The tables of `garrison.analysis.tables`. Verdicts name the objects in `rule_infos`: XML rules, then Sigma rules."""
+
+    def __new__(cls, tables: bytes, rule_infos: Sequence[RuleInfo]) -> Ruleset: ...
+
+@final
+class Memory:
+    """The memory of detection, which may use about `max_bytes`. Analyzers of several rulesets use it in turn."""
+
+    def __new__(cls, max_bytes: int) -> Memory: ...
+    def set_limit(self, max_bytes: int) -> None: ...
+    def measure(self) -> tuple[int, int]:
+        """Return the number of entries, and their estimated bytes."""
+
+    def count_evicted(self) -> dict[str, int]:
+        """Return the entries of each kind that were dropped before their expiry."""
+
+    def list_cuts(self) -> list[tuple[bytes, str, bytes, int, float]]:
+        """Return the members of each `garrison.analysis.state.Cut`."""
+
+    @property
+    def unfinished(self) -> int:
+        """The events for which a pattern's search was stopped at a limit."""
+
+    @property
+    def lacking_fields(self) -> int: ...
+    @property
+    def undecoded(self) -> int: ...
+    @property
+    def unknown_rules(self) -> int:
+        """The facts that named a rule which the ruleset lacks."""
+
+    @property
+    def last_refusal(self) -> tuple[bytes, str]:
+        """The location of the last undecoded message, and the reason."""
+
+    def note_refusal(self, location: bytes, reason: str) -> None: ...
+    def has_line(self, line: bytes) -> bool: ...
+    def add_line(self, line: bytes, sender: bytes, at: float) -> bool:
+        """Store a first-seen line, which has no line break. Return True if it is new."""
+
+    def list_lines(self) -> list[tuple[bytes, bytes]]:
+        """Return the sender and the text of each first-seen line, oldest first within each sender."""
+
+    def restore_log(self, host: bytes, rule_id: int, log: bytes, at: float) -> None:
+        """Load a `check_diff` log of an earlier run."""
+
+    def track_changes(self) -> None:
+        """Collect the changes for `take_new_lines` and `take_changed_logs` from now on."""
+
+    def take_new_lines(self) -> list[tuple[bytes, bytes]]: ...
+    def take_changed_logs(self) -> list[tuple[tuple[bytes, int], bytes | None]]:
+        """Return the `check_diff` logs that changed, by host and rule id. An evicted log is None."""
+
+@final
+class Decoded:
+    """An event that no rule has seen yet."""
+
+    @property
+    def event(self) -> Event:
+        """A copy of it."""
+
+@final
+class Verdicts:
+    """The verdicts of a batch, which stay in the core. That of a count across agents has no arrival."""
+
+    def __new__(cls, outcomes: Sequence[tuple[Arrival | None, Verdict]]) -> Verdicts: ...
+    def __len__(self) -> int: ...
+    def to_list(self) -> list[tuple[Arrival | None, Verdict]]: ...
+    def list_failures(self) -> list[tuple[Arrival, str]]:
+        """Return the events that a fault of the core has cost their verdict, each with its message."""
+
+@final
+class Analyzer:
+    """See `garrison.analysis.run.Analyzer`. `analyze` and `analyze_batch` work without the GIL."""
+
+    def __new__(
+        cls,
+        ruleset: Ruleset,
+        memory: Memory,
+        *,
+        short_name: bytes,
+        shares: bool,
+        is_log_test: bool,
+        tries_all: bool,
+        ignores_each_sender: bool,
+        max_search_s: float,
+    ) -> Analyzer: ...
+    def build_event(self, arrival: Arrival) -> Event | None:
+        """Return the event without fields, for a module's decoder; None if its location is unreadable."""
+
+    def adopt(self, arrival: Arrival, event: Event) -> Decoded:
+        """Return the event that a module's decoder has finished."""
+
+    def decode(self, arrival: Arrival) -> Decoded | None: ...
+    def analyze(
+        self, event: Arrival | Decoded, *, is_traced: bool = False
+    ) -> tuple[Verdict | None, _Trace]: ...
+    def analyze_batch(self, events: Sequence[Arrival | Decoded]) -> Verdicts: ...
+    def replay(
+        self, decoded: Decoded, access: Literal["open", "refused", "counted"], decisions: Memory
+    ) -> tuple[Verdict, list[Fact]] | None:
+        """Return the verdict and the facts of a past event; None if it needs the memory and that is refused.
+
+        The memory `decisions` decides `ignore` and `if_fts`.
+        """
+
+    def count_fact(self, fact: Fact, token: int = 0, scope: str | None = None) -> Verdict | None:
+        """Count a fact in a scope, and return the verdict of a shared rule if one fires."""
+
+    def retrace(self, arrival: Arrival, verdict: Verdict, path: set[int]) -> _Trace:
+        """Return the trace of another analyzer's verdict. `path` has the numbers of its rule and those above it."""
+
+    def count_earlier_events(self, rule_number: int, event: Event) -> int:
+        """Return the events that a composite rule counts for the event that was evaluated last."""
+
+@final
+class Loader:
+    """The stored checkpoints of one scope on their way into the memory."""
+
+    def __new__(cls, checkpoints: Sequence[bytes], agent_name: bytes) -> Loader: ...
+
+@final
+class Session:
+    """The events that wait for other nodes, and the scopes that this node owns. `own_host` names its own scope."""
+
+    analyzer: Analyzer
+    """Set this to go on with another ruleset on the same memory."""
+
+    def __new__(cls, analyzer: Analyzer, own_host: str, first_serial: int) -> Session: ...
+    def set_time(self, now: float, at: float) -> None: ...
+    def set_standing(
+        self,
+        *,
+        is_master: bool,
+        is_alone: bool,
+        is_restricted: bool,
+        counts_network_here: bool,
+        question_room: int,
+    ) -> None: ...
+    def expect_replay(self, until: float) -> None:
+        """Test the events that arrived before this time against the loaded checkpoints."""
+
+    def evaluate(self, position: int, events: Sequence[Arrival | Decoded]) -> tuple[Verdicts, _Reports]:
+        """Evaluate a batch without the GIL, and hold the events that must wait."""
+
+    def resume(self, is_patient: bool) -> tuple[Verdicts, _Reports]:
+        """Evaluate the held events that can go on. Unless `is_patient`, all go on without what they wait for."""
+
+    def evaluate_in_scope(self, decoded: Decoded, scope: str) -> tuple[Verdict, list[Fact]] | None:
+        """Return the verdict and the facts of an event without an agent; None for any other event."""
+
+    def measure_held(self) -> tuple[int, int | None]:
+        """Return the number of held events, and the position of the oldest."""
+
+    def is_holding(self, sender: bytes) -> bool: ...
+    def take_requests(self) -> tuple[list[str], list[_Question]]:
+        """Return the new scopes whose stored memory is needed, and the new questions for the master."""
+
+    def decide(self, question: _Question, scope: str, offset_s: float) -> tuple[bool, int]:
+        """Return the members of a `Decision` by this node's memory. `offset_s` is added to the question's time."""
+
+    def apply_decision(self, question: _Question, is_first: bool) -> None: ...
+    def has_shared_token(self, token: int) -> bool:
+        """Return True if the loaded checkpoints of the shared scope have counted this fact."""
+
+    def note_shared_token(self, token: int) -> None: ...
+    def count_faults(self) -> tuple[int, int, int]:
+        """Return the events that counted without their memory, the damaged checkpoints, and the unsaved entries."""
+
+    def load_step(self, scope: str, loader: Loader) -> bool:
+        """Load for some tens of milliseconds at most. Return True when the scope is loaded."""
+
+    def request_rewrite(self, scope: str | None = None) -> None:
+        """Save all entries of a scope again, by default of each."""
+
+    def take_checkpoints(
+        self, released: Sequence[str], max_bytes: int
+    ) -> tuple[list[tuple[str, bytes, float, bool, bool]], bool]:
+        """Return the members of some `Checkpoint`s, and True if changes are left. Without `released`, all scopes count."""
+
+    def forget(self, scope: str) -> None:
+        """Give up a scope that another node owns now."""
+
+    def drop_own_counts(self) -> None:
+        """Forget the counts across agents that this node has kept without the master."""

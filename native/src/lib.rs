@@ -1,0 +1,28 @@
+//! The path of an event through a Garrison manager. Python compiles and decides; this core repeats.
+//!
+//! ```text
+//! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
+//!               │       │   │   └ sigma
+//!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
+//! ```
+//!
+//! Only the module `python` knows Python, and only `system` has `unsafe`. All input is hostile: no recursion follows it
+//! without a bound, and a panic costs one event. Source: docs/decisions/068-a-native-core.md.
+
+pub mod analyzer;
+pub mod calendar;
+pub mod decoders;
+pub mod event;
+pub mod failure;
+pub mod json;
+pub mod memory;
+pub mod packer;
+pub mod patterns;
+#[cfg(feature = "python")]
+mod python;
+pub mod rules;
+pub mod sharing;
+pub mod sigma;
+pub mod system;
+pub mod text;
+pub mod verdict;

@@ -1,0 +1,121 @@
+//! Finds plain texts without regard to ASCII case, and rules out most of them without a search.
+//!
+//! A log is tried against hundreds of patterns, and nearly each needs some text. So the log gets a Bloom filter of its
+//! trigrams once. A `Screen` then tests three bits for each text.
+
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use memchr::memmem::Finder;
+
+const FILTER_BITS: usize = 8_192;
+
+/// A text that a pattern is tried on.
+#[derive(Clone, Copy)]
+pub struct Subject<'a> {
+    pub text: &'a [u8],
+    lowered: Option<&'a [u8]>,
+}
+
+impl<'a> Subject<'a> {
+    pub fn new(text: &'a [u8]) -> Self {
+        Self { text, lowered: None }
+    }
+
+    /// Return the rest of the subject from `start` on.
+    pub fn skip(self, start: usize) -> Self {
+        let start = start.min(self.text.len());
+        Self { text: &self.text[start..], lowered: self.lowered.map(|lowered| &lowered[start..]) }
+    }
+
+    pub fn to_lower(self) -> Cow<'a, [u8]> {
+        match self.lowered {
+            Some(lowered) => lowered.into(),
+            None if self.text.iter().any(u8::is_ascii_uppercase) => self.text.to_ascii_lowercase().into(),
+            None => self.text.into(),
+        }
+    }
+
+    pub fn starts_with(self, lowered: &[u8]) -> bool {
+        self.text.get(..lowered.len()).is_some_and(|start| start.eq_ignore_ascii_case(lowered))
+    }
+}
+
+/// A log with what many patterns need of it. Each part is made when the first pattern asks for it.
+pub struct PreparedLog {
+    pub text: Bytes,
+    lowered: OnceLock<Vec<u8>>,
+    trigrams: OnceLock<[u64; FILTER_BITS / 64]>,
+}
+
+impl PreparedLog {
+    pub fn new(text: Bytes) -> Self {
+        Self { text, lowered: OnceLock::new(), trigrams: OnceLock::new() }
+    }
+
+    pub fn as_subject(&self) -> Subject<'_> {
+        Subject { text: &self.text, lowered: Some(self.get_lowered()) }
+    }
+
+    fn get_lowered(&self) -> &[u8] {
+        self.lowered.get_or_init(|| self.text.to_ascii_lowercase())
+    }
+
+    /// Return False if the log surely has none of the screen's texts.
+    pub fn passes(&self, screen: &Screen) -> bool {
+        if screen.0.is_empty() {
+            return true;
+        }
+        let filter = self.trigrams.get_or_init(|| {
+            let mut filter = [0; FILTER_BITS / 64];
+            for bit in self.get_lowered().windows(3).map(hash_trigram) {
+                filter[usize::from(bit / 64)] |= 1 << (bit % 64);
+            }
+            filter
+        });
+        screen.0.iter().any(|bits| bits.iter().all(|&bit| filter[usize::from(bit / 64)] >> (bit % 64) & 1 == 1))
+    }
+}
+
+fn hash_trigram(bytes: &[u8]) -> u16 {
+    let number = u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0]);
+    (number.wrapping_mul(0x9E37_79B1) >> (32 - FILTER_BITS.ilog2())) as u16
+}
+
+/// The first, middle and last trigram of some texts, one of which a match needs. An empty screen passes every log.
+#[derive(Clone, Default)]
+pub struct Screen(Box<[[u16; 3]]>);
+
+impl Screen {
+    /// `texts` are in lower case. One that is too short for a trigram makes the screen empty.
+    pub fn new<'a>(texts: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        let pick_bits = |text: &[u8]| {
+            let last = text.len().checked_sub(3)?;
+            Some([last, last / 2, 0].map(|start| hash_trigram(&text[start..])))
+        };
+        Self(texts.into_iter().map(pick_bits).collect::<Option<_>>().unwrap_or_default())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A text in lower case.
+pub struct Literal {
+    pub text: Box<[u8]>,
+    /// A finder is large, and most patterns are never used.
+    finder: OnceLock<Box<Finder<'static>>>,
+}
+
+impl Literal {
+    pub fn new(text: &[u8]) -> Self {
+        Self { text: text.to_ascii_lowercase().into(), finder: OnceLock::new() }
+    }
+
+    /// Return the first position of this text in a text of lower case.
+    pub fn find(&self, lowered: &[u8]) -> Option<usize> {
+        self.finder.get_or_init(|| Box::new(Finder::new(&self.text).into_owned())).find(lowered)
+    }
+}

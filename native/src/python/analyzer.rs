@@ -1,0 +1,270 @@
+//! Rulesets and analyzers: single events for the log test and for rehearsals, and batches for a node.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+use super::memory::Memory;
+use super::values::{
+    Object, Text, read_event, read_fact, read_verdict, to_foreign, write_arrival, write_event, write_facts,
+    write_verdict,
+};
+use super::{lock, run};
+use crate::analyzer::gate::{Access, Progress, ReplayGate};
+use crate::analyzer::trace::{LayerTrace, Refusal, RuleTry, Trace};
+use crate::analyzer::{self, Judged, Options};
+use crate::decoders;
+use crate::decoders::tree::DecoderTry;
+use crate::event::Arrival;
+use crate::failure::{Failure, guard};
+use crate::verdict::Outcome;
+use crate::{memory, rules};
+
+#[pyclass(frozen, module = "garrison_core")]
+pub struct Ruleset(Arc<rules::Ruleset>);
+
+#[pymethods]
+impl Ruleset {
+    #[new]
+    fn new(py: Python, tables: &[u8], rule_infos: Vec<Object>) -> PyResult<Self> {
+        let ruleset = py.detach(|| run(|| rules::Ruleset::load(tables)))?.map_err(PyValueError::new_err)?;
+        for (info, twin) in
+            ruleset.rules.iter().map(|rule| &rule.info).chain(ruleset.sigma.list_infos()).zip(&rule_infos)
+        {
+            _ = info.twin.set(to_foreign(twin));
+        }
+        Ok(Self(Arc::new(ruleset)))
+    }
+}
+
+#[pyclass(frozen, module = "garrison_core")]
+pub struct Decoded(pub decoders::Decoded);
+
+#[pymethods]
+impl Decoded {
+    #[getter]
+    fn event<'py>(&self, py: Python<'py>) -> PyResult<Object<'py>> {
+        write_event(py, &self.0.event)
+    }
+}
+
+/// An event of a batch: raw, or decoded by one of Python's modules.
+pub enum Input {
+    Raw(Arrival),
+    Decoded(decoders::Decoded),
+}
+
+impl FromPyObject<'_, '_> for Input {
+    type Error = PyErr;
+
+    fn extract(object: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
+        match object.is_instance_of::<PyTuple>() {
+            true => object.extract().map(Self::Raw),
+            false => Ok(Self::Decoded(object.cast::<Decoded>()?.get().0.clone())),
+        }
+    }
+}
+
+impl Input {
+    /// Return the decoded event; None for a message that is no event, or after a failure.
+    pub fn decode(
+        self,
+        analyzer: &mut analyzer::Analyzer,
+        memory: &mut memory::Memory,
+        failures: &mut Vec<Failure>,
+    ) -> Option<decoders::Decoded> {
+        match self {
+            Self::Raw(arrival) => guard(&arrival, || analyzer.decode(memory, &arrival, None))
+                .map_err(|failure| failures.push(failure))
+                .ok()?,
+            Self::Decoded(decoded) => Some(decoded),
+        }
+    }
+}
+
+/// The verdicts of a batch, and its events that failed.
+#[pyclass(frozen, module = "garrison_core")]
+pub struct Verdicts {
+    pub outcomes: Vec<Outcome>,
+    pub failures: Vec<Failure>,
+}
+
+#[pymethods]
+impl Verdicts {
+    #[new]
+    fn new(outcomes: Vec<(Option<Arrival>, Object)>) -> PyResult<Self> {
+        let outcomes =
+            outcomes.into_iter().map(|(arrival, verdict)| Ok(Outcome { arrival, verdict: read_verdict(&verdict)? }));
+        Ok(Self { outcomes: outcomes.collect::<PyResult<_>>()?, failures: Vec::new() })
+    }
+
+    fn __len__(&self) -> usize {
+        self.outcomes.len()
+    }
+
+    fn to_list<'py>(&self, py: Python<'py>) -> PyResult<Vec<(Option<Object<'py>>, Object<'py>)>> {
+        let write = |outcome: &Outcome| {
+            Ok((
+                outcome.arrival.as_ref().map(|arrival| write_arrival(py, arrival)).transpose()?,
+                write_verdict(py, &outcome.verdict)?,
+            ))
+        };
+        self.outcomes.iter().map(write).collect()
+    }
+
+    fn list_failures<'py>(&self, py: Python<'py>) -> PyResult<Vec<(Object<'py>, &str)>> {
+        self.failures.iter().map(|failure| Ok((write_arrival(py, &failure.arrival)?, &failure.message[..]))).collect()
+    }
+}
+
+type RuleRow = (usize, usize, bool, Option<(&'static str, usize, Option<Text>)>, Option<usize>);
+type TraceRows = Vec<(Vec<DecoderTry>, Vec<RuleRow>)>;
+
+fn to_rows(trace: Trace) -> TraceRows {
+    let to_row = |tried: RuleTry| {
+        let refusal = tried.refusal.map(|refusal| match refusal {
+            Refusal::DecodedAs(name) => ("decoded_as", 0, name.map(Text)),
+            Refusal::Check(index, value) => ("check", index, value.map(Text)),
+            Refusal::Stateful(option) => (option, 0, None),
+        });
+        (tried.rule, tried.depth, tried.has_children, refusal, tried.earlier_count)
+    };
+    let to_layer = |layer: LayerTrace| (layer.decoders, layer.rules.into_iter().map(to_row).collect());
+    [trace.first].into_iter().chain(trace.starter).map(to_layer).collect()
+}
+
+pub fn write_judged<'py>(py: Python<'py>, judged: Option<Judged>) -> PyResult<Option<(Object<'py>, Vec<Object<'py>>)>> {
+    judged.map(|judged| Ok((write_verdict(py, &judged.verdict)?, write_facts(py, &judged.facts)?))).transpose()
+}
+
+#[pyclass(frozen, module = "garrison_core")]
+pub struct Analyzer {
+    analyzer: Mutex<analyzer::Analyzer>,
+    pub memory: Arc<Mutex<memory::Memory>>,
+}
+
+impl Analyzer {
+    /// Return the result of `work` on the analyzer and its memory.
+    pub fn with<T>(&self, work: impl FnOnce(&mut analyzer::Analyzer, &mut memory::Memory) -> T) -> PyResult<T> {
+        run(|| work(&mut lock(&self.analyzer), &mut lock(&self.memory)))
+    }
+}
+
+#[pymethods]
+impl Analyzer {
+    #[new]
+    #[pyo3(signature = (ruleset, memory, *, short_name, shares, is_log_test, tries_all, ignores_each_sender, max_search_s))]
+    #[allow(clippy::too_many_arguments, reason = "these are keywords in Python")]
+    fn new(
+        ruleset: &Ruleset,
+        memory: &Memory,
+        short_name: Text,
+        shares: bool,
+        is_log_test: bool,
+        tries_all: bool,
+        ignores_each_sender: bool,
+        max_search_s: f64,
+    ) -> Self {
+        let (short_name, max_search_time) = (short_name.0, Duration::from_secs_f64(max_search_s));
+        let options = Options { short_name, shares, is_log_test, tries_all, ignores_each_sender, max_search_time };
+        Self { analyzer: analyzer::Analyzer::new(ruleset.0.clone(), options).into(), memory: memory.0.clone() }
+    }
+
+    fn build_event<'py>(&self, py: Python<'py>, arrival: Arrival) -> PyResult<Option<Object<'py>>> {
+        self.with(|analyzer, memory| analyzer.build_event(memory, &arrival))?
+            .map(|event| write_event(py, &event))
+            .transpose()
+    }
+
+    fn adopt(&self, arrival: Arrival, event: Object) -> PyResult<Decoded> {
+        let event = read_event(&event)?;
+        lock(&self.memory).losses.lacking_fields += u64::from(event.lacks_fields);
+        Ok(Decoded(decoders::Decoded::new(arrival, event, None)))
+    }
+
+    fn decode(&self, arrival: Arrival) -> PyResult<Option<Decoded>> {
+        self.with(|analyzer, memory| analyzer.decode(memory, &arrival, None).map(Decoded))
+    }
+
+    #[pyo3(signature = (event, *, is_traced = false))]
+    fn analyze<'py>(
+        &self,
+        py: Python<'py>,
+        event: Input,
+        is_traced: bool,
+    ) -> PyResult<(Option<Object<'py>>, TraceRows)> {
+        let mut trace = is_traced.then(Trace::default);
+        let verdict = py.detach(|| {
+            self.with(|analyzer, memory| {
+                let mut decoded = match event {
+                    Input::Raw(arrival) => analyzer.decode(memory, &arrival, trace.as_mut())?,
+                    Input::Decoded(decoded) => decoded,
+                };
+                Some(analyzer.apply_rules(memory, &mut decoded, trace.as_mut()).verdict)
+            })
+        })?;
+        Ok((verdict.map(|verdict| write_verdict(py, &verdict)).transpose()?, trace.map(to_rows).unwrap_or_default()))
+    }
+
+    fn analyze_batch(&self, py: Python, events: Vec<Input>) -> PyResult<Verdicts> {
+        let mut verdicts = Verdicts { outcomes: Vec::with_capacity(events.len()), failures: Vec::new() };
+        py.detach(|| {
+            self.with(|analyzer, memory| {
+                for event in events {
+                    let Some(mut decoded) = event.decode(analyzer, memory, &mut verdicts.failures) else { continue };
+                    let arrival = decoded.arrival.clone();
+                    match guard(&arrival, || analyzer.apply_rules(memory, &mut decoded, None).verdict) {
+                        Ok(verdict) => verdicts.outcomes.push(Outcome { arrival: Some(arrival), verdict }),
+                        Err(failure) => verdicts.failures.push(failure),
+                    }
+                }
+            })
+        })?;
+        Ok(verdicts)
+    }
+
+    fn replay<'py>(
+        &self,
+        py: Python<'py>,
+        decoded: &Decoded,
+        access: &str,
+        decisions: &Memory,
+    ) -> PyResult<Option<(Object<'py>, Vec<Object<'py>>)>> {
+        let access = match access {
+            "open" => Access::Open,
+            "counted" => Access::Counted,
+            _ => Access::Refused,
+        };
+        let judged = self.with(|analyzer, memory| {
+            let mut other = (!Arc::ptr_eq(&self.memory, &decisions.0)).then(|| lock(&decisions.0));
+            let mut gate = ReplayGate { access, decisions: other.as_deref_mut() };
+            analyzer.evaluate(memory, &mut decoded.0.clone(), &mut gate, Progress::default()).ok()
+        })?;
+        write_judged(py, judged)
+    }
+
+    #[pyo3(signature = (fact, token = 0, scope = None))]
+    fn count_fact<'py>(&self, fact: Object<'py>, token: i128, scope: Option<&str>) -> PyResult<Option<Object<'py>>> {
+        let read = read_fact(&fact)?;
+        let verdict = self.with(|analyzer, memory| {
+            memory.table.scope = scope.map(Into::into);
+            analyzer.count_fact(memory, &read, token as i64)
+        });
+        lock(&self.memory).table.scope = None;
+        verdict?.map(|verdict| write_verdict(fact.py(), &verdict)).transpose()
+    }
+
+    fn retrace(&self, arrival: Arrival, verdict: Object, path: HashSet<usize>) -> PyResult<TraceRows> {
+        let verdict = read_verdict(&verdict)?;
+        self.with(|analyzer, memory| to_rows(analyzer.retrace(memory, &arrival, &verdict, &path)))
+    }
+
+    fn count_earlier_events(&self, rule_number: usize, event: Object) -> PyResult<usize> {
+        let event = read_event(&event)?;
+        self.with(|analyzer, memory| analyzer.count_earlier_events(memory, rule_number, &event).unwrap_or(0))
+    }
+}

@@ -1,0 +1,52 @@
+//! The module `garrison_core`. `garrison_core.pyi` documents it for Python.
+//!
+//! Invariant: no lock is held while Python code runs. So a thread that holds the GIL may wait for a lock.
+
+mod analyzer;
+mod memory;
+mod patterns;
+mod session;
+mod values;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use pyo3::create_exception;
+use pyo3::exceptions::PyException;
+use pyo3::prelude::*;
+
+create_exception!(
+    garrison_core,
+    CoreFault,
+    PyException,
+    "A panic of the core. The text names its place in the source."
+);
+
+/// A panic costs one event, so the value behind a lock stays in use.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Return the result of `work`. A panic becomes `CoreFault`, which `except Exception` catches.
+fn run<T>(work: impl FnOnce() -> T) -> PyResult<T> {
+    crate::failure::catch(work).map_err(CoreFault::new_err)
+}
+
+#[pymodule]
+fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
+    crate::failure::keep_panic_messages();
+    module.add("CoreFault", module.py().get_type::<CoreFault>())?;
+    module.add("MASTER_WAIT_S", crate::sharing::held::MASTER_WAIT_S)?;
+    module.add("MEMORY_WAIT_S", crate::sharing::held::MEMORY_WAIT_S)?;
+    module.add("MAX_CHECKPOINT_BYTES", crate::sharing::scope_log::MAX_CHECKPOINT_BYTES)?;
+    module.add("MAX_DIFFERENCE_BYTES", crate::memory::MAX_DIFFERENCE_BYTES)?;
+    module.add("MAX_ACCUMULATED_AGE_S", crate::memory::MAX_ACCUMULATED_AGE_S)?;
+    module.add("MAX_DYNAMIC_FIELDS", crate::event::MAX_DYNAMIC_FIELDS)?;
+    module.add_class::<analyzer::Analyzer>()?;
+    module.add_class::<analyzer::Decoded>()?;
+    module.add_class::<analyzer::Ruleset>()?;
+    module.add_class::<analyzer::Verdicts>()?;
+    module.add_class::<memory::Memory>()?;
+    module.add_class::<session::Session>()?;
+    module.add_class::<session::Loader>()?;
+    patterns::add_to(module)
+}

@@ -1,0 +1,131 @@
+//! The values of an event that rules name, and the two ways in which a rule writes with them: aliases and descriptions.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use crate::decoders::windows_values::{unescape_field, unescape_log};
+use crate::event::{Event, Name, Static, queue};
+use crate::patterns::fixed::Fixed;
+use crate::text::Address;
+
+/// A description that reaches this length is shown with its placeholders unfilled, as in Wazuh 4.x.
+const MAX_DESCRIPTION_BYTES: usize = 1_024;
+
+static ADDRESS: Fixed = Fixed::anchored(r#"\[?"?(?|(?:::ffff:)?(\d+\.[\d.]++)|([0-9A-Fa-f:]++))(?:$|[\]":%])"#);
+
+/// See `garrison.analysis.rules.conditions.Field`.
+#[derive(Deserialize)]
+#[serde(try_from = "(String, Bytes)")]
+pub enum Field {
+    Log,
+    ProgramName,
+    Hostname,
+    Location,
+    /// The first of two static fields that the event has.
+    Either(Static, Static),
+    Static(Static),
+    Dynamic(Name),
+    /// A dynamic field or the log, with the plain form of a Windows event's values.
+    Plain(Name),
+    PlainLog,
+    /// A field of GeoIP, which no event has.
+    Missing,
+}
+
+impl TryFrom<(String, Bytes)> for Field {
+    type Error = String;
+
+    fn try_from((kind, name): (String, Bytes)) -> Result<Self, String> {
+        Ok(match (kind.as_str(), &name[..]) {
+            ("dynamic", _) => Self::Dynamic(name.into()),
+            ("plain", _) => Self::Plain(name.into()),
+            ("builtin", b"log") => Self::Log,
+            ("builtin", b"plain_log") => Self::PlainLog,
+            ("builtin", b"program_name") => Self::ProgramName,
+            ("builtin", b"hostname") => Self::Hostname,
+            ("builtin", b"location") => Self::Location,
+            ("builtin", b"user") => Self::Either(Static::Dstuser, Static::Srcuser),
+            ("builtin", b"list_user") => Self::Either(Static::Srcuser, Static::Dstuser),
+            ("builtin", _) => Static::from_name(&name).map_or(Self::Missing, Self::Static),
+            _ => return Err(format!("unknown kind of field {kind}")),
+        })
+    }
+}
+
+impl Field {
+    /// Return the event's value; None if it lacks the field.
+    pub fn read<'a>(&self, event: &'a Event) -> Option<Cow<'a, Bytes>> {
+        let is_escaped = event.queue == queue::WINDOWS;
+        let value = match self {
+            Self::Plain(name) if is_escaped => return Some(Cow::Owned(unescape_field(&name.text, event.get(name)?))),
+            Self::PlainLog if is_escaped => return Some(Cow::Owned(unescape_log(&event.log))),
+            Self::Log | Self::PlainLog => &event.log,
+            Self::ProgramName => event.program_name.as_ref()?,
+            Self::Hostname => &event.hostname,
+            Self::Location => &event.location,
+            Self::Either(first, second) => event.get_static(*first).or_else(|| event.get_static(*second))?,
+            Self::Static(field) => event.get_static(*field)?,
+            Self::Dynamic(name) | Self::Plain(name) => event.get(name)?,
+            Self::Missing => return None,
+        };
+        Some(Cow::Borrowed(value))
+    }
+}
+
+/// The rule option `<alias name="srcip">src_ip, id.orig_h</alias>`, which gives a product's field the common name too.
+///
+/// Source: docs/decisions/031-rules-for-current-software.md.
+#[derive(Deserialize)]
+pub struct Alias {
+    name: Name,
+    sources: Vec<Field>,
+}
+
+impl Alias {
+    /// Return the first source with a value; None if there is none, or if the named field has a value already.
+    pub fn find_value(&self, event: &Event) -> Option<Bytes> {
+        let field = Static::from_name(&self.name.text);
+        if field
+            .map_or_else(|| event.get(&self.name), |field| event.get_static(field))
+            .is_some_and(|value| !value.is_empty())
+        {
+            return None;
+        }
+        let values = self.sources.iter().filter_map(|source| source.read(event).map(Cow::into_owned));
+        let takes_address = matches!(field, Some(Static::Srcip | Static::Dstip));
+        let mut values = values.filter_map(|value| if takes_address { extract_address(&value) } else { Some(value) });
+        values.find(|value| !matches!(&value[..], b"" | b"-" | b"null" | b"N/A"))
+    }
+
+    pub fn fill(&self, event: &mut Event, value: Bytes) {
+        match Static::from_name(&self.name.text) {
+            Some(field) => event.set_static(field, value),
+            None => event.add(self.name.clone(), value),
+        }
+    }
+}
+
+/// Return the address in forms such as `192.0.2.1:443`, `[::1]:443`, `::ffff:192.0.2.1` or `["192.0.2.1", ...]`.
+fn extract_address(text: &Bytes) -> Option<Bytes> {
+    ADDRESS.find(text)?.share(1, text).filter(|address| Address::parse(address).is_some())
+}
+
+/// Return a description with the event's values. Each of the `parts` is a text, and the field that follows it.
+pub fn fill_description(template: &Bytes, parts: &[(Bytes, Option<Field>)], event: &Event) -> Bytes {
+    if parts.len() <= 1 {
+        return template.clone();
+    }
+    let mut filled = Vec::with_capacity(128);
+    for (text, field) in parts {
+        filled.extend_from_slice(text);
+        if let Some(value) = field.as_ref().and_then(|field| field.read(event)) {
+            filled.extend_from_slice(&value);
+        }
+        if filled.len() >= MAX_DESCRIPTION_BYTES {
+            return template.clone();
+        }
+    }
+    filled.into()
+}

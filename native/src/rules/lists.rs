@@ -1,0 +1,92 @@
+//! The lookups of rules in CDB lists. Source: docs/protocol/rules.md 6.1, 6.2.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use super::conditions::Wide;
+use super::fields::Field;
+use crate::event::Event;
+use crate::patterns::Pattern;
+use crate::patterns::literal::Subject;
+use crate::patterns::work_limit::WorkLimit;
+use crate::text::Address;
+
+#[derive(Deserialize)]
+pub struct List {
+    values: HashMap<Bytes, Bytes>,
+    /// A network is the bits of an address, the bits behind the prefix, and the address without the latter.
+    networks: HashMap<(u8, u8, Wide), Bytes>,
+    /// The first two of those for all networks, the narrowest first.
+    sizes: Vec<(u8, u8)>,
+    /// The length of the longest key.
+    max_key_bytes: usize,
+}
+
+impl List {
+    fn find_network(&self, address: Address, host_bits: u8) -> Option<&Bytes> {
+        self.networks.get(&(address.bits, host_bits, Wide(address.number.checked_shr(host_bits.into()).unwrap_or(0))))
+    }
+
+    fn find_key(&self, key: &[u8]) -> Option<&Bytes> {
+        self.values
+            .get(key)
+            .or_else(|| self.find_network(Address::parse(key).filter(|_| !self.networks.is_empty())?, 0))
+    }
+
+    /// Return the value of the narrowest key or network that holds the address. A key may be its start up to a dot.
+    fn find_address(&self, text: &[u8]) -> Option<&Bytes> {
+        if let Some(value) = self.values.get(text) {
+            return Some(value);
+        }
+        let start = &text[..text.len().min(self.max_key_bytes)];
+        let by_key = memchr::memrchr_iter(b'.', start).find_map(|dot| self.values.get_key_value(&text[..=dot]));
+        let by_network = Address::parse(text).and_then(|address| {
+            let known_bits = by_key.map(|(key, _)| 8 * memchr::memchr_iter(b'.', key).count());
+            let is_narrower = |&&(bits, host_bits): &&(u8, u8)| {
+                bits == address.bits && known_bits.is_none_or(|known| usize::from(bits - host_bits) > known)
+            };
+            self.sizes.iter().filter(is_narrower).find_map(|&(_, host_bits)| self.find_network(address, host_bits))
+        });
+        by_network.or(by_key.map(|(_, value)| value))
+    }
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum LookupKind {
+    MatchKey,
+    NotMatchKey,
+    MatchKeyValue,
+    AddressMatchKey,
+    NotAddressMatchKey,
+    AddressMatchKeyValue,
+}
+
+/// One `<list>` of a rule. Without a `check`, no stored value matches.
+#[derive(Deserialize)]
+pub struct Lookup {
+    field: Field,
+    list: usize,
+    kind: LookupKind,
+    check: Option<Pattern>,
+}
+
+impl Lookup {
+    pub fn holds(&self, lists: &[List], event: &Event, limit: &mut WorkLimit) -> bool {
+        let (list, Some(key)) = (&lists[self.list], self.field.read(event)) else { return false };
+        let mut fits = |value: Option<&Bytes>| {
+            value.zip(self.check.as_ref()).is_some_and(|(value, check)| check.test(Subject::new(value), limit))
+        };
+        match self.kind {
+            LookupKind::MatchKey => list.find_key(&key).is_some(),
+            LookupKind::NotMatchKey => list.find_key(&key).is_none(),
+            LookupKind::MatchKeyValue => fits(list.find_key(&key)),
+            LookupKind::AddressMatchKey => list.find_address(&key).is_some(),
+            LookupKind::NotAddressMatchKey => list.find_address(&key).is_none(),
+            // Wazuh 4.x inverts this lookup.
+            LookupKind::AddressMatchKeyValue => !fits(list.find_address(&key)),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! A compiled ruleset. It never changes, so threads share it.
+//!
+//! `garrison.analysis.tables` writes it as MessagePack, and `garrison.analysis.program` explains its members.
+
+pub mod conditions;
+pub mod counts;
+pub mod fields;
+mod lists;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use crate::decoders::tree::{Decoder, Forest};
+use crate::memory::throttles::Throttle;
+use crate::patterns::literal::Screen;
+use crate::sigma::SigmaRules;
+use crate::verdict::RuleInfo;
+use conditions::Check;
+use counts::Search;
+use fields::{Alias, Field};
+use lists::{List, Lookup};
+
+#[derive(Deserialize)]
+pub struct Rule {
+    /// The position in the ruleset.
+    pub number: usize,
+    pub info: Arc<RuleInfo>,
+    /// That of the rule's XML.
+    pub checksum: i64,
+    pub category: Bytes,
+    /// The number of the decoder's name in `Ruleset::decoder_numbers`.
+    pub decoded_as: Option<u32>,
+    pub checks: Vec<Check>,
+    pub aliases: Vec<Alias>,
+    pub keeps_difference: bool,
+    pub asks_first_seen: bool,
+    pub lookups: Vec<Lookup>,
+    pub search: Option<Search>,
+    pub is_silent: bool,
+    pub ignore_s: i64,
+    pub throttle: Option<Throttle>,
+    pub description_parts: Vec<(Bytes, Option<Field>)>,
+    /// The windows that count this rule's matches. A window may occur several times.
+    pub feeds: Vec<usize>,
+    pub is_starter: bool,
+    pub silences_starter: bool,
+    pub former_level: i64,
+    pub min_gain: i64,
+    pub keeps_responses: bool,
+    /// The rule's node, if only the master evaluates the rule.
+    pub shared_node: Option<usize>,
+    /// True if only audit events reach the rule. No other sender may name it.
+    pub is_for_audit: bool,
+}
+
+impl Rule {
+    /// Return True if a condition depends on earlier events.
+    pub fn remembers_events(&self) -> bool {
+        self.search.is_some() || self.keeps_difference || self.asks_first_seen
+    }
+
+    pub fn crosses_agents(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.crosses_agents)
+    }
+}
+
+/// The node of one rule, which all its parents share. Children are in the order of evaluation.
+#[derive(Deserialize)]
+pub struct Node {
+    pub rule: usize,
+    pub children: Vec<Child>,
+    pub has_many_parents: bool,
+}
+
+/// A link to a node, with all that rules most events out. So the walk over hundreds of children reads little memory.
+#[derive(Deserialize)]
+#[serde(from = "usize")]
+pub struct Child {
+    pub node: usize,
+    pub decoded_as: Option<u32>,
+    pub screen: Arc<Screen>,
+}
+
+impl From<usize> for Child {
+    fn from(node: usize) -> Self {
+        Self { node, decoded_as: None, screen: Arc::default() }
+    }
+}
+
+/// Source: docs/layers.md.
+#[derive(Deserialize)]
+pub struct StarterLayer {
+    pub forest: Forest,
+    pub decoder_names: Vec<Bytes>,
+    pub roots: Vec<usize>,
+    /// The roots for an event without a rule in the first layer.
+    pub open_roots: Vec<usize>,
+    /// True without the stock set. The first layer then has the starter's decoders after the site's.
+    pub is_base: bool,
+}
+
+#[derive(Deserialize)]
+pub struct Ruleset {
+    pub decoders: Vec<Arc<Decoder>>,
+    /// Numbers the names that rules have in `<decoded_as>`.
+    pub decoder_numbers: HashMap<Bytes, u32>,
+    pub rules: Vec<Rule>,
+    pub nodes: Vec<Node>,
+    pub lists: Vec<List>,
+    /// The decoders and the root nodes of the first layer.
+    pub forest: Forest,
+    pub roots: Vec<usize>,
+    pub starter: Option<StarterLayer>,
+    pub sigma: SigmaRules,
+    pub reads_more_headers: bool,
+    pub log_alert_level: i64,
+    #[serde(skip)]
+    numbers_by_id: HashMap<u64, Vec<usize>>,
+}
+
+impl Ruleset {
+    /// Return the ruleset in `tables`. An error is a fault of the compiler.
+    pub fn load(tables: &[u8]) -> Result<Self, String> {
+        let mut ruleset: Self = rmp_serde::from_slice(tables).map_err(|error| error.to_string())?;
+        for rule in &ruleset.rules {
+            ruleset.numbers_by_id.entry(rule.info.id).or_default().push(rule.number);
+        }
+        let build_link = |node: &Node| {
+            let rule = &ruleset.rules[node.rule];
+            let screen = rule.checks.iter().filter_map(Check::build_screen).find(|screen| !screen.is_empty());
+            (rule.decoded_as, Arc::new(screen.unwrap_or_default()))
+        };
+        let links: Vec<_> = ruleset.nodes.iter().map(build_link).collect();
+        for child in ruleset.nodes.iter_mut().flat_map(|node| &mut node.children) {
+            (child.decoded_as, child.screen) = links[child.node].clone();
+        }
+        Ok(ruleset)
+    }
+
+    /// Return the rules with this id, in loading order.
+    pub fn list_by_id(&self, id: u64) -> impl Iterator<Item = &Rule> {
+        self.numbers_by_id.get(&id).into_iter().flatten().map(|&number| &self.rules[number])
+    }
+
+    /// Return the rule of a verdict; None if another ruleset gave it.
+    pub fn find_rule(&self, info: &Arc<RuleInfo>) -> Option<&Rule> {
+        self.list_by_id(info.id).find(|rule| Arc::ptr_eq(&rule.info, info))
+    }
+}

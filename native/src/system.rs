@@ -1,0 +1,191 @@
+//! The calls into C: PCRE2 with its limits, the local time zone, and the thread's CPU time.
+//!
+//! This is the only module with `unsafe`. The crate `pcre2` cannot set a match limit, and the standard library has
+//! neither clock. Source: pcre2api(3), pcre2jit(3), localtime_r(3), clock_gettime(2).
+
+#![allow(unsafe_code)]
+
+use std::ops::Range;
+use std::ptr::{self, NonNull};
+use std::time::Duration;
+
+use pcre2_sys as c;
+
+/// The steps of one search, if the caller sets no other limit. This is the default of PCRE2.
+const DEFAULT_MATCH_LIMIT: u32 = 10_000_000;
+/// The stack of one thread's JIT code. A search that needs more is repeated by the interpreter.
+const MAX_JIT_STACK_BYTES: usize = 1 << 20;
+/// The memory with which the interpreter may backtrack.
+const MAX_HEAP_KIB: u32 = 64 << 10;
+
+/// A search reached a limit of PCRE2.
+#[derive(Debug)]
+pub struct LimitReached;
+
+/// The ranges of the whole match and of its groups, up to the last group that took part.
+pub type Groups = Vec<Option<Range<usize>>>;
+
+/// The way in which `Pcre2Code::search` tries a subject.
+#[derive(Clone, Copy)]
+pub enum Engine {
+    /// Fast, but it counts few of its steps toward the match limit.
+    Jit,
+    /// Counts every step. If `is_anchored`, only the start position is tried.
+    Interpreter { match_limit: u32, is_anchored: bool },
+}
+
+/// A compiled PCRE2 expression over bytes.
+pub struct Pcre2Code {
+    code: NonNull<c::pcre2_code_8>,
+    group_count: u32,
+}
+
+// SAFETY: PCRE2 never changes compiled code after `compile`, so threads may share it.
+unsafe impl Send for Pcre2Code {}
+unsafe impl Sync for Pcre2Code {}
+
+impl Pcre2Code {
+    /// Compile `source`. An anchored expression matches only at the start position. The error is PCRE2's message.
+    pub fn compile(source: &[u8], is_anchored: bool, with_jit: bool) -> Result<Self, String> {
+        let options = if is_anchored { c::PCRE2_ANCHORED } else { 0 };
+        let (mut error, mut offset, mut group_count) = (0, 0, 0u32);
+        // SAFETY: each pointer is valid for the call, and PCRE2 reads `source.len()` bytes.
+        unsafe {
+            let (text, length) = (source.as_ptr(), source.len());
+            let code = c::pcre2_compile_8(text, length, options, &mut error, &mut offset, ptr::null_mut());
+            let Some(code) = NonNull::new(code) else {
+                let mut message = [0u8; 256];
+                let length = c::pcre2_get_error_message_8(error, message.as_mut_ptr(), message.len());
+                let message = String::from_utf8_lossy(&message[..length.max(0) as usize]);
+                return Err(format!("{message} at position {offset}"));
+            };
+            c::pcre2_pattern_info_8(code.as_ptr(), c::PCRE2_INFO_CAPTURECOUNT, (&raw mut group_count).cast());
+            if with_jit {
+                // After a failure, such as a ban on executable memory, PCRE2 uses its interpreter.
+                c::pcre2_jit_compile_8(code.as_ptr(), c::PCRE2_JIT_COMPLETE);
+            }
+            Ok(Self { code, group_count })
+        }
+    }
+
+    /// Return the leftmost match at or after `start`. Without `wants_groups`, a match has no ranges.
+    pub fn search(
+        &self,
+        subject: &[u8],
+        start: usize,
+        engine: Engine,
+        wants_groups: bool,
+    ) -> Result<Option<Groups>, LimitReached> {
+        let (options, match_limit) = match engine {
+            Engine::Jit => (0, DEFAULT_MATCH_LIMIT),
+            Engine::Interpreter { match_limit, is_anchored } => {
+                (c::PCRE2_NO_JIT | if is_anchored { c::PCRE2_ANCHORED } else { 0 }, match_limit)
+            }
+        };
+        WORKSPACE.with_borrow_mut(|workspace| {
+            workspace.reserve(self.group_count + 1);
+            let (code, data, context) = (self.code.as_ptr(), workspace.data, workspace.context);
+            // SAFETY: the workspace belongs to this thread, and has room for all groups. PCRE2 checks `start`.
+            unsafe {
+                c::pcre2_set_match_limit_8(context, match_limit);
+                let run =
+                    |options| c::pcre2_match_8(code, subject.as_ptr(), subject.len(), start, options, data, context);
+                let count = match run(options) {
+                    c::PCRE2_ERROR_JIT_STACKLIMIT => run(options | c::PCRE2_NO_JIT),
+                    count => count,
+                };
+                match count {
+                    c::PCRE2_ERROR_NOMATCH => Ok(None),
+                    ..=0 => Err(LimitReached),
+                    _ if !wants_groups => Ok(Some(Vec::new())),
+                    _ => {
+                        let offsets =
+                            std::slice::from_raw_parts(c::pcre2_get_ovector_pointer_8(data), 2 * count as usize);
+                        Ok(Some(offsets.chunks(2).map(to_range).collect()))
+                    }
+                }
+            }
+        })
+    }
+}
+
+/// `\K` can move the start of a match behind its end.
+fn to_range(offsets: &[usize]) -> Option<Range<usize>> {
+    (offsets[0] != usize::MAX).then(|| offsets[0].min(offsets[1])..offsets[1])
+}
+
+impl Drop for Pcre2Code {
+    fn drop(&mut self) {
+        // SAFETY: this value owns the code.
+        unsafe { c::pcre2_code_free_8(self.code.as_ptr()) }
+    }
+}
+
+thread_local! {
+    static WORKSPACE: std::cell::RefCell<Workspace> = Workspace::new().into();
+}
+
+/// The memory with which one thread searches.
+struct Workspace {
+    context: *mut c::pcre2_match_context_8,
+    stack: *mut c::pcre2_jit_stack_8,
+    data: *mut c::pcre2_match_data_8,
+    capacity: u32,
+}
+
+impl Workspace {
+    fn new() -> Self {
+        // SAFETY: the context is tested for null. A null stack means PCRE2's own small one.
+        unsafe {
+            let context = c::pcre2_match_context_create_8(ptr::null_mut());
+            assert!(!context.is_null(), "no memory for PCRE2");
+            let stack = c::pcre2_jit_stack_create_8(32 << 10, MAX_JIT_STACK_BYTES, ptr::null_mut());
+            c::pcre2_jit_stack_assign_8(context, None, stack.cast());
+            c::pcre2_set_heap_limit_8(context, MAX_HEAP_KIB);
+            Self { context, stack, data: ptr::null_mut(), capacity: 0 }
+        }
+    }
+
+    fn reserve(&mut self, group_count: u32) {
+        if group_count > self.capacity {
+            // SAFETY: the old data is ours or null, and is not used again.
+            unsafe {
+                let data = c::pcre2_match_data_create_8(group_count, ptr::null_mut());
+                assert!(!data.is_null(), "no memory for PCRE2");
+                c::pcre2_match_data_free_8(std::mem::replace(&mut self.data, data));
+            }
+            self.capacity = group_count;
+        }
+    }
+}
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        // SAFETY: the workspace owns all three, and each function accepts null.
+        unsafe {
+            c::pcre2_match_data_free_8(self.data);
+            c::pcre2_match_context_free_8(self.context);
+            c::pcre2_jit_stack_free_8(self.stack);
+        }
+    }
+}
+
+/// Return the seconds by which local time is ahead of UTC at a Unix time; 0 for a time that the system cannot convert.
+pub fn find_utc_offset_s(second: i64) -> i64 {
+    // SAFETY: zeros are a valid `tm`, and both pointers are valid for the call.
+    unsafe {
+        let mut local: libc::tm = std::mem::zeroed();
+        libc::localtime_r(&(second as libc::time_t), &mut local);
+        local.tm_gmtoff as _
+    }
+}
+
+/// Return the CPU time that this thread has used.
+pub fn read_thread_time() -> Duration {
+    // SAFETY: zeros are a valid `timespec`, and the pointer is valid for the call.
+    unsafe {
+        let mut time: libc::timespec = std::mem::zeroed();
+        libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time);
+        Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+    }
+}

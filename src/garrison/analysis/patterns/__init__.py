@@ -1,1 +1,0 @@
-"""The pattern languages of decoders and rules, and the searches that make thousands of patterns fast."""
