@@ -10,15 +10,17 @@ SIMULATIONS ?= 2000
 # The minutes of `make soak`, and those from one of its faults to the next.
 MINUTES ?= 120
 EVERY ?= 5
-# Debian releases that get packages, and those of them with the compiled form. QUICK=1 compresses less.
+# Debian releases that get packages. QUICK=1 compresses less.
 RELEASES ?= 12 13
-COMPILED ?= $(RELEASES)
+# The seconds of each fuzz target.
+FUZZ_S ?= 10
+CORE_SOURCES := $(shell find native/src -name '*.rs') $(wildcard native/*.*)
 # dpkg orders builds of the same version by this number.
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages checksums test-packages soak
 .PHONY: docs reference pictures
-.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-memory bench-sharing bench-shippers bench-sigma bench-history bench-release compiled test-compiled bench-compiled
+.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos equivalence losses check format deps lock clean bench-analysis bench-memory bench-sharing bench-shippers bench-sigma bench-history bench-release fuzz
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -33,7 +35,8 @@ help:
 	@echo "make equivalence   simulated clusters, then real ones behind nginx, against one undisturbed analyzer: missed alerts"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make soak          three nodes for two hours, under load, attacks and faults: misses and leaks (as root); MINUTES=6 EVERY=1 is a try"
-	@echo "make check         format, lint, strict types, then make test-full"
+	@echo "make check         format, lint and strict types of Python and Rust, then make fuzz and make test-full"
+	@echo "make fuzz          the parsers of the native core under cargo fuzz; FUZZ_S=1200 runs each for 20 minutes"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
 	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"
 	@echo "make bench-sharing what the shared detection and the copies of alerts cost, on 1, 3 and 6 real nodes"
@@ -41,8 +44,6 @@ help:
 	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
 	@echo "make bench-history   searches, disk and costs of the history; SCALE=0.1 is smaller, CHDB=PYTHON adds ClickHouse"
 	@echo "make bench-release   real nodes of this checkout beside those of an earlier commit; ROWS=event,start SCALE=0.2 is shorter"
-	@echo "make compiled      the analysis as native code in build/compiled, and a wheel of it in dist; needs a C compiler"
-	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
 	@echo "make packages      wheels, Debian packages and the container image in dist, with checksums and CycloneDX lists (as root); parts: make wheels, make debs, make checksums"
 	@echo "make test-packages   installs them on Debian 12 and 13 with systemd, by docs/install.md (as root)"
 	@echo "make docs          the documentation as a site, in build/docs"
@@ -51,7 +52,7 @@ help:
 	@echo "make deps          Debian packages that some tests need (as root)"
 	@echo "make lock          renews requirements.lock from pyproject.toml"
 
-.venv/.installed: requirements.lock pyproject.toml scripts/bootstrap
+.venv/.installed: requirements.lock pyproject.toml scripts/bootstrap $(CORE_SOURCES)
 	@scripts/bootstrap
 
 demo: .venv/.installed
@@ -101,7 +102,11 @@ check: .venv/.installed
 	@$(PYTHON) -m ruff format --check src tests
 	@$(PYTHON) -m ruff check src tests
 	@$(PYTHON) -m mypy
-	@$(MAKE) --no-print-directory test-full
+	@cd native && cargo fmt --check && cargo clippy --quiet --locked -- -D warnings
+	@$(MAKE) --no-print-directory fuzz test-full
+
+fuzz:
+	@scripts/fuzz $(FUZZ_S)
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
@@ -123,21 +128,7 @@ bench-history: .venv/.installed
 
 bench-release: .venv/.installed
 	@$(PYTHON) -m benchmarks.release $(if $(ROWS),--rows $(ROWS)) $(if $(SCALE),--scale $(SCALE)) \
-	  $(if $(FORMS),--forms $(FORMS)) $(if $(STREAMS),--streams $(STREAMS)) $(if $(RATES),--rates $(RATES))
-
-compiled: .venv/.installed
-	@$(PYTHON) scripts/compiled_form.py
-	@GARRISON_COMPILE=1 $(PYTHON) -m hatchling build -t wheel
-
-test-compiled: .venv/.installed
-	@$(PYTHON) scripts/compiled_form.py
-	@GARRISON_FORM=compiled PYTHONPATH=$(CURDIR)/build/compiled $(PYTHON) -m pytest -o pythonpath=. \
-	  -n 2 --dist loadfile tests/analysis tests/alerts tests/ruleset tests/sigma tests/benchmarks \
-	  tests/wire tests/ingest/protocol tests/pipeline
-
-bench-compiled: .venv/.installed
-	@$(PYTHON) scripts/compiled_form.py
-	@PYTHONPATH=$(CURDIR)/build/compiled $(PYTHON) -m benchmarks.analysis
+	  $(if $(STREAMS),--streams $(STREAMS)) $(if $(RATES),--rates $(RATES))
 
 wheels: .venv/.installed
 	@rm -f dist/garrison*.whl dist/garrison-*.tar.gz dist/SHA256SUMS
@@ -146,7 +137,7 @@ wheels: .venv/.installed
 debs: $(RELEASES:%=debs-%)
 
 debs-%: wheels
-	@GARRISON_COMPILE=$(if $(filter $*,$(COMPILED)),1) scripts/packages/debian $* dist/garrison-*.tar.gz dist/debian$* \
+	@scripts/packages/debian $* dist/garrison-*.tar.gz dist/debian$* \
 	  --revision $(REVISION) $(if $(QUICK),--quick)
 
 packages: debs debs-13
@@ -172,6 +163,7 @@ pictures: .venv/.installed
 format: .venv/.installed
 	@$(PYTHON) -m ruff format src tests
 	@$(PYTHON) -m ruff check --fix src tests
+	@cd native && cargo fmt
 
 deps:
 	@scripts/debian-packages
@@ -184,4 +176,4 @@ lock:
 	@rm -rf .venv-lock
 
 clean:
-	rm -rf .venv .venv-lock build dist demo-home .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv .venv-lock build dist native/target native/fuzz/target demo-home .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -9,6 +9,9 @@ from typing import Any, Final, Literal, final
 
 from garrison.analysis.event import Arrival, Event, Fact, RuleInfo, Verdict
 
+VERSION: Final[str]
+SOURCE_CHECKSUM: Final[str]
+"""See `garrison.analysis.core_build`."""
 MASTER_WAIT_S: Final[float]
 MEMORY_WAIT_S: Final[float]
 """The longest waits of an event: for the master's decision, and for the stored memory of its agent."""

@@ -1,6 +1,6 @@
 """Prints the costs of this checkout beside those of the baseline commit.
 
-    python -m benchmarks.release [--rows event,start] [--forms plain] [--streams fleet] [--rates 4000] [--scale 0.2]
+    python -m benchmarks.release [--rows event,start] [--streams fleet] [--rates 4000] [--scale 0.2]
 
 The exit status is 2 if a measurement could not be made. A missed goal does not change it. Use an idle machine.
 """
@@ -21,7 +21,7 @@ from benchmarks.release import rows
 from benchmarks.release.analyzers import measure_analyzers
 from benchmarks.release.builds import prepare_builds
 from benchmarks.release.searches import measure_searches
-from benchmarks.release.streams import require_reference_data, write_stream
+from benchmarks.release.streams import STREAMS, require_reference_data, write_stream
 from benchmarks.release.table import HEADER, Line
 from garrison.core.errors import GarrisonError
 
@@ -56,20 +56,16 @@ async def print_table(options: argparse.Namespace, folder: Path) -> int:
     """Print each line as soon as it is measured, and return the exit status. A failed row does not stop the others."""
     fleet_events = max(MIN_FLEET_EVENTS, round(FLEET_EVENTS * options.scale))
     get_stream = cache(partial(write_stream, folder=folder, fleet_events=fleet_events))
-    setups = [
-        rows.Setup(prepare_builds(form), options.streams, get_stream, options.rates, options.scale)
-        for form in options.forms
-    ]
+    setup = rows.Setup(prepare_builds(), options.streams, get_stream, options.rates, options.scale)
     print(HEADER, flush=True)
     status = 0
     for name in options.rows:
-        for setup in setups:
-            try:
-                async for line in ROWS[name](setup):
-                    print(line, flush=True)
-            except GarrisonError as error:
-                print(Line(f"{setup.form}: {name}", note=str(error)), flush=True)
-                status = 2
+        try:
+            async for line in ROWS[name](setup):
+                print(line, flush=True)
+        except GarrisonError as error:
+            print(Line(name, note=str(error)), flush=True)
+            status = 2
     return status
 
 
@@ -80,8 +76,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     )
     for name, choices in {
         "rows": ROWS,
-        "forms": ("plain", "compiled"),
-        "streams": ("mixed", "fleet"),
+        "streams": STREAMS,
     }.items():
         parser.add_argument(
             f"--{name}", type=make_list_parser(choices), default=list(choices), help=",".join(choices)

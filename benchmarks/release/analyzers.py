@@ -87,7 +87,7 @@ async def measure_analyzers(setup: Setup) -> AsyncIterator[Line]:
     """Yield the gain of a second analyzer, and the part of an event's CPU time that stays in the main process."""
     build, seconds = setup.builds[1], FLOOD_S * setup.scale
     for name in setup.streams:
-        stream, label = setup.get_stream(name), f"{setup.form}, {name}"
+        stream, label = setup.get_stream(name), f"{name}"
         one = await flood(build, stream, FIRST_RATE, seconds, "garrison.analyzers=0")
         some = await flood(build, stream, EXCESS * one.rate, seconds)
         note = f"one analyzer; {some.analyzers} without a setting"

@@ -15,36 +15,41 @@ from scripts.packages.locked import locked, server_libraries
 from garrison.core.errors import Refused
 
 ROOT = Path(__file__).resolve().parents[2]
-BASELINE = "d1c0fcdc"
+BASELINE = "55f11eef"
+"""Release 0.4.0. It runs in its fastest form, which mypyc compiles."""
 WORK_FOLDER = ROOT / "build/release"
 
 
 @dataclass(frozen=True, slots=True)
 class Build:
-    """The sources below `root` in one form, `plain` or `compiled`."""
+    """The sources below `root`. The folder `path` holds the package that runs."""
 
     name: str
     root: Path
-    form: str
+    path: Path
 
     @property
-    def path(self) -> Path:
-        """The folder that holds the package."""
-        return self.root / ("src" if self.form == "plain" else "build/compiled")
+    def libraries(self) -> Path:
+        """The folder with the libraries that only this build needs."""
+        return self.root / "build/libraries"
 
     @property
     def environment(self) -> dict[str, str]:
         """The environment in which Python imports this build."""
-        return {**os.environ, "PYTHONPATH": str(self.path)}
+        return {**os.environ, "PYTHONPATH": f"{self.path}:{self.libraries}"}
 
 
-def prepare_builds(form: str, commit: str = BASELINE) -> tuple[Build, Build]:
+def prepare_builds() -> tuple[Build, Build]:
     """Return the baseline and this checkout, ready to run. Raises `Refused` without the commit or a compiler."""
-    builds = Build(commit, extract_commit(commit), form), Build("checkout", ROOT, form)
+    root = extract_commit(BASELINE)
+    builds = Build(BASELINE, root, root / "build/compiled"), Build("checkout", ROOT, ROOT / "src")
+    if not builds[0].libraries.exists():
+        (root / "own.txt").write_text("".join(locked(root, {"hyperscan", "setuptools"}).values()))
+        install = ["-m", "pip", "install", "--no-deps", "-r", "own.txt", "--target", str(builds[0].libraries)]
+        _run_or_refuse(install, builds[0])
+    _run_or_refuse(["scripts/compiled_form.py"], builds[0])
     for build in builds:
-        if form == "compiled":
-            _run_or_refuse([sys.executable, "scripts/compiled_form.py"], build.root)
-        _run_or_refuse([sys.executable, "-m", "compileall", "-q", str(build.path / "garrison")], build.root)
+        _run_or_refuse(["-m", "compileall", "-q", str(build.path / "garrison")], build)
     return builds
 
 
@@ -68,10 +73,13 @@ def extract_commit(commit: str) -> Path:
     return partial.rename(folder)
 
 
-def _run_or_refuse(command: list[str], folder: Path) -> None:
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+def _run_or_refuse(arguments: list[str], build: Build) -> None:
+    environment = {**os.environ, "PYTHONPATH": str(build.libraries)}
+    done = subprocess.run(
+        [sys.executable, *arguments], cwd=build.root, env=environment, capture_output=True, text=True
+    )
     if done.returncode:
-        raise Refused(f"{' '.join(command[1:])} failed in {folder}:\n{(done.stdout + done.stderr)[-2000:]}")
+        raise Refused(f"{' '.join(arguments)} failed in {build.root}:\n{(done.stdout + done.stderr)[-2000:]}")
 
 
 def sum_installed_bytes(build: Build) -> tuple[int, list[str]]:
@@ -80,10 +88,13 @@ def sum_installed_bytes(build: Build) -> tuple[int, list[str]]:
     Both builds get the versions of the libraries that are installed here.
     """
     paths = {*(build.path / "garrison").rglob("*"), *build.path.glob("*.so")}
-    missing = []
-    for name in locked(build.root, server_libraries(build.root)):
-        try:
-            paths.update(Path(file.locate()) for file in metadata.files(name) or ())
-        except metadata.PackageNotFoundError:
+    missing, core = [], ["garrison-core"] if (build.root / "native").exists() else []
+    for name in [*locked(build.root, server_libraries(build.root)), *core]:
+        installed = next(
+            iter(metadata.distributions(name=name, path=[str(build.libraries), *sys.path])), None
+        )
+        if installed is None:
             missing.append(name)
+        else:
+            paths.update(Path(file.locate()) for file in installed.files or ())
     return sum(path.stat().st_size for path in paths if path.is_file() and path.suffix != ".pyc"), missing

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import tempfile
 import time
 from collections.abc import AsyncIterator
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.release.builds import Build
-from benchmarks.release.streams import Stream
+from benchmarks.release.streams import WITH_STARTER, Stream
 from garrison.bench.machine_limits import maximize_open_files_and_get_limits
 from garrison.bench.options import BenchmarkOptions
 from garrison.bench.own_nodes import LocalNode, OwnNodes
@@ -118,10 +119,17 @@ async def run_node(
 ) -> AsyncIterator[MeasuredNode]:
     """Yield a new node with the ruleset of `stream`, or with the starter rules."""
     with tempfile.TemporaryDirectory(prefix="garrison-release-") as name:
+        ruleset = stream and stream.ruleset
+        if stream is not None and stream.name.endswith(WITH_STARTER):
+            ruleset = shutil.copytree(stream.ruleset, Path(name, "ruleset"))
+            for kind in ("rules", "decoders"):
+                shutil.copytree(
+                    build.root / "src/garrison/ruleset" / kind, ruleset / kind, dirs_exist_ok=True
+                )
         own = OwnNodes(
             folder=Path(name),
             count=1,
-            ruleset=stream and stream.ruleset,
+            ruleset=ruleset,
             settings=("garrison.admission_rate=0", *settings),
             environment=build.environment,
         )

@@ -16,7 +16,7 @@ from typing import Any
 from benchmarks import agent_lines
 from benchmarks.release.builds import Build, sum_installed_bytes
 from benchmarks.release.node import SEAL_AFTER_S, MeasuredNode, run_node, split_cpu_s
-from benchmarks.release.streams import Stream
+from benchmarks.release.streams import WITH_STARTER, Stream
 from benchmarks.release.table import Line
 from garrison.bench.own_nodes import GARRISON
 from garrison.bench.scenarios.throughput import measure_at_event_rate
@@ -29,7 +29,6 @@ from garrison.history.ruleset_stamp_store import delete_stamp
 EVENT_S, WARM_UP_S = 60.0, 3.0
 EVENTS_PER_CORE = 4_000
 """Two nodes run at the same time only if each has a core for this rate."""
-EVENT_GOALS = {"compiled": 0.65, "plain": 0.7}
 LATENCY_RATE, MEMORY_RATE = 4_000, 8_000
 
 HOLD_S, CLIMB_S = 300.0, 20.0
@@ -48,18 +47,13 @@ AGENT_S, AGENT_RATE = 30.0, 20_000
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The choices of one run, for one form. `scale` multiplies all durations."""
+    """The choices of one run. `scale` multiplies all durations."""
 
     builds: tuple[Build, Build]
     streams: Sequence[str]
     get_stream: Callable[[str], Stream]
     rates: Sequence[int]
     scale: float
-
-    @property
-    def form(self) -> str:
-        """`plain` or `compiled`."""
-        return self.builds[0].form
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +64,7 @@ class EventCost:
     sealing_us: float
     peak_mb: float
     median_ms: float
+    p99_ms: float
     warning: str
 
     @property
@@ -100,6 +95,7 @@ async def measure_event_cost(node: MeasuredNode, rate: int, seconds: float, keep
         sealing_us=sealing_s / events * 1e6,
         peak_mb=node.peak_bytes / 1e6,
         median_ms=step.median_s * 1e3,
+        p99_ms=step.p99_s * 1e3,
         warning="" if step.is_sustained else f"{node.build.name} fell behind",
     )
 
@@ -135,12 +131,15 @@ async def measure_events(setup: Setup) -> AsyncIterator[Line]:
             sides = [(build, True) for build in setup.builds]
             old, new = await compare_event_costs(sides, setup.get_stream(name), rate, EVENT_S * setup.scale)
             note = ", ".join(filter(None, (old.warning, new.warning)))
-            label = f"{setup.form}, {name}, {rate:,} a second: CPU of an event, µs"
-            yield Line(label, old.total_us, new.total_us, EVENT_GOALS[setup.form], note=note)
+            label = f"{name}, {rate:,} a second: CPU of an event, µs"
+            yield Line(
+                label, old.total_us, new.total_us, 0.7 if name.endswith(WITH_STARTER) else 0.5, note=note
+            )
             yield Line("  of that, the processes that seal", old.sealing_us, new.sealing_us)
-            yield Line("  peak memory, MB", old.peak_mb, new.peak_mb, 0.5 if rate == MEMORY_RATE else None)
-            goal = 0.5 if rate == LATENCY_RATE else None
+            yield Line("  peak memory, MB", old.peak_mb, new.peak_mb, 0.8 if rate == MEMORY_RATE else None)
+            goal = 0.2 if rate == LATENCY_RATE else None
             yield Line("  line to alert, median, ms", old.median_ms, new.median_ms, goal)
+            yield Line("  line to alert, 99 %, ms", old.p99_ms, new.p99_ms, goal)
 
 
 async def measure_history(setup: Setup) -> AsyncIterator[Line]:
@@ -154,7 +153,7 @@ async def measure_history(setup: Setup) -> AsyncIterator[Line]:
             )
             spools_us.append(whole.node_us - bare.node_us)
             costs_us.append(whole.sealing_us + spools_us[-1])
-        yield Line(f"{setup.form}, {name}: the history's CPU of an event, µs", *costs_us, 0.4)
+        yield Line(f"{name}: the history's CPU of an event, µs", *costs_us)
         yield Line("  of that, the spool (the difference of two nodes)", *spools_us)
 
 
@@ -188,9 +187,9 @@ async def measure_highest_rates(setup: Setup) -> AsyncIterator[Line]:
         rates = [
             await find_highest_rate(build, setup.get_stream(name), setup.scale) for build in setup.builds
         ]
-        label = f"{setup.form}, {name}: highest rate for {HOLD_S * setup.scale:g} s, in steps of 15 %"
+        label = f"{name}: highest rate for {HOLD_S * setup.scale:g} s, in steps of 15 %"
         note = "too short to judge the sealing" if HOLD_S * setup.scale < 2 * MAX_UNSEALED_S else ""
-        yield Line(label, *rates, 1.5, is_more_better=True, note=note)
+        yield Line(label, *rates, 1.6, is_more_better=True, note=note)
 
 
 async def time_restart(node: MeasuredNode) -> tuple[float, float, float]:
@@ -228,7 +227,7 @@ async def measure_start(setup: Setup) -> AsyncIterator[Line]:
             for node, own_times in zip(nodes, times, strict=True):
                 own_times.append(await time_restart(node))
     old, new = ([statistics.median(column) for column in zip(*own_times, strict=True)] for own_times in times)
-    yield Line(f"{setup.form}: start with the full ruleset until the first alert, s", old[0], new[0], 0.5)
+    yield Line("start with the full ruleset until the first alert, s", old[0], new[0], 1.1)
     yield Line("  the same without the main thread's waits for a core", old[1], new[1])
     yield Line("  CPU of all processes until then, s", old[2], new[2])
 
@@ -263,8 +262,8 @@ async def measure_rehearsal(setup: Setup) -> AsyncIterator[Line]:
         _, whole = await time_rehearsal(nodes[1])
     if whole["result"] != new["result"] or not new["result"]["rules"]:
         raise Refused("a replay of all events gives another result")
-    label = f"{setup.form}: rehearsal of an sshd rule, {new['events']:,} events, CPU µs for each"
-    yield Line(label, old_s / old["events"] * 1e6, new_s / new["events"] * 1e6, 0.2, note="same result")
+    label = f"rehearsal of an sshd rule, {new['events']:,} events, CPU µs for each"
+    yield Line(label, old_s / old["events"] * 1e6, new_s / new["events"] * 1e6, 0.3, note="same result")
 
 
 async def measure_agent(setup: Setup) -> AsyncIterator[Line]:
@@ -277,8 +276,8 @@ async def measure_agent(setup: Setup) -> AsyncIterator[Line]:
         ]
     except SystemExit as error:
         raise Refused(str(error)) from None
-    label = f"{setup.form}: our agent, CPU of a line at {agent_lines.STEADY_LINES_PER_S} a second, µs"
-    yield Line(label, old.cpu_us_per_line, new.cpu_us_per_line, 0.1)
+    label = f"our agent, CPU of a line at {agent_lines.STEADY_LINES_PER_S} a second, µs"
+    yield Line(label, old.cpu_us_per_line, new.cpu_us_per_line)
     note = f"{AGENT_RATE:,} {'reached' if new.highest_lines_per_s >= AGENT_RATE else 'MISSED'}"
     yield Line("  highest rate, lines a second", old.highest_lines_per_s, new.highest_lines_per_s, note=note)
 
@@ -288,7 +287,7 @@ async def measure_idle_memory(setup: Setup) -> AsyncIterator[Line]:
     async with run_node(setup.builds[0], None) as old, run_node(setup.builds[1], None) as new:
         await asyncio.sleep(max(WARM_UP_S, IDLE_S * setup.scale))
         sizes_mb = [sum_memory_bytes(node.run.read_process_usage()) / 1e6 for node in (old, new)]
-    yield Line(f"{setup.form}: memory of an idle node, MB", *sizes_mb, 1.0)
+    yield Line("memory of an idle node, MB", *sizes_mb, 1.1)
 
 
 async def measure_size(setup: Setup) -> AsyncIterator[Line]:
@@ -296,4 +295,4 @@ async def measure_size(setup: Setup) -> AsyncIterator[Line]:
     (old, old_missing), (new, new_missing) = map(sum_installed_bytes, setup.builds)
     missing = ", ".join(sorted({*old_missing, *new_missing}))
     note = missing and f"without {missing} (not installed here)"
-    yield Line(f"{setup.form}: installed size with all libraries, MB", old / 1e6, new / 1e6, 1.1, note=note)
+    yield Line("installed size with all libraries, MB", old / 1e6, new / 1e6, 1.1, note=note)

@@ -43,4 +43,4 @@ async def measure_searches(setup: Setup) -> AsyncIterator[Line]:
         old, new = await asyncio.gather(*(_probe(build, stream) for build in setup.builds))
         for name in old:
             label, goal = SEARCHES[name]
-            yield Line(f"{setup.form}: {label}, CPU s", old[name], new[name], goal)
+            yield Line(f"{label}, CPU s", old[name], new[name], goal)

@@ -18,6 +18,9 @@ from tests.support.reference import ROOT, WINDOWS_BASE_RULES
 
 FULL_RULESET = ROOT / "ruleset/full"
 FLEET_SCRIPT = "tools/spikes/streams.py"
+WITH_STARTER = "+starter"
+"""The end of the name of a stream whose nodes have their starter rules beside the stock set."""
+STREAMS = ("mixed", "fleet", f"mixed{WITH_STARTER}", f"fleet{WITH_STARTER}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +59,12 @@ def to_message(event: Arrival) -> bytes:
 
 
 def write_stream(name: str, folder: Path, fleet_events: int) -> Stream:
-    """Write the stream `mixed` or `fleet` into `folder`."""
+    """Write one of STREAMS into `folder`."""
     ruleset = shutil.copytree(FULL_RULESET, folder / f"{name}-ruleset", copy_function=shutil.copyfile)
     for path in (ruleset, *ruleset.rglob("*")):
         path.chmod(0o700)
     shutil.copyfile(ROOT / "ruleset/rules" / WINDOWS_BASE_RULES, ruleset / "rules" / WINDOWS_BASE_RULES)
-    if name == "mixed":
+    if name.startswith("mixed"):
         logs = read_streams(ROOT, compile_program(load_ruleset_from_folder(ruleset)))[0][1]
         messages = to_event_messages([log for log in logs if b"\n" not in log])
     else:

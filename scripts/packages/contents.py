@@ -69,10 +69,10 @@ def list_python_distributions(root: Path) -> Iterator[Component]:
     for folder in root.rglob("*.dist-info"):
         fields = PathDistribution(folder).metadata
         name, version = library_name(fields["Name"]), fields["Version"]
-        if name in ("garrison", "garrison-tools"):
-            yield make_own_component(name, version)
-            continue
-        component = make_component(PackageURL("pypi", name=name, version=version), _list_licenses(fields))
+        if name in ("garrison", "garrison-core", "garrison-tools"):
+            component = make_own_component(name, version)
+        else:
+            component = make_component(PackageURL("pypi", name=name, version=version), _list_licenses(fields))
         for path in folder.glob("sboms/*.json"):
             component.components.update(_list_linked_libraries(json.loads(path.read_bytes())))
         yield component

@@ -3,7 +3,7 @@
     scripts/packages/nats-server build/nats-server
     /usr/bin/python3 -m scripts.packages.debs --out dist/debian13
 
-Needs python3-venv. With GARRISON_COMPILE=1, the packages have the compiled form, which needs gcc and python3-dev.
+Needs python3-venv. The native core needs Rust and a C compiler, which scripts/build-core installs.
 """
 
 from __future__ import annotations
@@ -81,14 +81,11 @@ class DebianBuild:
         self._manager = self._stage / "garrison-manager"
 
     def build_wheel(self) -> Path:
-        """Begin a new build; return the wheel."""
+        """Begin a new build; return the wheel of the Python code."""
         shutil.rmtree(self._stage, ignore_errors=True)
         if not self._python.with_name("pip").exists():
             run(sys.executable, "-m", "venv", self._work / "tools")
-        tools = {"hatchling"}
-        if os.environ.get("GARRISON_COMPILE"):  # mypyc needs the types of the libraries
-            tools |= {"mypy", "setuptools", *server_libraries(self._source)}
-        self._install("".join(locked(self._source, tools).values()))
+        self._install("".join(locked(self._source, {"hatchling", "maturin"}).values()))
         run(self._python, "-m", "hatchling", "build", "-t", "wheel", "-d", self._stage, cwd=self._source)
         (wheel,) = self._stage.glob("*.whl")
         return wheel
@@ -107,6 +104,15 @@ class DebianBuild:
         write(self._common / PREFIX / "launcher", filled(DEBIAN / "launcher"), 0o755)
         write(self._common / "usr/bin/garrison", filled(DEBIAN / "garrison"), 0o755)
         self._check_libraries()
+
+    def add_core(self, out: Path) -> None:
+        """Build the native core for this release's C library. Add it to the manager, and leave its wheel in `out`."""
+        run(
+            self._source / "scripts/build-core", self._python, out, CARGO_TARGET_DIR=str(self._work / "cargo")
+        )
+        (wheel,) = out.glob("garrison_core-*.whl")
+        shutil.unpack_archive(wheel, self._manager / LIBRARIES, "zip")
+        compile_bytecode(self._manager, f"{LIBRARIES}/garrison_core")
 
     def _check_libraries(self) -> None:
         """Exit if a library is missing, because the lock was resolved for one version of Python only."""
@@ -210,7 +216,7 @@ def _write_control(root: Path, paragraph: str, version: str) -> None:
 
 
 def main() -> None:
-    """Build the packages, and put a compiled wheel beside them."""
+    """Build the packages, and put the wheel of the native core beside them."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--out", type=Path, required=True, help="folder for the packages")
     parser.add_argument("--source", type=Path, default=ROOT, help="the sources (default: this checkout)")
@@ -224,9 +230,8 @@ def main() -> None:
     options.out.mkdir(parents=True, exist_ok=True)
     build = DebianBuild(options.source.resolve(), options.work.resolve())
     wheel = build.build_wheel()
-    if not wheel.name.endswith("-any.whl"):
-        shutil.copy(wheel, options.out)
     build.add_program(wheel)
+    build.add_core(options.out)
     build.add_nats_server()
     build.add_services()
     build.add_manuals()

@@ -1,4 +1,4 @@
-"""Builds the source package, the plain wheel and the wheel `garrison-tools`: python -m scripts.packages.wheels DIR"""
+"""Builds the source package and the wheels of the server, its core and the tools: python -m scripts.packages.wheels DIR"""
 
 from __future__ import annotations
 
@@ -26,9 +26,10 @@ packages = ["src/garrison"]
 
 
 def build(target: Path) -> None:
-    """Write the three files. `garrison-tools` has exactly the folders that the server's wheel excludes."""
+    """Write the four files. `garrison-tools` has exactly the folders that the server's wheel excludes."""
     hatchling = [sys.executable, "-m", "hatchling", "build", "-d", str(target.resolve())]
     subprocess.run(hatchling, cwd=ROOT, check=True)
+    subprocess.run([ROOT / "scripts/build-core", sys.executable, target], check=True)
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
     with tempfile.TemporaryDirectory() as project:
         for folder in settings["tool"]["hatch"]["build"]["targets"]["wheel"]["exclude"]:

@@ -34,6 +34,8 @@ fn run<T>(work: impl FnOnce() -> T) -> PyResult<T> {
 #[pymodule]
 fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     crate::failure::keep_panic_messages();
+    module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
+    module.add("SOURCE_CHECKSUM", env!("SOURCE_CHECKSUM"))?;
     module.add("CoreFault", module.py().get_type::<CoreFault>())?;
     module.add("MASTER_WAIT_S", crate::sharing::held::MASTER_WAIT_S)?;
     module.add("MEMORY_WAIT_S", crate::sharing::held::MEMORY_WAIT_S)?;

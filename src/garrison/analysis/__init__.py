@@ -1,3 +1,8 @@
-"""The analysis: compiles ruleset files once, then returns a verdict for each event. Only `load` and `memory_store` do
-I/O.
+"""The analysis: compiles ruleset files, and has the native core return a verdict for each event.
+
+Only `ruleset_reader` and `memory_store` do I/O.
 """
+
+from garrison.analysis.core_build import require_core
+
+require_core()

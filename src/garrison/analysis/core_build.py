@@ -1,0 +1,41 @@
+"""Refuses a native core that is missing, or that does not belong to this Python code."""
+
+from __future__ import annotations
+
+import zlib
+from pathlib import Path
+
+from garrison.core import version
+from garrison.core.errors import Refused
+
+SOURCES = Path(__file__).resolve().parents[3] / "native"
+"""The core's crate, if this code runs from a checkout."""
+
+
+def compute_checksum(crate: Path) -> str:
+    """Return the checksum of the core's sources, as `native/build.rs` computes it."""
+    paths = [crate / name for name in ("Cargo.lock", "Cargo.toml", "garrison_core.pyi")]
+    checksum = 0
+    for path in sorted([*paths, *(crate / "src").rglob("*.rs")]):
+        checksum = zlib.crc32(path.read_bytes(), checksum)
+    return f"{checksum:08x}"
+
+
+def require_core(crate: Path = SOURCES) -> None:
+    """Raise `Refused` with the remedy, unless the installed core fits."""
+    is_checkout = (crate / "Cargo.toml").exists()
+    remedy = (
+        f"run {crate.with_name('scripts')}/bootstrap"
+        if is_checkout
+        else f"install the package garrison-manager, or the wheel garrison_core {version.GARRISON}"
+    )
+    try:
+        import garrison_core
+    except ImportError as error:
+        raise Refused(
+            f"a manager needs Garrison's native core, which does not load ({error}): {remedy}"
+        ) from None
+    if garrison_core.VERSION != version.GARRISON:
+        raise Refused(f"the native core is that of Garrison {garrison_core.VERSION}: {remedy}")
+    if is_checkout and compute_checksum(crate) != garrison_core.SOURCE_CHECKSUM:
+        raise Refused(f"the native core was built from other sources than those in {crate}: {remedy}")
