@@ -25,7 +25,7 @@ import psutil
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.state import DEFAULT_BYTES
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer, get_build_variant
 from garrison.ruleset import FOLDER

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
-from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.state import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer, decoding_order, get_build_variant
 from garrison.analysis.source import Source
 from garrison.core.garbage import reduce_gc_frequency

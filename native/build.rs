@@ -1,6 +1,6 @@
 //! Gives the core the checksum of its sources, so that a checkout can refuse a stale build.
 //!
-//! `garrison.analysis.core_build` computes the same number.
+//! `garrison.analysis.native` computes the same number.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -11,12 +11,15 @@ from garrison.analysis.event import Arrival, Event, Fact, RuleInfo, Verdict
 
 VERSION: Final[str]
 SOURCE_CHECKSUM: Final[str]
-"""See `garrison.analysis.core_build`."""
+"""See `garrison.analysis.native`."""
 MASTER_WAIT_S: Final[float]
 MEMORY_WAIT_S: Final[float]
 """The longest waits of an event: for the master's decision, and for the stored memory of its agent."""
-MAX_ACCUMULATED_AGE_S: Final[float]
+MAX_ACCUMULATED_AGE_S: Final[int]
 MAX_CHECKPOINT_BYTES: Final[int]
+MAX_TTL_S: Final[float]
+ROW_BYTES: Final[int]
+"""The size of one checkpoint, the time for which it is kept, and the storage that it takes besides its data."""
 MAX_DIFFERENCE_BYTES: Final[int]
 MAX_DYNAMIC_FIELDS: Final[int]
 
@@ -50,6 +53,14 @@ class Pattern:
     def source(self) -> bytes: ...
     @property
     def language(self) -> str: ...
+    @property
+    def is_linear(self) -> bool:
+        """True for a PCRE2 pattern that an engine with linear time searches in long subjects."""
+
+    @property
+    def is_anchored(self) -> bool:
+        """True for a PCRE2 pattern that surely matches only at the start."""
+
     def test(self, subject: bytes) -> bool:
         """Return True for a match. A search that reaches a limit is none."""
 
@@ -234,8 +245,8 @@ class Session:
     def count_faults(self) -> tuple[int, int, int]:
         """Return the events that counted without their memory, the damaged checkpoints, and the unsaved entries."""
 
-    def load_step(self, scope: str, loader: Loader) -> bool:
-        """Load for some tens of milliseconds at most. Return True when the scope is loaded."""
+    def load_step(self, scope: str, loader: Loader, max_entries: int) -> bool:
+        """Read or merge about `max_entries` entries. Return True when the scope is loaded."""
 
     def request_rewrite(self, scope: str | None = None) -> None:
         """Save all entries of a scope again, by default of each."""

@@ -1,4 +1,4 @@
-"""Builds the source package and the wheels of the server, its core and the tools: python -m scripts.packages.wheels DIR"""
+"""Builds the source package and the three wheels: python -m scripts.packages.wheels DIR"""
 
 from __future__ import annotations
 

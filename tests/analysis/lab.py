@@ -13,9 +13,9 @@ from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, Thresholds
+from garrison.analysis.state import DEFAULT_BYTES
 from garrison.core.errors import Diagnostic, RuleError
 
 SHIPPED = Thresholds()
@@ -105,7 +105,7 @@ class Lab:
 def faults(rules: str, **texts: Any) -> list[Diagnostic]:
     """Return the faults of `rules`, including warnings."""
     try:
-        return list(compile_program(source(rules, **texts), filters=False).warnings)
+        return list(compile_program(source(rules, **texts)).warnings)
     except RuleError as error:
         return list(error.faults)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from garrison.analysis import child_index as child_indexes
 from garrison.analysis.child_index import ChildIndex, FieldConditionIndex
 from garrison.analysis.event import RuleInfo
-from garrison.analysis.patterns.languages import OSREGEX, compile_pattern
+from garrison.analysis.patterns import OSREGEX, compile_pattern
 from garrison.analysis.program import Rule, RuleNode
 from tests.alerts.samples import event
 

@@ -154,4 +154,4 @@ def test_fuzzed_events_neither_crash_nor_stall_analysis_with_the_wazuh_ruleset(s
         assert time.thread_time() - began < limit_s, told
         orjson.loads(texts[0].decode("utf-8", "replace"))
     assert statistics.median(took) < 0.05
-    assert analyzer.state.unfinished < EVENTS // 20
+    assert analyzer.state.memory.unfinished < EVENTS // 20

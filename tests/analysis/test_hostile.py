@@ -62,7 +62,7 @@ def test_correlation_state_stays_within_its_memory_limit_under_an_event_flood() 
         address = f"10.{dice.randrange(256)}.{dice.randrange(256)}.{dice.randrange(256)}"
         log = f"Dec 10 06:55:46 h sshd[{number}]: Failed password for root from {address} port 1 ssh2"
         analyze(analyzer, log.encode())
-    assert analyzer.state.table.size <= 1 << 20 and analyzer.evicted_count > 0
+    assert analyzer.state.memory.measure()[1] <= 1 << 20 and analyzer.evicted_count > 0
 
 
 @settings(max_examples=300, deadline=None)

@@ -47,7 +47,7 @@ def test_loading_an_oversized_fts_file_evicts_only_entries_of_the_flooding_agent
     MemoryStore(tmp_path).save([(b"001", b"sshd  root"), *flood], {})
     state = loaded(tmp_path, 20_000)
     assert state.first_seen.has_line(b"sshd  root")
-    assert {cut.sender for cut in state.table.list_evictions()} == {b"002"}
+    assert {cut.sender for cut in state.list_cuts()} == {b"002"}
 
 
 def test_an_oversized_fts_queue_file_is_detected_and_compacted(

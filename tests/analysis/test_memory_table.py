@@ -177,9 +177,9 @@ def test_each_kind_of_rule_state_of_one_sender_survives_a_flood_from_another_sen
         send(2, f"host{number}", f"{number} bob")
     assert send(1, "victim", "attack  again") == (expected, is_alert)
     assert lab.analyzer.state.get_drop_counts()[kind] > 0
-    (problem,) = memory_eviction_problems(lab.analyzer.state.table.list_evictions(), AT + 60)
+    (problem,) = memory_eviction_problems(lab.analyzer.state.list_cuts(), AT + 60)
     assert f"and {name} lost " in problem
-    assert not list(memory_eviction_problems(lab.analyzer.state.table.list_evictions(), AT + 3_600))
+    assert not list(memory_eviction_problems(lab.analyzer.state.list_cuts(), AT + 3_600))
 
 
 def test_a_login_after_a_brute_force_is_detected_despite_noise_from_the_same_host() -> None:

@@ -279,7 +279,7 @@ def test_events_that_no_frequency_rule_counts_are_not_stored_in_the_correlation_
     lab = Lab(counted(101, 'level="10" frequency="3"', "<same_srcip />"))
     lab.ids("a", "b", program="oth")
     lab.ids("without an address")
-    assert lab.analyzer.state.table.size == 0
+    assert lab.analyzer.state.memory.measure()[1] == 0
 
 
 @pytest.mark.parametrize("inside", ["", "<different_srcip />", "<different_srcip /><different_user />"])
@@ -289,7 +289,7 @@ def test_correlation_state_stays_bounded_over_a_long_event_series(inside: str, a
     lab = Lab(counted(101, 'level="10" frequency="5"', f"<if_sid>200</if_sid>{inside}"))
     for number in range(500):
         lab.analyze(json.dumps({"srcip": str(number % addresses), "dstuser": str(number % 7)}))
-    assert 0 < lab.analyzer.state.table.size < 20_000
+    assert 0 < lab.analyzer.state.memory.measure()[1] < 20_000
 
 
 def test_expired_correlation_window_is_freed_and_not_counted_as_eviction() -> None:
@@ -297,7 +297,7 @@ def test_expired_correlation_window_is_freed_and_not_counted_as_eviction() -> No
     for number in range(2_000):
         lab.wait(1)
         lab.analyze(json.dumps({"srcip": str(number)}))
-    assert len(lab.analyzer.state.table) < 100 and lab.analyzer.evicted_count == 0
+    assert lab.analyzer.state.memory.measure()[0] < 100 and lab.analyzer.evicted_count == 0
 
 
 OPTIONS = {

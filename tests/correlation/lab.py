@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from garrison.analysis.event import Verdict
 from garrison.analysis.program import Program
-from garrison.analysis.sharing import SharingAnalyzer
-from garrison.analysis.state import new_state
+from garrison.analysis.run import Analyzer
 from garrison.correlation.messages import SHARED, Confirm, Load, LoadedScope, Poll, Polled, Receive, Save
 from garrison.correlation.session import DetectionSession
 from tests.equivalence.scenario import Line, compile_rules
@@ -23,7 +22,7 @@ class Session:
     ) -> None:
         program = program or compile_rules(has_stock_rules=False)
         self.name, self.clock = name, clock
-        self.analyzer = SharingAnalyzer(program, host_name=b"manager", state=new_state(program, memory_bytes))
+        self.analyzer = Analyzer(program, host_name=b"manager", memory_bytes=memory_bytes, shares=True)
         entropy = SeededEntropy(int.from_bytes(name.encode(), "big"))
         self.session = DetectionSession(self.analyzer, name, clock, entropy, lambda: None)
         self.verdicts: list[Verdict] = []
@@ -50,11 +49,8 @@ class Session:
         self._evaluate(Line(0, sender, sigma.windows(**fields)))
 
     def _evaluate(self, line: Line, event_id: bytes = b"", at: float = 0.0) -> None:
-        decoded = self.analyzer.decode(line.to_arrival(at or self.clock.now().timestamp(), event_id))
-        assert decoded is not None
-        self.session.begin_batch()
-        if verdict := self.session.evaluate(0, decoded):
-            self.verdicts.append(verdict)
+        arrival = line.to_arrival(at or self.clock.now().timestamp(), event_id)
+        self.verdicts += [verdict for _, verdict in self.session.evaluate(0, [arrival]).to_list()]
         self.session.end_batch()
 
     def poll(self) -> Polled:
@@ -68,7 +64,7 @@ class Session:
 
     def list_rules(self, min_id: int = 100110) -> list[int]:
         """Return the ids of the raised rules, by default only of those that need the memory."""
-        assert not self.session.failed
+        assert not self.analyzer.state.failed
         self.verdicts += [verdict for _, verdict in self.session.finished] + self.session.added
         self.session.finished, self.session.added = [], []
         return [verdict.rule.id for verdict in self.verdicts if verdict.rule and verdict.rule.id >= min_id]

@@ -85,8 +85,8 @@ async def test_a_large_memory_is_split_into_checkpoints_that_fit_a_call() -> Non
     for number in range(2_000):
         node.send("001", "refused", f"10.0.{number >> 8}.{number & 255}")
     chain = node.save("001")
-    assert len(chain) > 1 and len(node.analyzer.state.table) == 0
-    assert len(Session("b", clock).load("001", chain).analyzer.state.table) == 2_000
+    assert len(chain) > 1 and node.analyzer.state.memory.measure()[0] == 0
+    assert Session("b", clock).load("001", chain).analyzer.state.memory.measure()[0] == 2_000
 
 
 @played
@@ -97,7 +97,7 @@ async def test_damaged_checkpoints_and_those_of_another_agent_are_skipped_and_co
     former.send("002", "listed")
     (foreign,) = former.save()
     node = Session("b", clock).load("001", [b"\xc1", foreign[:-3], foreign])
-    assert len(node.analyzer.state.table) == 0 and node.poll().figures.damaged_checkpoints == 4
+    assert node.analyzer.state.memory.measure()[0] == 0 and node.poll().figures.damaged_checkpoints == 4
     node.send("001", "refused")
     assert node.list_rules(0) == [100101]
 

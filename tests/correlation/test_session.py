@@ -9,12 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.analysis.compile import compile_program
+from garrison.analysis.native import MASTER_WAIT_S, MEMORY_WAIT_S
 from garrison.analysis.source import apply_ruleset_file_changes
 from garrison.core.errors import PeerError, Refused
-from garrison.correlation import checkpoint, inbox, outbox
+from garrison.correlation import inbox, outbox, session
 from garrison.correlation.messages import SHARED, Confirm, Receive, Save
 from garrison.correlation.service import SAVE_INTERVAL_S
-from garrison.correlation.session import MASTER_WAIT_S, MEMORY_WAIT_S
 from tests.correlation.lab import Session, exchange, make_master
 from tests.equivalence.scenario import SYSLOG, compile_rules, load_ruleset
 from tests.support.clock import FakeClock
@@ -196,7 +196,7 @@ async def test_a_flood_of_addresses_keeps_the_masters_memory_bounded_and_a_spray
         master.poll()
         master.save()
     assert master.list_rules() == [SPRAY]
-    assert master.analyzer.state.table.size <= 1 << 20 and master.analyzer.state.table.list_evictions()
+    assert master.analyzer.state.memory.measure()[1] <= 1 << 20 and master.analyzer.state.list_cuts()
 
 
 @pytest.mark.parametrize("loses_lease", [False, True])
@@ -204,14 +204,14 @@ async def test_a_flood_of_addresses_keeps_the_masters_memory_bounded_and_a_spray
 async def test_a_new_master_loads_many_counts_in_steps_and_analyzes_events_meanwhile(
     monkeypatch: pytest.MonkeyPatch, loses_lease: bool
 ) -> None:
-    monkeypatch.setattr(checkpoint, "STEP_ENTRIES", 10)
+    monkeypatch.setattr(session, "STEP_ENTRIES", 10)
     clock = FakeClock()
     former = make_master(clock)
     for address in [f"10.0.0.{number}" for number in range(100)] + ["198.51.100.1"] * 5:
         former.send("002", "probed", address)
     master = Session("n", clock).load("001").load(SHARED, former.save(SHARED), term=2)
     master.send("001", "probed")
-    assert master.list_rules(0) == [100103] and len(master.analyzer.state.table) < 100
+    assert master.list_rules(0) == [100103] and master.analyzer.state.memory.measure()[0] < 100
     if loses_lease:
         assert master.save(SHARED) == []
     await clock.advance(MASTER_WAIT_S)

@@ -21,8 +21,6 @@ from typing import Any, TypeVar, cast
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sharing import SharingAnalyzer
-from garrison.analysis.state import new_state
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
@@ -184,9 +182,8 @@ class Node:
 
     def make_pipeline(self, files: AlertFiles) -> EventPipeline:
         program, session = self._cluster.program, None
-        analyzer = Analyzer(program, host_name=b"manager")
-        if self._cluster.is_sharing:
-            analyzer = SharingAnalyzer(program, host_name=b"manager", state=new_state(program))
+        analyzer = Analyzer(program, host_name=b"manager", shares=self._cluster.is_sharing)
+        if analyzer.shares:
             session = DetectionSession(
                 analyzer, self.name, self.clock, self._entropy, lambda: self.service.wake()
             )

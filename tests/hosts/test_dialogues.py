@@ -102,7 +102,7 @@ def test_analyzer_decodes_all_recorded_fim_and_inventory_messages_without_error(
         decode_event, [*recorded("fim-restart"), *recorded("inventory-samples"), old]
     ):
         analyzer.analyze(Arrival(queue, b"[001] (web) any->" + location, text, 0.0))
-    assert analyzer.state.modules.refusal == ""
+    assert analyzer.state.memory.undecoded == 0
 
 
 def test_stored_host_state_converges_to_that_of_the_agent_despite_lost_and_duplicate_messages(

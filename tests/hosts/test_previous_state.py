@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from garrison.analysis.memory import FirstSeenLines
-from garrison.analysis.memory_table import MemoryTable
 from garrison.analysis.modules.assessment_results import AssessmentResults
+from garrison.analysis.state import State
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.tables import ROOTCHECK, SCA_CHECKS
 from tests.hosts.lab import START, HostLab
@@ -16,8 +15,8 @@ STORED_AFTER = timedelta(milliseconds=1)
 
 def test_previous_sca_result_is_known_after_an_agent_moves_to_another_node_and_back(lab: HostLab) -> None:
     a, b, former = (
-        AssessmentResults(FirstSeenLines(MemoryTable())),
-        AssessmentResults(FirstSeenLines(MemoryTable())),
+        AssessmentResults(State().memory),
+        AssessmentResults(State().memory),
         StoredStates(lab.path),
     )
     steps = [

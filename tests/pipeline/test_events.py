@@ -47,7 +47,7 @@ def test_events_that_timed_out_are_logged_once_a_minute(
         analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         for expected in (1, 1, 1):
-            analyzer.state.unfinished += 1
+            analyzer.state.memory.unfinished += 1
             pipeline.submit_syslog_lines("192.0.2.7", [LINE])
             assert caplog.text.count("took too long") == expected
         await clock.advance(61)

@@ -30,7 +30,7 @@ def silence(text: str) -> str:
 def load(*rules: str, path: str = PATH) -> tuple[Program, Source]:
     text = f'<group name="site,">{ROOT}{"".join(rules)}</group>'.encode()
     source = Source(rules=(SourceFile(path=path, text=text),))
-    return compile_program(source, filters=False), source
+    return compile_program(source), source
 
 
 async def start(folder: Path, lab: AuditLab, *rules: str, masters: list[bool]) -> RulesetAudit:

@@ -7,8 +7,6 @@ import pytest
 from garrison.alerts.response import ActiveResponseSelector
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sharing import SharingAnalyzer
-from garrison.analysis.state import new_state
 from garrison.pipeline.ruleset_audit import describe_missing_alerts
 from garrison.wire.audit_event import AUDIT_NAME, AUDIT_QUEUE, encode_audit_event
 from tests.analysis.lab import AT, child, rule
@@ -54,13 +52,14 @@ def test_a_site_rule_that_other_events_reach_too_is_no_rule_for_audit_events() -
 @pytest.mark.parametrize(("agent_id", "raised"), [(b"000", [201602]), (b"001", [])])
 def test_the_facts_of_a_restricted_node_raise_no_audit_alert(agent_id: bytes, raised: list[int]) -> None:
     program = starter_program()
-    worker, master = (SharingAnalyzer(program, host_name=b"m", state=new_state(program)) for _ in range(2))
+    worker, master = (Analyzer(program, host_name=b"m", shares=True) for _ in range(2))
     text = encode_audit_event("login", "failure", "ana", "203.0.113.9", {})
-    for _ in range(10):
-        worker.analyze(Arrival(AUDIT_QUEUE, AUDIT_NAME, text, AT))
-    for fact in worker.facts:
+    decoded = worker.decode(Arrival(AUDIT_QUEUE, AUDIT_NAME, text, AT))
+    facts = [fact for _ in range(10) for fact in worker.core.replay(decoded, "open", worker.state.memory)[1]]
+    for fact in facts:
         fact.event.agent_id = agent_id  # the master takes only facts about the node's own agents
-    assert [verdict.rule.id for verdict in map(master.count_fact, worker.facts) if verdict] == raised
+    assert len(facts) == 10
+    assert [verdict.rule.id for verdict in map(master.core.count_fact, facts) if verdict] == raised
 
 
 def test_audit_events_get_the_same_rules_beside_the_stock_ruleset() -> None:

@@ -9,7 +9,7 @@ from pathlib import PurePath
 
 import pytest
 
-from garrison.analysis.compile import compile_program, compile_ruleset_pair
+from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
@@ -54,7 +54,7 @@ def site_source(rules: str, decoders: str = "") -> Source:
 
 
 def site(rules: str, decoders: str = "") -> Program:
-    return compile_program(site_source(rules, decoders), filters=False, parsed=PARSED_FILES_CACHE)
+    return compile_program(site_source(rules, decoders), parsed=PARSED_FILES_CACHE)
 
 
 def arrival(log: str) -> Arrival:
@@ -193,14 +193,6 @@ def test_frequency_rules_ignore_starter_rule_matches_if_the_custom_ruleset_has_i
     logs = [GUESS, GUESS, "till: no", "till: no", "till: no"]
     assert ids(site(OWN_ROOT + own + counting), *logs) == [200104, 200104, 100, 100, 101]
     assert ids(site(own + counting), *logs)[2] == 101
-
-
-def test_two_rulesets_that_differ_only_in_rules_share_one_compiled_decoder_set() -> None:
-    decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
-    added = child(100021, "<user>^till$</user>", parent="200104")
-    old, new = compile_ruleset_pair(site_source(OWN_ROOT, decoder), site_source(OWN_ROOT + added, decoder))
-    assert old.decoders is new.decoders
-    assert (ids(old, GUESS, KUBELET), ids(new, GUESS, KUBELET)) == ([200104, 202034], [100021, 202034])
 
 
 @pytest.mark.parametrize(

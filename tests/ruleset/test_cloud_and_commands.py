@@ -7,7 +7,6 @@ import shlex
 
 import pytest
 
-from garrison.analysis.decoders.laurel import convert_laurel_event
 from garrison.analysis.program import map_rule_parents
 from garrison.cli.ruleset.cases import find_failed_test_expectations, parse_rule_test_case
 from tests.ruleset.running import judge_all
@@ -56,7 +55,7 @@ def test_text_in_a_laurel_event_cannot_pose_as_an_audit_field(text: str) -> None
     event = {"ID": "1.0:2", "SYSCALL": {"comm": text, "tty": text, text: 1}, text: {}}
     digits = text.replace("%20", " ").encode().hex().upper()
     expected = f"type=SYSCALL msg=audit(1.0:2): comm={digits} tty={digits}"
-    assert convert_laurel_event(json.dumps(event).encode()) == expected.encode()
+    assert judge_all([(b"laurel", json.dumps(event).encode())])[0].event.log == expected.encode()
 
 
 def find_rule(log: object) -> int | None:

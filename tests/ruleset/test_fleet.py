@@ -6,9 +6,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from garrison.analysis.program import Program
+from garrison.analysis.program import Program, find_shared_rules
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sharing import find_shared_rules
 from tests.correlation.lab import Session
 from tests.equivalence.scenario import AGENTS, Line, compile_rules, draw_lines, find_expected_alerts
 from tests.ruleset.running import judge_all

@@ -12,15 +12,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from garrison.analysis.patterns.languages import compile_pattern
-from garrison.analysis.patterns.linear import compile_pcre2_with_re2
-from garrison.analysis.patterns.pcre2_pattern import is_anchored
-from garrison.analysis.patterns.work_limit import LONG_BYTES
+from garrison.analysis.patterns import compile_pattern
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ruleset import FOLDER
 from tests.support.cost import cost_s
 
 SUBJECT_BYTES = 30_000
+LONG_BYTES = 1_024
+"""The longest subject that PCRE2 searches without a time limit."""
 MAX_S = 0.25
 REPEATS = re.compile(rb"[*+{]")
 UNITS = [b"a", b" ", b"a ", b"1 ", b"=", b"A= ; ", b"/", b"..", b"%2e", b"[1", b"a[1]", b"\\", b'a"', b"a: "]
@@ -64,12 +63,11 @@ def pieces(source: bytes) -> list[bytes]:
 @pytest.mark.parametrize(("place", "source"), [pytest.param(*found, id=found[0]) for found in patterns()])
 def test_no_hostile_log_makes_a_starter_pattern_slow(place: str, source: bytes) -> None:
     pattern = compile_pattern(source, "pcre2")
-    is_linear = compile_pcre2_with_re2(source) is not None
-    assert is_linear or is_anchored(source), place
-    size = LONG_BYTES if is_linear else SUBJECT_BYTES
+    assert pattern.is_linear or pattern.is_anchored, place
+    size = LONG_BYTES if pattern.is_linear else SUBJECT_BYTES
     own = pieces(source)
     for head in [b"", *own[:2]]:
         for unit in UNITS + own:
             subject = (head + unit * (size // len(unit)))[:size]
-            took_s = cost_s(lambda subject=subject: pattern.extract(subject), MAX_S)  # type: ignore[misc]
+            took_s = cost_s(lambda subject=subject: pattern.search(subject), MAX_S)  # type: ignore[misc]
             assert took_s < MAX_S, (place, head, unit)

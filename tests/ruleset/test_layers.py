@@ -17,17 +17,14 @@ from garrison.alerts.record import Context, build_alert_object
 from garrison.alerts.response import ActiveResponseSelector, ResponseOrder
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
-from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_as_lines
-from garrison.analysis.memory_table import Key
 from garrison.analysis.parsed_files import PARSED_FILES_CACHE
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sharing import SharingAnalyzer, Suspended
 from garrison.analysis.source import Source, Thresholds, apply_ruleset_file_changes
 from garrison.analysis.starter import is_stock_rule
-from garrison.analysis.state import new_state
 from garrison.analysis.trace import TracingAnalyzer, format_debug_lines
 from garrison.cli.ruleset.cases import analyze_logs, find_failed_test_expectations, parse_rule_test_case
 from garrison.cli.ruleset.logtest_jsonl import analyze_logs_in_new_session
@@ -44,10 +41,12 @@ from garrison.pipeline.response_orders import ActiveResponseTrigger
 from garrison.registry.model import Agent
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
+from tests.correlation.lab import Session, exchange, make_master
 from tests.incidents.lab import Site
 from tests.sigma import lab as sigma
 from tests.support.clock import FakeClock
 from tests.support.json_lines import read_rows
+from tests.support.played import played
 from tests.support.reference import reference_path, with_stock_set
 from tests.support.starter import starter_program
 
@@ -72,7 +71,7 @@ def add_rules(source: Source, files: Mapping[str, str]) -> Source:
 def layered(stock: str, own: str = "", *, path: str = STOCK_FILE) -> Program:
     """The starter ruleset behind a small stand-in for the stock set."""
     source = add_rules(load_ruleset_from_folder(FOLDER), {path: stock and ROOT + stock, OWN_FILE: own})
-    program = compile_program(source, filters=False, parsed=PARSED_FILES_CACHE)
+    program = compile_program(source, parsed=PARSED_FILES_CACHE)
     assert not program.warnings
     return program
 
@@ -84,7 +83,7 @@ def stock_program() -> Program:
 
 def judge(program: Program, logs: Iterable[str]) -> list[Verdict]:
     """The verdicts of all layers, as a node gives them."""
-    analyzer = SharingAnalyzer(program, host_name=b"m", state=new_state(program))
+    analyzer = Analyzer(program, host_name=b"m", shares=True)
     detector, verdicts = Detector(analyzer, analyzer, analyzer), []
     for number, log in enumerate(logs):
         decoded = analyzer.decode(Arrival("1", LOCATION, log.encode(), AT + number / 10))
@@ -239,36 +238,19 @@ def test_a_count_across_hosts_sees_the_events_of_stock_rules_and_orders_no_respo
     assert (spray.rule.id, spray.layer, spray.responds_by_id_only) == (204910, "starter", True)
 
 
-class LateGate:
-    """A gate that lets each `if_fts` question wait once, as a worker does."""
-
-    def __init__(self) -> None:
-        self.asked: set[bytes] = set()
-
-    def open_memory(self, event: Event) -> bool:
-        return True
-
-    def is_first_seen(self, event: Event, line: bytes) -> bool:
-        if line not in self.asked:
-            self.asked.add(line)
-            raise Suspended
-        return True
-
-    def starts_ignore_period(self, event: Event, key: Key, period_s: int) -> bool:
-        raise AssertionError("no rule has ignore")
-
-
-def test_the_first_layer_counts_an_event_once_if_the_starter_layer_waits_for_the_master() -> None:
+@played
+async def test_the_first_layer_counts_an_event_once_if_the_starter_layer_waits_for_the_master() -> None:
     count = rule(502, "<if_matched_sid>501</if_matched_sid>", 'level="9" frequency="4"')
     program = layered(rule(501, "<match>Agent started</match>", 'level="3"') + count)
-    analyzer, gate = SharingAnalyzer(program, host_name=b"m", state=new_state(program)), LateGate()
-    verdicts = []
+    clock = FakeClock()
+    master, worker = make_master(clock, program=program), Session("worker", clock, program).load("001")
     for number in range(4):
-        location = b"[001] (gate) any->start%d" % number
-        decoded = analyzer.decode(Arrival("1", location, b"ossec: Agent started: 'gate->any'.", AT))
-        with pytest.raises(Suspended):
-            analyzer.evaluate(decoded, gate, None)
-        verdicts.append(analyzer.evaluate(decoded, gate, analyzer.progress))
+        arrival = Arrival(
+            "1", b"[001] (gate) any->start%d" % number, b"ossec: Agent started: 'gate->any'.", AT
+        )
+        assert not worker.session.evaluate(number, [arrival])
+        await exchange(worker, master)
+    verdicts = [verdict for _, verdict in worker.session.finished]
     assert [(verdict.rule.id, verdict.fired_times) for verdict in verdicts] == [
         (501, 1), (501, 2), (501, 3), (502, 1)
     ]  # fmt: skip

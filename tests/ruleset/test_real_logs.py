@@ -11,7 +11,7 @@ from collections import Counter
 import pytest
 
 from garrison.analysis.event import Verdict
-from garrison.analysis.rules.throttle import COUNT_FIELD
+from garrison.analysis.program import COUNT_FIELD
 from tests.ruleset.running import judge_all
 from tests.support.reference import reference_path
 

@@ -40,8 +40,10 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add("MASTER_WAIT_S", crate::sharing::held::MASTER_WAIT_S)?;
     module.add("MEMORY_WAIT_S", crate::sharing::held::MEMORY_WAIT_S)?;
     module.add("MAX_CHECKPOINT_BYTES", crate::sharing::scope_log::MAX_CHECKPOINT_BYTES)?;
+    module.add("MAX_TTL_S", crate::sharing::scope_log::MAX_TTL_S)?;
+    module.add("ROW_BYTES", crate::sharing::scope_log::ROW_BYTES)?;
     module.add("MAX_DIFFERENCE_BYTES", crate::memory::MAX_DIFFERENCE_BYTES)?;
-    module.add("MAX_ACCUMULATED_AGE_S", crate::memory::MAX_ACCUMULATED_AGE_S)?;
+    module.add("MAX_ACCUMULATED_AGE_S", crate::memory::MAX_ACCUMULATED_AGE_S as u32)?;
     module.add("MAX_DYNAMIC_FIELDS", crate::event::MAX_DYNAMIC_FIELDS)?;
     module.add_class::<analyzer::Analyzer>()?;
     module.add_class::<analyzer::Decoded>()?;

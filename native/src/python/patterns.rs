@@ -43,6 +43,16 @@ impl Pattern {
         Ok(Self { compiled, source, language })
     }
 
+    #[getter]
+    fn is_linear(&self) -> bool {
+        self.compiled.is_pcre2() && patterns::linear::compile_pcre2(&self.source.0).is_some()
+    }
+
+    #[getter]
+    fn is_anchored(&self) -> bool {
+        self.compiled.is_pcre2() && patterns::pcre2_literals::is_anchored(&self.source.0)
+    }
+
     fn test(&self, subject: &[u8]) -> bool {
         self.compiled.test(Subject::new(subject), &mut WorkLimit::default())
     }

@@ -178,10 +178,10 @@ impl Session {
         (scopes.unloaded_events, scopes.faults.damaged, scopes.faults.unsaved)
     }
 
-    fn load_step(&mut self, scope: &str, loader: &Loader) -> PyResult<bool> {
+    fn load_step(&mut self, scope: &str, loader: &Loader, max_entries: usize) -> PyResult<bool> {
         self.with_table(|held, table| {
             let (log, faults) = held.scopes.get_log(scope);
-            let is_loaded = lock(&loader.0).take_step(log, table, faults);
+            let is_loaded = lock(&loader.0).take_step(log, table, faults, max_entries);
             held.scopes.note_load(is_loaded.then_some(scope));
             is_loaded
         })

@@ -25,7 +25,7 @@ pub const MAX_CHECKPOINT_BYTES: usize = 480 << 10;
 /// The storage that each checkpoint takes besides its data.
 pub const ROW_BYTES: usize = 100;
 /// The time for which the checkpoints of a silent agent are kept.
-const MAX_TTL_S: f64 = 30.0 * 86_400.0;
+pub const MAX_TTL_S: f64 = 30.0 * 86_400.0;
 /// The last counted events that a rewrite names again. The second number is also the most that one checkpoint names.
 const MAX_AGENT_TOKENS: usize = 64;
 const MAX_SHARED_TOKENS: usize = 16_000;
@@ -36,8 +36,6 @@ const MAX_VALUE_BYTES: usize = 128 << 10;
 /// A rewrite pays from this length of a chain, and begins when that holds so many times the size of the live entries.
 const MIN_REWRITE_BYTES: usize = 8 << 10;
 const MAX_CHAIN_FACTOR: usize = 4;
-/// The entries in one step of loading, which takes some tens of milliseconds.
-const STEP_ENTRIES: usize = 20_000;
 
 pub struct TakenCheckpoint {
     pub scope: ScopeName,
@@ -219,10 +217,16 @@ impl Loader {
         Self { checkpoints: checkpoints.into(), agent_name, ..Self::default() }
     }
 
-    /// Read or merge about STEP_ENTRIES entries. Return True when the scope is loaded.
-    pub fn take_step(&mut self, log: &mut ScopeLog, table: &mut Table, faults: &mut Faults) -> bool {
+    /// Read or merge about `max_entries` entries. Return True when the scope is loaded.
+    pub fn take_step(
+        &mut self,
+        log: &mut ScopeLog,
+        table: &mut Table,
+        faults: &mut Faults,
+        max_entries: usize,
+    ) -> bool {
         let mut count = 0;
-        while count < STEP_ENTRIES {
+        while count < max_entries {
             if let Some(data) = self.checkpoints.pop_front() {
                 count += self.read(&data, faults);
             } else if let Some(change) = self.stored.get_mut(self.merged_count) {

@@ -2,7 +2,3 @@
 
 Only `ruleset_reader` and `memory_store` do I/O.
 """
-
-from garrison.analysis.core_build import require_core
-
-require_core()

@@ -18,8 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote_from_bytes, unquote_to_bytes
 
-from garrison_core import MAX_DIFFERENCE_BYTES
-
+from garrison.analysis.native import MAX_DIFFERENCE_BYTES
 from garrison.analysis.state import STORED, DifferenceKey, SeenLine, State
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic

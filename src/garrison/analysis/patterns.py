@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison_core import Pattern as Pattern
-
+from garrison.analysis.native import Pattern as Pattern
 from garrison.core import osregex
 
 OSMATCH, OSREGEX, PCRE2, STRING = "osmatch", "osregex", "pcre2", "string"

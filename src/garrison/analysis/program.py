@@ -10,9 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from garrison_core import Ruleset
-
 from garrison.analysis.event import DecoderInfo, RuleInfo
+from garrison.analysis.native import Ruleset
 from garrison.analysis.patterns import Pattern
 from garrison.analysis.rules.cdb import MAX_NAMED, CdbList, describe_new_lines
 from garrison.analysis.rules.conditions import Check, Field

@@ -12,12 +12,11 @@ import logging
 from collections.abc import Iterable
 from typing import Final
 
-import garrison_core
-from garrison_core import Decoded, Verdicts
-
+from garrison.analysis import native
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
+from garrison.analysis.native import Decoded, Verdicts
 from garrison.analysis.program import Program
 from garrison.analysis.state import DEFAULT_BYTES, State
 from garrison.analysis.tables import load_into_core
@@ -62,7 +61,7 @@ class Analyzer:
         self.program = program
         self.shares = shares
         self.state = state or State(memory_bytes)
-        self.core = garrison_core.Analyzer(
+        self.core = native.Analyzer(
             load_into_core(program),
             self.state.memory,
             short_name=host_name.partition(b".")[0],

@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from garrison_core import Memory
-
 from garrison.analysis.modules.assessment_results import AssessmentResults
 from garrison.analysis.modules.dispatch import ModuleMemory
+from garrison.analysis.native import Memory
 from garrison.core.log import printable
 
 DEFAULT_BYTES: Final = 256 << 20

@@ -1,6 +1,6 @@
 """Writes a compiled `Program` as plain tables, and loads them into the core. Pure.
 
-    Program ─▶ dictionaries and lists, with numbers in place of references ─▶ MessagePack ─▶ garrison_core.Ruleset
+    Program ─▶ dictionaries and lists, with numbers in place of references ─▶ MessagePack ─▶ native.Ruleset
 
 Each row has a struct of the same name in `native/src/rules`, `decoders/tree.rs` or `sigma`.
 """
@@ -13,9 +13,9 @@ from hashlib import blake2b
 from typing import Any
 
 import msgspec
-from garrison_core import Ruleset
 
 from garrison.analysis.event import STATIC_FIELDS
+from garrison.analysis.native import Ruleset
 from garrison.analysis.patterns import Pattern
 from garrison.analysis.program import (
     DecoderForest,

@@ -234,10 +234,7 @@ SUBCOMMANDS: dict[str, Subcommand] = {
 
 
 class _PrintVersion(argparse.Action):
-    """The argparse action of `--version`.
-
-    It imports the analysis module lazily, to report whether that module is compiled.
-    """
+    """The argparse action of `--version`."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
         import platform
@@ -265,7 +262,7 @@ def make_parser() -> argparse.ArgumentParser:
         "--version",
         action=_PrintVersion,
         nargs=0,
-        help="show the version, whether the analysis is compiled, and which nats-server is used",
+        help="show the version, and which nats-server is used",
     )
     parser.set_defaults(root_parser=parser)
     add_target_options(parser, "outer_")

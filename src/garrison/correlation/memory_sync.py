@@ -23,6 +23,7 @@ from typing import Annotated, Any, TypeVar
 from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
+from garrison.analysis.native import ROW_BYTES
 from garrison.coordination.dispatcher import call_node, gather_responses, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
@@ -30,7 +31,6 @@ from garrison.core.errors import GarrisonError, PeerError, Refused, StoreError
 from garrison.core.rpc import Acknowledged, Name, Request, Via, rpc
 from garrison.core.tasks import Stop, Wakeup, sleep_or_stop, wait_for_first
 from garrison.core.zstd import compress_quickly, decompress_exactly
-from garrison.correlation.checkpoint import ROW_BYTES
 from garrison.correlation.messages import (
     SHARED,
     Checkpoint,

@@ -23,9 +23,6 @@ MAIN = 0
 MAX_REPORT_BYTES, MAX_REPORT_ITEMS, MAX_QUESTIONS = 400 << 10, 2_000, 200
 """The contents of one report. The rest follows in the next one."""
 
-MAX_CHECKPOINT_BYTES = 480 << 10
-"""One checkpoint, so that it fits into a call between nodes, also through a gateway."""
-
 R = TypeVar("R")
 T = TypeVar("T")
 

@@ -23,11 +23,11 @@ from dataclasses import replace
 from hashlib import blake2b
 from typing import Any, TypeVar, cast
 
-import garrison_core
-from garrison_core import MASTER_WAIT_S, Loader, Verdicts
 from msgspec.structs import astuple
 
+from garrison.analysis import native
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Fact, Verdict
+from garrison.analysis.native import MASTER_WAIT_S, Loader, Verdicts
 from garrison.analysis.run import Analyzer
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -57,6 +57,9 @@ MAX_HELD_EVENTS = 20_000
 
 MAX_SAVED_BYTES, MAX_CLAIMS = 256 << 10, 10_000
 """Checkpoints and claims in the result of one command, which must fit into a frame between processes."""
+
+STEP_ENTRIES = 20_000
+"""Entries in one step of loading a scope, which takes some tens of milliseconds."""
 
 MAX_RECENT_TOKENS = 50_000
 """Facts in each of two generations by which a repeated one is recognized."""
@@ -97,7 +100,7 @@ class DetectionSession:
         self, analyzer: Analyzer, node_name: str, clock: Clock, entropy: Entropy, wake: Callable[[], None]
     ) -> None:
         self._analyzer = analyzer
-        self._core = garrison_core.Session(analyzer.core, f"000@{node_name}", entropy.below(1 << 62))
+        self._core = native.Session(analyzer.core, f"000@{node_name}", entropy.below(1 << 62))
         self._clock = clock
         self._wake = wake
         self._id = 1 + entropy.below(1 << 52)
@@ -448,14 +451,14 @@ class DetectionSession:
                 continue
             while name == SHARED and self._takeover is not None:
                 self._continue_takeover()
-            while not self._core.load_step(name, loader):
+            while not self._core.load_step(name, loader, STEP_ENTRIES):
                 pass
             if command.is_rewritten:
                 self._core.request_rewrite(name)
         self._resume_all()
 
     def _continue_takeover(self) -> None:
-        if self._takeover is not None and self._core.load_step(SHARED, self._takeover[0]):
+        if self._takeover is not None and self._core.load_step(SHARED, self._takeover[0], STEP_ENTRIES):
             self._begin_counting(self._takeover[1])
             self._takeover = None
 

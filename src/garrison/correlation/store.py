@@ -18,10 +18,10 @@ from typing import Annotated, Any
 
 from msgspec import Meta, Struct
 
+from garrison.analysis.native import MAX_CHECKPOINT_BYTES, MAX_TTL_S, ROW_BYTES
 from garrison.core.errors import Refused, StoreError
 from garrison.core.files import make_folder
-from garrison.correlation.checkpoint import MAX_TTL_S, ROW_BYTES
-from garrison.correlation.messages import MAX_CHECKPOINT_BYTES, ScopeName
+from garrison.correlation.messages import ScopeName
 
 PAGE_BYTES, PAGE_ROWS = MAX_CHECKPOINT_BYTES, 2_000
 """The checkpoints in one call between nodes."""

@@ -215,5 +215,5 @@ def _make_os_match_predicate(pattern: str, get_texts: Callable[[OutgoingAlert], 
     If the pattern starts with `!`, the predicate is true only if no text matches.
     """
     match = compile_pattern(pattern.encode(), OSMATCH)
-    combine = all if match.is_negated else any
+    combine = all if pattern.startswith("!") else any
     return lambda alert: combine(match.test(text.encode()) for text in get_texts(alert))

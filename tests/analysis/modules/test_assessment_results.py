@@ -57,7 +57,7 @@ def test_recorded_sca_messages_trigger_the_same_dump_requests_and_alerts_as_in_w
     assert manager.requests == [*first_scans, "#!-sca-dump:demo_policy:1"], "once each, and for the new file"
     assert set(manager.requests) <= asked_by_the_reference
     assert manager.alerts[:8] == [19008, 19007, 19009, 19003, 19003, 19008, 19007, 19009]
-    assert manager.state.modules.refused == 0
+    assert manager.state.memory.undecoded == 0
 
 
 def test_a_restarted_manager_resyncs_sca_results_without_repeating_alerts() -> None:

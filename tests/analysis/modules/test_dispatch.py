@@ -125,7 +125,7 @@ NO_FIM = [
 @pytest.mark.parametrize("text", NO_FIM)
 def test_a_syscheck_message_that_is_not_a_file_change_is_rejected_and_counted(text: bytes) -> None:
     analyze = analyzer()
-    assert judged(text, b"syscheck", "8", analyze) is None and analyze.state.modules.refused == 1
+    assert judged(text, b"syscheck", "8", analyze) is None and analyze.state.memory.undecoded == 1
 
 
 # -- rootcheck

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
+from garrison.analysis.patterns import OSMATCH, OSREGEX, PCRE2, compile_pattern
 from garrison.analysis.patterns.combined_search import MIN_TRIALS, CombinedSearch
-from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, compile_pattern
 from garrison.analysis.patterns.linear import compile_finder
 from tests.analysis.patterns.test_prefilter import corpus, mangled
 from tests.support.reference import full_program

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from garrison.analysis.patterns import MatchPattern, Pattern, Pcre2Pattern, RegexPattern
 from garrison.analysis.patterns import work_limit as effort_of_events
-from garrison.analysis.patterns.languages import MatchPattern, Pattern, Pcre2Pattern, RegexPattern
 from garrison.analysis.patterns.linear import compile_pcre2_with_re2
 from garrison.analysis.patterns.work_limit import MAX_S, WORK_LIMIT, WorkLimit
 from garrison.core import osregex

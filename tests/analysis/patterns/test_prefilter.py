@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.patterns.languages import compile_pattern
+from garrison.analysis.patterns import compile_pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter, RequiredTexts
 from garrison.analysis.run import Analyzer
 from tests.support.reference import ROOT, full_program, reference_path

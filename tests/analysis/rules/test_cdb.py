@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.patterns.languages import MatchPattern
+from garrison.analysis.patterns import MatchPattern
 from garrison.analysis.rules.cdb import (
     CdbList,
     describe_new_lines,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.rules.throttle import COUNT_FIELD
+from garrison.analysis.program import COUNT_FIELD
 from garrison.analysis.state import transfer_state
 from tests.analysis.lab import Lab, child, told
 

@@ -9,10 +9,9 @@ import pytest
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.patterns import prefilter
-from garrison.analysis.program import list_rule_nodes
+from garrison.analysis.program import find_shared_rules, list_rule_nodes
 from garrison.analysis.rules import tree
 from garrison.analysis.run import Analyzer
-from garrison.analysis.sharing import find_shared_rules
 from garrison.analysis.source import Thresholds
 from garrison.analysis.trace import TracingAnalyzer
 from garrison.cli.migrate.memory_uses import MemoryUses

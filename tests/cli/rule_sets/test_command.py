@@ -79,7 +79,7 @@ def url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 def loaded_ids(home: Path) -> set[int]:
-    program = compile_program(load_installed_ruleset(home), filters=False)
+    program = compile_program(load_installed_ruleset(home))
     return {rule.info.id for rule in program.rules if 10 <= rule.info.id < 200_000}
 
 

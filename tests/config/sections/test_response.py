@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.analysis.patterns.languages import RegexPattern
+from garrison.analysis.patterns import OSREGEX, compile_pattern
 from garrison.config.model import AgentRespondingConfig, RespondingConfig, ResponseConfig
 from garrison.config.parse import parse_agent_config, parse_manager_config
 from garrison.config.sections.checks import find_os_regex_syntax_problem
@@ -156,7 +156,7 @@ def test_command_name_with_spaces_is_rejected() -> None:
 @given(st.text(alphabet="ab\\(|)dwn$^+", max_size=12))
 def test_config_regex_check_accepts_the_same_patterns_as_the_rule_engine(text: str) -> None:
     try:
-        RegexPattern(text.encode())
+        compile_pattern(text.encode(), OSREGEX)
     except BadOsRegex:
         assert find_os_regex_syntax_problem(text) is not None
     else:

@@ -114,7 +114,7 @@ def test_replaying_two_rulesets_together_gives_the_same_counts_as_separate_runs(
     ]
 
     def alone(source: Source) -> Counter[int]:
-        verdicts = map(Analyzer(compile_program(source, filters=False), host_name=b"m").analyze, events)
+        verdicts = map(Analyzer(compile_program(source), host_name=b"m").analyze, events)
         return Counter(each.rule.id for each in verdicts if each and each.rule and each.is_alert)
 
     found = changes(files, events, present)

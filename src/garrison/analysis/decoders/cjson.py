@@ -13,8 +13,9 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-import garrison_core
 import orjson
+
+from garrison.analysis import native
 
 MAX_DEPTH: Final = 1_000
 """Maximum JSON nesting depth, as in Wazuh 4.x. Deeper JSON is rejected."""
@@ -47,7 +48,7 @@ class Members(list[tuple[str, Any]]):
 def parse(text: bytes) -> Any:
     """Parse the JSON value at the start of `text`, ignoring anything after it. Raises `NotJson`."""
     try:
-        value, replaced, _ = garrison_core.parse_json(text, Members)
+        value, replaced, _ = native.parse_json(text, Members)
     except ValueError as error:
         raise NotJson(error.args[0]) from None
     if replaced and isinstance(value, Members):
@@ -58,7 +59,7 @@ def parse(text: bytes) -> Any:
 def find_stop_position(text: bytes) -> int:
     """Return the byte index at which JSON parsing of `text` stops: at the first error, or after the first value."""
     try:
-        return garrison_core.parse_json(text, Members)[2]
+        return native.parse_json(text, Members)[2]
     except ValueError as error:
         return int(error.args[1])
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from garrison_core import MAX_DYNAMIC_FIELDS
-
 from garrison.analysis.event import Event
+from garrison.analysis.native import MAX_DYNAMIC_FIELDS
 
 
 def add_dynamic_field(event: Event, name: bytes, value: bytes) -> None:

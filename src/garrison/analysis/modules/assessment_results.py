@@ -19,7 +19,7 @@ from collections import OrderedDict, deque
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from garrison_core import Memory
+from garrison.analysis.native import Memory
 
 MAX_RESULTS = 200_000
 """Maximum number of SCA check results in memory, over all agents."""

@@ -5,8 +5,6 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from garrison.analysis.compile import compile_program
-from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.backup.former_config import FormerConfig, format_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.leftovers import find_files_not_imported
@@ -124,6 +122,9 @@ def print_rule_count_and_disabled_rules(home: Home) -> None:
 
     Also print rule errors and disabled rules.
     """
+    # `garrison init` imports this module, also on an agent's host, which has no native core.
+    from garrison.analysis.compile import compile_program
+
     config = load_manager_config(home).config
     source = load_ruleset(config.ruleset, config.alerts, home.root)
     try:

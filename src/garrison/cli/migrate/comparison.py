@@ -10,12 +10,11 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 
-from garrison_core import MAX_ACCUMULATED_AGE_S
-
 from garrison.alerts.event_spool import make_description_plain
 from garrison.alerts.rotation import ARCHIVES_JSON
 from garrison.analysis.event import FROM_NETWORK, FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.modules.stored_windows_event import to_agent_message
+from garrison.analysis.native import MAX_ACCUMULATED_AGE_S
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.starter import is_starter_ruleset_file

@@ -13,9 +13,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 
-from garrison_core import Decoded
-
 from garrison.analysis.event import FROM_NETWORK, LOCAL_AGENT, OTLP_LOCATION, Arrival, Event, Verdict
+from garrison.analysis.native import Decoded
 from garrison.analysis.program import Rule, find_shared_rules
 from garrison.analysis.run import Analyzer
 
@@ -78,7 +77,7 @@ class Detector:
         """
         if not self.analyzer.shares:
             verdict = self.analyzer.core.analyze(decoded)[0]
-            return verdict and [verdict, *verdict.further]
+            return None if verdict is None else [verdict, *verdict.further]
         judged = self.analyzer.core.replay(decoded, access, self._decisions)
         if judged is None or (judged[1] and access == "refused"):
             return None

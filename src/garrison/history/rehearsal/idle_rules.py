@@ -19,9 +19,8 @@ from msgspec import Meta
 
 from garrison.analysis.decoders.tree import INTERNAL_NAMES
 from garrison.analysis.event import STATIC_FIELDS
-from garrison.analysis.program import Program, Rule, map_rule_parents
+from garrison.analysis.program import Program, Rule, find_shared_rules, map_rule_parents
 from garrison.analysis.run import DROPPED_FIELDS, REPLACED
-from garrison.analysis.sharing import find_shared_rules
 from garrison.analysis.starter import ROOT_IDS
 from garrison.core.log import printable
 from garrison.history.rehearsal.period import JobValue

@@ -15,8 +15,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
-from garrison_core import TextFinder
-
 from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.log import printable
 from garrison.history.rehearsal.orders import MAX_INDICATORS
@@ -111,6 +109,8 @@ class IndicatorSearch:
             else:
                 self._words[indicator.encode()] = indicator
         texts.update(word.removeprefix(b"www.")[:PREFILTER_BYTES] for word in self._words)
+        from garrison.analysis.native import TextFinder  # a client that only parses indicators has no core
+
         self._finder = TextFinder(list(texts))
 
     def find_indicators(self, log: bytes) -> set[str]:

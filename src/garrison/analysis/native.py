@@ -1,4 +1,8 @@
-"""Refuses a native core that is missing, or that does not belong to this Python code."""
+"""The native core, as all other modules import it. `native/garrison_core.pyi` documents its names.
+
+The import raises `Refused` with the remedy if the core is missing, or does not belong to this Python code. An agent
+never imports this module.
+"""
 
 from __future__ import annotations
 
@@ -39,3 +43,8 @@ def require_core(crate: Path = SOURCES) -> None:
         raise Refused(f"the native core is that of Garrison {garrison_core.VERSION}: {remedy}")
     if is_checkout and compute_checksum(crate) != garrison_core.SOURCE_CHECKSUM:
         raise Refused(f"the native core was built from other sources than those in {crate}: {remedy}")
+
+
+require_core()
+
+from garrison_core import *  # noqa: E402, F403
