@@ -106,13 +106,13 @@ class DebianBuild:
         self._check_libraries()
 
     def add_core(self, out: Path) -> None:
-        """Build the native core for this release's C library. Add it to the manager, and leave its wheel in `out`."""
+        """Build the native core for this release's C library. Add it to the program, and leave its wheel in `out`."""
         run(
             self._source / "scripts/build-core", self._python, out, CARGO_TARGET_DIR=str(self._work / "cargo")
         )
         (wheel,) = out.glob("garrison_core-*.whl")
-        shutil.unpack_archive(wheel, self._manager / LIBRARIES, "zip")
-        compile_bytecode(self._manager, f"{LIBRARIES}/garrison_core")
+        shutil.unpack_archive(wheel, self._common / LIBRARIES, "zip")
+        compile_bytecode(self._common, f"{LIBRARIES}/garrison_core")
 
     def _check_libraries(self) -> None:
         """Exit if a library is missing, because the lock was resolved for one version of Python only."""

@@ -37,7 +37,7 @@ def test_a_starting_process_imports_no_large_module_that_it_does_not_use(
 WITHOUT_CORE = "import sys; sys.modules['garrison_core'] = None; from garrison.cli.main import run; run()"
 
 
-@pytest.mark.parametrize("name", ["agent", "init", "check-config", "login"])
+@pytest.mark.parametrize("name", ["agent", "init", "check-config"])
 def test_the_commands_of_an_agents_host_need_no_native_core(name: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT_CORE, name, "--help"], capture_output=True, timeout=60

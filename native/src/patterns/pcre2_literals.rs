@@ -18,7 +18,7 @@ static CLASS: Fixed = Fixed::anchored(r"(?s)\[\^?\]?(?:\[:\^?\w+:\]|\[|\\[^QEc]|
 static GROUP: Fixed = Fixed::anchored(r"\((?:\?(?::|>|\||P?<[A-Za-z_]\w*>|'[A-Za-z_]\w*'|[imsnJ-]*:))?(?![?*])");
 static LOOK_AROUND: Fixed = Fixed::anchored(r"\(\?(?:=|!|<=|<!)");
 static FLAGS: Fixed = Fixed::anchored(r"\(\?[imsnJ-]*\)");
-static ESCAPE: Fixed = Fixed::anchored(r"\\(?:[dDwWsSbBAzZGKhHvVRXtnrfae]|N(?!\{)|x[0-9A-Fa-f]{2})");
+static ESCAPE: Fixed = Fixed::anchored(r"\\(?:[dDwWsSbBAzZGKhHvVRXtnrfae]|N(?!\{)|[1-9](?!\d)|x[0-9A-Fa-f]{2})");
 static MULTILINE: Fixed = Fixed::new(r"\(\?[\^a-zA-Z]*m");
 static ANCHOR: Fixed = Fixed::anchored(r"(?:\(\?[is]+\))?(?:\^|\\A)(?![*?+{])");
 

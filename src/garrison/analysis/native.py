@@ -31,13 +31,13 @@ def require_core(crate: Path = SOURCES) -> None:
     remedy = (
         f"run {crate.with_name('scripts')}/bootstrap"
         if is_checkout
-        else f"install the package garrison-manager, or the wheel garrison_core {version.GARRISON}"
+        else f"install the wheel garrison_core-{version.GARRISON} beside Garrison's own, as docs/install.md says"
     )
     try:
         import garrison_core
     except ImportError as error:
         raise Refused(
-            f"a manager needs Garrison's native core, which does not load ({error}): {remedy}"
+            f"this command needs Garrison's native core, which does not load ({error}): {remedy}"
         ) from None
     if garrison_core.VERSION != version.GARRISON:
         raise Refused(f"the native core is that of Garrison {garrison_core.VERSION}: {remedy}")

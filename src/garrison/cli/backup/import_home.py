@@ -124,6 +124,7 @@ def print_rule_count_and_disabled_rules(home: Home) -> None:
     """
     # `garrison init` imports this module, also on an agent's host, which has no native core.
     from garrison.analysis.compile import compile_program
+    from garrison.analysis.ruleset_reader import load_ruleset
 
     config = load_manager_config(home).config
     source = load_ruleset(config.ruleset, config.alerts, home.root)

@@ -1,0 +1,39 @@
+"""Writes the first inputs of the core's fuzz targets: `python -m tests.analysis.fuzz_inputs FOLDER`."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+from garrison.analysis.modules.stored_windows_event import to_agent_message
+from tests.correlation.lab import Session
+from tests.ruleset.test_hostile_logs import patterns
+from tests.ruleset.test_samples import expanded, samples
+from tests.support.clock import FakeClock
+
+
+def collect_inputs() -> dict[str, list[bytes]]:
+    """Return valid inputs for each target, from the samples of the starter rules."""
+    logs = [expanded(sample.values[0])[0][1] for sample in samples()]
+    objects = [log for log in logs if log.startswith(b"{")]
+    windows = [to_agent_message(log) for log in objects if log.startswith(b'{"win"')]
+    node = Session("a", FakeClock()).load("001")
+    for action in ("listed", "denied", "denied"):
+        node.send("001", action)
+    return {
+        "checkpoints": node.save(),
+        "headers": logs,
+        "json": objects,
+        "patterns": [b"%b\n%b" % (source, log) for (_, source), log in zip(patterns(), logs, strict=False)],
+        "plugins": logs + [log.partition(b": ")[2] for log in logs],
+        "windows": [json.loads(message).get("Event", "").encode() for message in windows],
+    }
+
+
+if __name__ == "__main__":
+    for target, inputs in collect_inputs().items():
+        folder = Path(sys.argv[1], target)
+        folder.mkdir(parents=True)
+        for number, data in enumerate(inputs):
+            (folder / str(number)).write_bytes(data)
