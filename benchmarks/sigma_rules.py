@@ -21,7 +21,7 @@ from pathlib import Path
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
-from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.analysis.run import Analyzer
 from garrison.analysis.sigma.model import encode_rule_set
 from garrison.analysis.source import SourceFile
 from garrison.ruleset import FOLDER
@@ -30,7 +30,7 @@ from garrison.sigma.rule_ids import RuleIdMap
 from tests.sigma.recorded_attacks import RecordedEvent, matched_uuids, public_rules, recorded_events
 
 BATCH = 100
-"""A node decodes the events of 25 ms together, and then applies the rules."""
+"""A node analyzes the events of 25 ms together."""
 SCRIPT_LINE = "Get-ChildItem -Path $folder | Sort-Object Length | ForEach-Object { Write-Host $_.Name }\n"
 
 
@@ -61,7 +61,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     loaded = Analyzer(
         compile_program(replace(starter, rules=(*starter.rules, sigma_set))), host_name=b"manager"
     )
-    print(f"loaded in {time.process_time() - begun:.1f} CPU-seconds; the analysis is {get_build_variant()}")
+    print(f"loaded in {time.process_time() - begun:.1f} CPU-seconds")
     results = [(event, matched_uuids(loaded.analyze(event.arrival))) for event in recorded_events(folder)]
     _print_shares(results)
     for event, matched in results if options.differences else ():
@@ -71,7 +71,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     _print_speed("recorded events", [event.arrival for event, _ in results], loaded, without, options.rounds)
     for size in (1_500, 30_000):
         _print_speed(f"scripts of {size} characters", [_script(size)] * 50, loaded, without, options.rounds)
-    print(f"events that reached the time limit: {loaded.state.unfinished}")
+    print(f"events that reached the time limit: {loaded.state.memory.unfinished}")
     return 0
 
 
@@ -111,9 +111,7 @@ def _print_speed(
 def _cpu_s(analyzer: Analyzer, arrivals: list[Arrival]) -> float:
     begun = time.process_time()
     for start in range(0, len(arrivals), BATCH):
-        for decoded in [analyzer.decode(arrival) for arrival in arrivals[start : start + BATCH]]:
-            assert decoded is not None
-            analyzer.apply_rules(decoded)
+        analyzer.analyze_batch(arrivals[start : start + BATCH])
     return time.process_time() - begun
 
 

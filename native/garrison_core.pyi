@@ -44,6 +44,12 @@ def parse_json(text: bytes, make_object: Callable[[list[tuple[str, Any]]], Any])
     All numbers are floats. Raises `ValueError(reason, position)`.
     """
 
+def is_sigma_regex(pattern: str) -> bool:
+    """Return True if a Sigma rule may use this expression: it has the syntax of RE2, and is not too large."""
+
+def list_sigma_source_keys() -> dict[str, list[bytes] | None]:
+    """Return each Sigma log source, with the normalized names of its fields; None if its events can have any."""
+
 @final
 class Pattern:
     """A pattern in the language `osmatch`, `osregex`, `pcre2` or `string`. An invalid one raises `ValueError`."""
@@ -187,6 +193,9 @@ class Analyzer:
 
     def retrace(self, arrival: Arrival, verdict: Verdict, path: set[int]) -> _Trace:
         """Return the trace of another analyzer's verdict. `path` has the numbers of its rule and those above it."""
+
+    def list_sigma_sources(self, event: Event) -> list[str]:
+        """Return the event's Sigma log sources, as far as the readers for the loaded rules know them."""
 
     def count_earlier_events(self, rule_number: int, event: Event) -> int:
         """Return the events that a composite rule counts for the event that was evaluated last."""

@@ -59,7 +59,7 @@ def test_each_sigma_value_type_matches_its_positive_sample_and_not_its_negative_
 ) -> None:
     lab = SigmaLab(rule(selection))
     assert (lab.titles(windows(A=matching)), lab.titles(windows(A=other))) == (["found"], [])
-    assert lab.analyzer.state.unfinished == 0
+    assert lab.analyzer.state.memory.unfinished == 0
 
 
 def test_invalid_utf8_bytes_match_wildcards_and_do_not_end_the_field_value() -> None:

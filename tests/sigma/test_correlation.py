@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.state import transfer_state
+from garrison.analysis.run import Analyzer
 from tests.sigma.lab import SigmaLab, converted, correlation, rule, windows
 
 BASES = [rule(f"{{Kind|contains: {name}}}", title=name) for name in "ab"]
@@ -61,15 +61,15 @@ def test_sigma_correlation_counts_survive_a_reload_unless_the_rule_changed(
 ) -> None:
     old, new = (SigmaLab(*BASES, correlation(each)) for each in (COUNT, members))
     assert alerts(old, "a:ana a:ana") == ". ."
-    new.analyzer.state = transfer_state(old.analyzer.state, old.analyzer.program, new.analyzer.program)
+    new.analyzer = Analyzer(new.analyzer.program, host_name=b"gate", state=old.analyzer.state)
     assert alerts(new, "a:ana") == expected
 
 
 def test_idle_correlation_groups_are_evicted_and_counted_at_the_memory_limit() -> None:
     lab = SigmaLab(*BASES, correlation(COUNT))
-    lab.analyzer.state.table.max_bytes = 4_500
+    lab.analyzer.state.memory.set_limit(4_500)
     assert alerts(lab, "a:ana a:bob a:ana a:eve a:ana a:bob a:bob") == ". . . . many . ."
-    assert lab.analyzer.evicted_count == 1
+    assert sum(lab.analyzer.state.memory.count_evicted().values()) == 1
 
 
 @pytest.mark.parametrize(

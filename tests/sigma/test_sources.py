@@ -157,8 +157,11 @@ def test_sigma_condition_for_an_empty_or_null_value_does_not_match_if_the_format
         '{"ID":"1.0:2","SYSCALL":[7,{"PPID":3,"msg":[]}],"EXECVE":{"ARGV":[{},null,"%"]}}',
         '{"kind":"audit#activity","events":[{"parameters":[7,"{",{"name":{}},{"name":"","value":1}]}]}',
         '{"event_type":"dns","dns":7}',
+        f'192.0.2.1 - - {TIME} "GET /' + "\\x" * 30_000,
+        'a logid=1 type="event" a="' + "\\x" * 30_000 + '"',
+        f"type=EXECVE {AUDIT} " + "a0=41 " * 9_000,
     ],
-    ids=range(10),
+    ids=range(13),
 )
 def test_malformed_logs_match_no_sigma_rule(log: str) -> None:
     assert lab().titles(log) == []

@@ -12,6 +12,8 @@ use crate::text::{has_at, parse_hex};
 /// The compiled size of one expression, and the cache of each thread for it. A ruleset has thousands.
 const MAX_COMPILED_BYTES: usize = 4 << 20;
 const MAX_CACHE_BYTES: usize = 512 << 10;
+/// The compiled size of an expression over UTF-8, whose classes are much larger.
+const MAX_UNICODE_BYTES: usize = 16 << 20;
 
 static COUNT: Fixed = Fixed::anchored(r"\{\d+(?:,\d*)?\}");
 static UNCLEAR_COUNT: Fixed = Fixed::anchored(r"\{[\s\d,]+\}");
@@ -19,6 +21,8 @@ static GROUP: Fixed = Fixed::anchored(r"\((?:\?P?<[A-Za-z_]\w*>|(?![?*]))");
 static FLAGS: Fixed = Fixed::anchored(r"\(\?[imsU]*(?:-[imsU]+)?[:)]");
 static NAMED_CLASS: Fixed = Fixed::anchored(r"\[:(\^?)[a-z]+:\]");
 static PROPERTY: Fixed = Fixed::anchored(r"\\[pP](?:[A-Z]|\{\w+\})");
+/// RE2 refuses a single digit other than 0, which would refer to a group.
+static OCTAL_CODE: Fixed = Fixed::anchored(r"\\(?:0[0-7]{0,2}|[1-7][0-7]{1,2})");
 static CODE: Fixed = Fixed::anchored(r"\\x(?|([0-9A-Fa-f]{2})|\{([0-9A-Fa-f]{1,6})\})");
 
 /// Return a PCRE2 expression over bytes; None if it needs PCRE2. Its `$` matches only at the very end.
@@ -35,7 +39,7 @@ pub fn compile_sigma(source: &str) -> Option<Regex> {
 pub fn build(source: &str, is_unicode: bool) -> Option<Regex> {
     RegexBuilder::new(source)
         .unicode(is_unicode)
-        .size_limit(MAX_COMPILED_BYTES)
+        .size_limit(if is_unicode { MAX_UNICODE_BYTES } else { MAX_COMPILED_BYTES })
         .dfa_size_limit(MAX_CACHE_BYTES)
         .build()
         .ok()
@@ -107,6 +111,12 @@ impl<'a> Translator<'a> {
     }
 
     fn read_class_escape(&mut self) -> Option<String> {
+        // The white space of RE2 lacks the vertical tab.
+        for (escape, class) in [(r"\s", r"[\t\n\f\r ]"), (r"\S", r"[^\t\n\f\r ]")] {
+            if self.is_unicode && self.take(escape) {
+                return Some(class.into());
+            }
+        }
         for (lower, upper, name) in [(r"\d", r"\D", "digit"), (r"\w", r"\W", "word"), (r"\s", r"\S", "space")] {
             if self.take(lower) {
                 return Some(format!("[[:{name}:]]"));
@@ -143,6 +153,9 @@ impl<'a> Translator<'a> {
         if let Some(found) = CODE.find_at(self.source, self.position) {
             self.position = found.end();
             return Some(self.format_code(parse_hex(found.group(1))?));
+        }
+        if let Some(escape) = self.is_unicode.then(|| self.take_token(&OCTAL_CODE)).flatten() {
+            return Some(self.format_code(u32::from_str_radix(&escape[1..], 8).ok()?));
         }
         if !self.take("\\") {
             return self.read_plain_character();

@@ -263,6 +263,11 @@ impl Analyzer {
         self.with(|analyzer, memory| to_rows(analyzer.retrace(memory, &arrival, &verdict, &path)))
     }
 
+    fn list_sigma_sources(&self, event: Object) -> PyResult<Vec<String>> {
+        let event = read_event(&event)?;
+        self.with(|analyzer, _| analyzer.ruleset.sigma.list_sources(&event).into_iter().map(String::from).collect())
+    }
+
     fn count_earlier_events(&self, rule_number: usize, event: Object) -> PyResult<usize> {
         let event = read_event(&event)?;
         self.with(|analyzer, memory| analyzer.count_earlier_events(memory, rule_number, &event).unwrap_or(0))

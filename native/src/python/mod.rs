@@ -6,6 +6,7 @@ mod analyzer;
 mod memory;
 mod patterns;
 mod session;
+mod sigma;
 mod values;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -52,5 +53,6 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<memory::Memory>()?;
     module.add_class::<session::Session>()?;
     module.add_class::<session::Loader>()?;
+    sigma::add_to(module)?;
     patterns::add_to(module)
 }

@@ -20,7 +20,7 @@ from sigma.filters import SigmaFilter
 from sigma.rule import SigmaRule
 
 from garrison.analysis.sigma.compile import sort_correlations_by_dependency
-from garrison.analysis.sigma.conditions import MAX_DEPTH, TOO_DEEP, compile_formula
+from garrison.analysis.sigma.conditions import MAX_DEPTH, TOO_DEEP, check_formula
 from garrison.analysis.sigma.model import (
     MAX_COUNT,
     ConvertedRule,
@@ -261,7 +261,7 @@ def _convert_detection(rule: SigmaRule, filters: list[SigmaFilter], options: Sou
     for sigma_filter in filters:
         sigma_filter.apply_on_rule(rule)
     formula = translate_rule(rule, options.names)
-    compile_formula(formula)
+    check_formula(formula)
     provided = get_source_fields(source)
     if provided is not None and (missing := find_missing_fields(formula, provided)):
         raise NotExpressible(f"logs of the source {source} have no field {', '.join(sorted(missing))}")

@@ -17,7 +17,7 @@ from sigma.rule import SigmaRule
 
 from garrison.analysis.sigma import model
 from garrison.analysis.sigma.model import Conjunction, Disjunction, Formula, Negation, TextTest
-from garrison.analysis.sigma.record import normalize_field_name
+from garrison.analysis.sigma.sources import normalize_field_name
 from sigma import conditions, types
 
 _STAR, _ONE = types.SpecialChars.WILDCARD_MULTI, types.SpecialChars.WILDCARD_SINGLE

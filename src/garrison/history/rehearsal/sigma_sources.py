@@ -10,7 +10,6 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.sigma.program import SigmaProgram
@@ -72,15 +71,15 @@ class SourceSampler:
         self._samples += 1
         if (decoded := self._analyzer.decode(arrival)) is None:
             return
-        event = decoded.event if decoded.event.decoder else self._analyzer.apply_rules(decoded).event
-        for reader in self._program.readers:
-            if reader.reads_modules or event.queue not in MODULES:
-                self.seen.update(source for record in reader.read(event) for source in record.sources)
+        core, event = self._analyzer.core, decoded.event
+        if event.decoder is None and (verdict := core.analyze(decoded)[0]) is not None:
+            event = verdict.event  # the starter's decoders may know the log
+        self.seen.update(core.list_sigma_sources(event))
 
 
 def list_sigma_rule_needs(program: SigmaProgram) -> tuple[SigmaRuleNeeds, ...]:
     """Return the log sources of each Sigma rule that can alert."""
-    sources = {uuid: {source} for source, listed in program.sources.items() for uuid, _ in listed.rules}
+    sources = {uuid: {source} for source, listed in program.sources.items() for uuid in listed}
     for uuid, logic in program.correlations.items():
         sources[uuid] = {source for counted in logic.rules for source in sources[counted.uuid]}
     temporal = {uuid for uuid, logic in program.correlations.items() if logic.kind.startswith("temporal")}
