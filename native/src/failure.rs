@@ -7,7 +7,7 @@ use crate::event::Arrival;
 
 /// An event that a fault of the core has cost its verdict. `message` names the fault and its place in the source.
 pub struct Failure {
-    pub arrival: Arrival,
+    pub arrival: Box<Arrival>,
     pub message: String,
 }
 
@@ -27,5 +27,5 @@ pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 
 /// Return the result of the `work` for one event, or its failure.
 pub fn guard<T>(arrival: &Arrival, work: impl FnOnce() -> T) -> Result<T, Failure> {
-    catch(work).map_err(|message| Failure { arrival: arrival.clone(), message })
+    catch(work).map_err(|message| Failure { arrival: Box::new(arrival.clone()), message })
 }
