@@ -7,6 +7,8 @@ the core, except that a batch lists its failed events.
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Literal, final
 
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import RecordSource
 from garrison.analysis.event import Arrival, Event, Fact, RuleInfo, Verdict
 
 VERSION: Final[str]
@@ -22,6 +24,7 @@ ROW_BYTES: Final[int]
 """The size of one checkpoint, the time for which it is kept, and the storage that it takes besides its data."""
 MAX_DIFFERENCE_BYTES: Final[int]
 MAX_DYNAMIC_FIELDS: Final[int]
+MAX_RECORD_EVENTS: Final[int]
 
 _Trace = list[
     tuple[
@@ -199,6 +202,35 @@ class Analyzer:
 
     def count_earlier_events(self, rule_number: int, event: Event) -> int:
         """Return the events that a composite rule counts for the event that was evaluated last."""
+
+@final
+class RecordWriter:
+    """See `garrison.alerts.record.RecordFormatter`. `names` are those of the manager, the cluster and the node.
+
+    `columns` has the decoded fields of each column of the spool, and last those with hashes.
+    """
+
+    def __new__(
+        cls,
+        outputs: SinkPlan,
+        names: tuple[bytes, bytes | None, bytes | None],
+        columns: Sequence[Sequence[bytes]],
+        source: RecordSource,
+    ) -> RecordWriter: ...
+    def write(
+        self, verdicts: Verdicts, offset: int, can_respond: Callable[[RuleInfo], bool] | None
+    ) -> tuple[
+        list[bytes],
+        list[tuple[int, int, int, int, bytes]],
+        list[int],
+        list[float],
+        list[int],
+        list[list[tuple[Verdict, bytes]]],
+        list[tuple[bytes, bytes, str]],
+    ]:
+        """Return the members of `Records`. A failure has the event's location, its log, and the fault."""
+
+    def format_alert(self, verdict: Verdict, alert_id: str) -> bytes: ...
 
 @final
 class Loader:

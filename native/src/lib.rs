@@ -20,6 +20,7 @@ pub mod packer;
 pub mod patterns;
 #[cfg(feature = "python")]
 mod python;
+pub mod records;
 pub mod rules;
 pub mod sharing;
 pub mod sigma;

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_json, encode_json_fallback, escape_json_string
+from garrison.alerts.json_text import decode_json, encode_json, encode_json_fallback
 
 SAMPLES: list[tuple[Any, bytes]] = [
     ({"a": "x/y", "b": 1}, b'{"a":"x/y","b":1}'),
@@ -73,8 +73,11 @@ def test_arbitrary_bytes_survive_a_json_encode_decode_round_trip(raw: bytes) -> 
     )
 
 
-@pytest.mark.parametrize("before", [b"", b"\xc3", b"x" * MAX_CHECKED_BYTES], ids=["alone", "UTF-8", "long"])
-def test_escape_json_string_agrees_with_the_fallback_encoder_for_every_byte(before: bytes) -> None:
-    for byte in range(256):
-        text = before + bytes([byte])
-        assert b'"' + escape_json_string(text) + b'"' == encode_json_fallback(text)
+@given(JSON)
+def test_decode_json_returns_the_encoded_value(value: Any) -> None:
+    assert decode_json(encode_json(value)) == value
+
+
+def test_decode_json_reads_invalid_utf8_and_any_depth() -> None:
+    text = b'{"a":[' * 3000 + b'"\xff"' + b"]}" * 3000
+    assert encode_json(decode_json(text)) == text

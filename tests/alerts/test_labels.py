@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from garrison.alerts.labels import Labels, filter_visible_labels, parse_keepalive_labels
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context, build_alert_object
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from tests.alerts.samples import event, verdict
+from tests.support.records import build_alert_object
 
 LINES = '"env.tier":prod\n!"owner":ana\n#"_agent_ip":10.0.0.5\n"_x":y\nnot a label\n"broken\n"empty":'
 
@@ -42,15 +43,16 @@ def test_alerts_contain_the_labels_of_their_agent(labels: Labels | None, expecte
     subject = event(agent_id=b"001")
     agent = build_alert_object(verdict(subject), context, "1.0")["agent"]
     assert agent == {"id": "001", **expected}
-    assert (b'"labels"' in AlertLineEncoder(context).encode_alert(verdict(subject), "1.0")) == (
+    assert (b'"labels"' in RecordFormatter(SinkPlan(), context).format_alert(verdict(subject), "1.0")) == (
         labels is not None
     )
 
 
-def test_large_label_sets_are_not_cached() -> None:
+def test_an_alert_shows_all_labels_of_a_large_set() -> None:
     text = "\n".join(f'"key{number}":{"v" * 100}' for number in range(100))
     found = parse_keepalive_labels(text)
     assert found is not None and len(found) == 100
     context = Context(manager_name="vm", labels=lambda identity: found)
-    fast, made = AlertLineEncoder(context), verdict(event(agent_id=b"001"))
-    assert fast.encode_alert(made, "1.0") == fast.encode_alert(made, "1.0") and fast._agents == {}
+    assert build_alert_object(verdict(event(agent_id=b"001")), context, "1.0")["agent"]["labels"] == dict(
+        found
+    )

@@ -7,16 +7,11 @@ import time
 
 import pytest
 
-from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import (
-    Context,
-    NestedFields,
-    build_alert_object,
-    build_data_object,
-    format_local_time,
-)
+from garrison.alerts.nested_fields import NestedFields
+from garrison.alerts.record import Context
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo, Verdict
 from tests.alerts.samples import event, rule, verdict
+from tests.support.records import build_alert_object, build_data_object, encode_alert
 
 CONTEXT = Context(manager_name="vm")
 
@@ -25,7 +20,7 @@ def made(subject: Event, rule_info: RuleInfo | None = None, alert_id: str = "179
     found = Verdict(
         event=subject, rule=rule_info, description=rule_info.description if rule_info else b"", fired_times=1
     )
-    return encode_json(build_alert_object(found, CONTEXT, alert_id)).decode()
+    return encode_alert(found, CONTEXT, alert_id).decode().removesuffix("\n")
 
 
 @pytest.fixture(autouse=True)
@@ -172,7 +167,8 @@ def test_the_agent_object_of_an_alert_has_the_stored_agent_ip_and_nests_dotted_l
 
 def test_alert_timestamps_are_truncated_to_milliseconds_not_rounded() -> None:
     assert [
-        format_local_time(1795576975 + part)[19:23] for part in (0.0, 0.666, 0.6669, 0.999999, 0.001, 0.0009)
+        build_alert_object(verdict(event(at=1795576975 + part)), CONTEXT, "1.0")["timestamp"][19:23]
+        for part in (0.0, 0.666, 0.6669, 0.999999, 0.001, 0.0009)
     ] == [
         ".000",
         ".666",

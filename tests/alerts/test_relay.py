@@ -8,6 +8,7 @@ import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.relay import RecordRelay, RelayedRecords
+from garrison.alerts.rotation import ALERTS_JSON
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
@@ -50,15 +51,11 @@ def test_relayed_records_equal_those_that_the_sink_formats_itself(tmp_path: Path
                 arrivals = [
                     Arrival("1", b"[%03d] (web) any->/log" % (n + 1), LOGS[n % 3] % n, at) for n in numbers
                 ]
-                events = [
-                    (arrival, verdict) for arrival in arrivals if (verdict := analyzer.analyze(arrival))
-                ]
-                expected += direct.write([(verdict, b"") for _, verdict in events])
-                lines += relay.write([(verdict, b"") for _, verdict in events])
-                direct.spool_for_history(events)
-                relay.spool_for_history(events)
+                verdicts = analyzer.analyze_batch(arrivals)
+                expected.append(direct.write(verdicts).files[ALERTS_JSON])
+                lines.append(relay.write(verdicts).files[ALERTS_JSON])
             fill = relayed.write_relayed(decode(encode(relay.take_records()), RelayedRecords))
-            assert [line and fill(line) for line in lines] == expected and any(expected)
+            assert list(map(fill, lines)) == expected and any(expected)
         await direct.flush()
         await relayed.flush()
         assert read_files(tmp_path / "relayed") == read_files(tmp_path / "direct") != {}

@@ -7,16 +7,12 @@ from datetime import UTC, timedelta, timezone
 
 import pytest
 
-from garrison.alerts.render import (
-    encode_alert_json_line,
-    format_alert_text,
-    format_archive_line,
-    format_custom_alert,
-    format_firewall_line,
-    format_timestamp,
-    should_archive,
-)
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context
+from garrison.alerts.render import format_timestamp
+from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_TEXT, FIREWALL_TEXT
 from tests.alerts.samples import AT, LOG, event, verdict
+from tests.support.records import format_record
 
 WHEN = b"2026 Nov 25 03:22:55"
 
@@ -27,7 +23,7 @@ def test_a_timestamp_is_formatted_in_the_given_time_zone() -> None:
 
 
 def test_a_manager_alert_is_rendered_in_the_wazuh_alerts_log_format() -> None:
-    assert format_alert_text(verdict(), "1795576975.520", WHEN) == (
+    assert format_record(ALERTS_TEXT, verdict(), 520) == (
         b"** Alert 1795576975.520: - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
         b"2026 Nov 25 03:22:55 gate->/var/log/auth.log\n"
         b"Rule: 200101 (level 3) -> 'sshd: login accepted.'\n"
@@ -46,8 +42,10 @@ def test_an_agent_alert_with_all_fields_is_rendered_in_the_wazuh_alerts_log_form
         dynamic=[(b"a.b", b"[1]"), (b"empty", b""), (b"c", b"d")],
     )
     made = verdict(subject, is_mailed=True, previous=(b"newest", b"older"))
-    assert format_alert_text(made, "5.0", WHEN, (("city", "Bern"),)) == (
-        b"** Alert 5.0: mail  - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
+    assert format_record(
+        ALERTS_TEXT, made, 0, Context(manager_name="gate", labels=lambda agent: (("city", "Bern"),))
+    ) == (
+        b"** Alert 1795576975.0: mail  - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
         b"2026 Nov 25 03:22:55 (web01) 10.0.0.5->/var/log/auth.log\n"
         b"city: Bern\n"
         b"Rule: 200101 (level 3) -> 'sshd: login accepted.'\n"
@@ -79,7 +77,7 @@ def test_a_file_integrity_alert_lists_the_file_attributes() -> None:
         "diff": "1c1",
         "tags": ["a", "b"],
     }
-    text = format_alert_text(verdict(subject, level=7), "5.0", WHEN).split(b"\n", 3)[3]
+    text = format_record(ALERTS_TEXT, verdict(subject, level=7), 0).split(b"\n", 3)[3]
     assert text.decode() == (
         "File '/etc/a' modified\n\nAttributes:\n - Size: 13\n - Permissions: rw-r--r--\n"
         " - Date: Tue Mar  3 10:01:40 2026\n - Inode: 777\n - User: root (0)\n - MD5: 5eb6\n"
@@ -89,10 +87,13 @@ def test_a_file_integrity_alert_lists_the_file_attributes() -> None:
 
 
 def test_events_are_archived_as_one_line_except_keepalives() -> None:
-    assert format_archive_line(event(full_log=b"hello"), WHEN) == WHEN + b" gate->/var/log/auth.log hello\n"
-    assert not should_archive(event(location=b"ossec-keepalive"))
-    assert not should_archive(event(location=b"(a) any->ossec-keepalive"))
-    assert should_archive(event())
+    assert (
+        format_record(ARCHIVES_TEXT, verdict(event(full_log=b"hello")))
+        == WHEN + b" gate->/var/log/auth.log hello\n"
+    )
+    assert not format_record(ARCHIVES_TEXT, verdict(event(location=b"ossec-keepalive")))
+    assert not format_record(ARCHIVES_TEXT, verdict(event(location=b"(a) any->ossec-keepalive")))
+    assert format_record(ARCHIVES_TEXT, verdict(event()))
 
 
 @pytest.mark.parametrize(
@@ -117,24 +118,27 @@ def test_only_firewall_events_with_all_required_fields_produce_a_firewall_log_li
         "dstip": b"10.0.0.9",
         "dstport": b"22",
     }
-    line = format_firewall_line(event(category="firewall", static=six), WHEN)
+    line = format_record(FIREWALL_TEXT, verdict(event(category="firewall", static=six)))
     assert line == WHEN + b" gate->/var/log/auth.log " + word + b" TCP 203.0.113.5:4000->10.0.0.9:22\n"
-    assert format_firewall_line(event(static=six), WHEN) is None
+    assert format_record(FIREWALL_TEXT, verdict(event(static=six))) == b""
     del six["dstport"]
-    assert format_firewall_line(event(category="firewall", static=six), WHEN) is None
+    assert format_record(FIREWALL_TEXT, verdict(event(category="firewall", static=six))) == b""
 
 
 def test_a_custom_alert_format_expands_its_tokens_but_not_tokens_inside_the_log() -> None:
     layout = b"$TIMESTAMP|$FTELL|$RULEALERT|$HOSTNAME|$LOCATION|$RULEID|$RULELEVEL|"
     layout += b"$SRCIP|$DSTUSER|$FULLLOG|$RULECOMMENT|$X"
     subject = event(full_log=b"a\n$RULEID", static={})
-    assert format_custom_alert(layout, verdict(subject, is_mailed=True), "7.9") == (
-        b"7|9|mail |gate|/var/log/auth.log|200101|3|None|None|a\\n$RULEID|sshd: login accepted.|$X\n"
+    assert format_record(
+        ALERTS_TEXT, verdict(subject, is_mailed=True), 9, plan=SinkPlan(custom_layout=layout)
+    ) == (
+        b"1795576975|9|mail |gate|/var/log/auth.log|200101|3|None|None|a\\n$RULEID|sshd: login accepted.|$X\n"
     )
 
 
 def test_an_alert_is_encoded_as_one_json_line_that_keeps_non_utf8_bytes_unchanged() -> None:
-    assert encode_alert_json_line({"a": "\udcff/"}) == b'{"a":"\xff/"}\n'
+    line = format_record(ALERTS_JSON, verdict(event(full_log=b"\xff/\n")))
+    assert b'"full_log":"\xff/\\n"' in line and line.index(b"\n") == len(line) - 1
 
 
 FORGED = (
@@ -153,14 +157,14 @@ def test_log_content_cannot_inject_fake_alerts_or_terminal_escapes_into_text_out
     made = verdict(subject, previous=(FORGED, b"** Alert 6.6: - x"))
     made.description = b"by \n** Alert 7.7"
     for text in (
-        format_alert_text(made, "5.0", WHEN),
-        format_custom_alert(b"$FULLLOG $LOCATION", made, "5.0"),
+        format_record(ALERTS_TEXT, made, 0),
+        format_record(ALERTS_TEXT, made, 0, plan=SinkPlan(custom_layout=b"$FULLLOG $LOCATION")),
     ):
         assert not re.search(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e]", text.decode())
         lines = text.decode().splitlines()
         for head in ("** Alert", "Rule: ", "Src IP: ", "User: ", "2026 ", ""):
             assert sum(line.startswith(head) and bool(line) is bool(head) for line in lines) <= 1, head
-    assert format_archive_line(subject, WHEN).count(b"\n2026 ") == 0
+    assert format_record(ARCHIVES_TEXT, verdict(subject)).count(b"\n2026 ") == 0
 
 
 def test_a_multiline_log_keeps_its_line_breaks_in_the_text_alert() -> None:
@@ -168,7 +172,7 @@ def test_a_multiline_log_keeps_its_line_breaks_in_the_text_alert() -> None:
     made = verdict(
         event(full_log=text, static={}, dynamic=[(b"win.system.message", b'"An account\r\n\r\nSubject:"')])
     )
-    assert format_alert_text(made, "5.0", WHEN).split(b"\n", 3)[3] == (
+    assert format_record(ALERTS_TEXT, made, 0).split(b"\n", 3)[3] == (
         text + b'\nwin.system.message: "An account\r\n\r\nSubject:"\n\n'
     )
 
@@ -178,4 +182,4 @@ def test_text_alerts_escape_control_characters_in_the_log_field_names_and_field_
     for char in "\x00\r\x1b\x1f\x7f\x85\u2028\u202e":
         text = before + char.encode() + b"x"
         subject = event(full_log=text, dynamic=[(text, b"plain"), (b"plain", text)])
-        assert char.encode() not in format_alert_text(verdict(subject), "1.0", WHEN)
+        assert char.encode() not in format_record(ALERTS_TEXT, verdict(subject), 0)

@@ -7,15 +7,15 @@ from dataclasses import replace
 
 import pytest
 
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.response import ActiveResponseSelector, ResponseOrder, ResponseRefused, WhiteList
 from garrison.analysis.event import RuleInfo, Verdict
 from garrison.config.model import RespondingConfig, ResponseConfig
 from garrison.wire.response_order import MAX_ORDER_BYTES
 from tests.alerts.samples import event, rule, verdict
 
-LINES = AlertLineEncoder(Context(manager_name="gate"))
+LINES = RecordFormatter(SinkPlan(), Context(manager_name="gate"))
 DROP = ResponseConfig(name="drop600", executable="drop", timeout_s=600, on_sender=True, level=3)
 AGENT = b"(web01) any->/var/log/auth.log"
 
@@ -23,7 +23,7 @@ AGENT = b"(web01) any->/var/log/auth.log"
 def given(said: Verdict, *responses: ResponseConfig, white: tuple[str, ...] = ()) -> list[ResponseOrder]:
     made = ActiveResponseSelector(RespondingConfig(responses=responses, white_list=white), "node01")
     return made.build_commands(
-        said, made.find_triggered_responses(said), LINES.encode_alert(said, "1795576975.77")
+        said, made.find_triggered_responses(said), LINES.format_alert(said, "1795576975.77")
     )
 
 

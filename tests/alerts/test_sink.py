@@ -16,7 +16,7 @@ import pytest
 
 from garrison.alerts import buffer_store
 from garrison.alerts.record import Context
-from garrison.alerts.rotation import Rotation
+from garrison.alerts.rotation import ALERTS_JSON, Rotation
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.event import Verdict
 from garrison.core.clock import SystemClock
@@ -24,6 +24,7 @@ from garrison.core.tasks import Stop, start_task
 from tests.alerts.disks import FragileDisk
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock
+from tests.support.records import to_batch
 
 Story = Callable[["Stage"], Awaitable[None]]
 
@@ -54,7 +55,7 @@ class Stage:
 
     def write(self, subject: Verdict | None = None, *, log: bytes = b"hello") -> None:
         at = self.clock.now().timestamp()
-        self.sink.write([(subject or verdict(event(at=at, full_log=log)), b"")])
+        self.sink.write(to_batch(subject or verdict(event(at=at, full_log=log))))
 
     def lines(self, name: str) -> list[Any]:
         return [json.loads(line) for line in (self.logs / name).read_bytes().splitlines()]
@@ -142,11 +143,11 @@ def test_alerts_json_gets_only_alerts_and_archives_json_gets_all_events(tmp_path
     assert len((tmp_path / "archives/archives.log").read_bytes().splitlines()) == 4
 
 
-def test_write_returns_the_json_line_for_an_alert_and_none_for_other_events(tmp_path: Path) -> None:
+def test_write_returns_the_json_line_for_an_alert_and_nothing_for_other_events(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
-        (alert,) = stage.sink.write([(verdict(), b"")])
-        assert alert is not None and json.loads(alert)["rule"]["id"] == "200101"
-        assert stage.sink.write([(Verdict(event=event()), b"")]) == [None]
+        alert = stage.sink.write(to_batch(verdict())).files[ALERTS_JSON]
+        assert json.loads(alert)["rule"]["id"] == "200101"
+        assert stage.sink.write(to_batch(Verdict(event=event()))).files[ALERTS_JSON] == b""
 
     play(tmp_path, story)
 
@@ -216,7 +217,7 @@ def test_alert_files_rotate_at_midnight_of_the_local_time_zone(tmp_path: Path) -
             zone=timezone(timedelta(hours=9)),
             offload=inline,
         )
-        sink.write([(verdict(event(at=clock.now().timestamp())), b"")])
+        sink.write(to_batch(verdict(event(at=clock.now().timestamp()))))
         await sink.flush()
 
     asyncio.run(run())
@@ -361,7 +362,7 @@ def test_a_hanging_disk_neither_blocks_shutdown_nor_loses_alerts(
         if is_hanging:
             hangs.clear()
         for log in logs:
-            sink.write([(verdict(event(at=SystemClock().now().timestamp(), full_log=log)), b"")])
+            sink.write(to_batch(verdict(event(at=SystemClock().now().timestamp(), full_log=log))))
             await asyncio.sleep(0.002)
         stop.set()
         await asyncio.wait_for(running, 60)
@@ -449,7 +450,7 @@ def test_alerts_are_written_in_order_with_real_threads(tmp_path: Path) -> None:
         stop = Stop()
         running = start_task(sink.run(stop), name="sink")
         for count in range(2000):
-            sink.write([(verdict(event(full_log=b"%d" % count)), b"")])
+            sink.write(to_batch(verdict(event(full_log=b"%d" % count))))
             if count % 50 == 0:
                 await sink.wait_for_room()
                 await asyncio.sleep(0)
@@ -472,16 +473,16 @@ def test_a_warning_is_logged_if_both_json_and_text_alert_outputs_are_disabled(
 
 
 def test_alert_ids_do_not_depend_on_the_write_batch_size(tmp_path: Path) -> None:
-    pairs = [(verdict(is_alert=is_alert), b"") for is_alert in (True, False, True, True)]
+    verdicts = [verdict(is_alert=is_alert) for is_alert in (True, False, True, True)]
     quiet_lines = []
 
     async def singly(stage: Stage) -> None:
-        for subject, _ in pairs:
+        for subject in verdicts:
             stage.write(subject)
 
     async def together(stage: Stage) -> None:
-        stage.sink.write(pairs)
-        quiet_lines.append(json.loads(stage.sink.format_alert_line(pairs[1][0])))
+        [(_, line)] = stage.sink.write(to_batch(*verdicts), lambda rule: True).responders[1]
+        quiet_lines.append(json.loads(line))
 
     plan = SinkPlan(archives_json=True)
     first, second = play(tmp_path / "singly", singly, plan), play(tmp_path / "together", together, plan)

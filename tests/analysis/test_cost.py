@@ -6,8 +6,8 @@ import cProfile
 import json
 from pathlib import Path
 
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
@@ -36,13 +36,13 @@ def stream() -> list[Arrival]:
 
 def test_an_event_needs_at_most_a_fifth_more_calls_than_recorded() -> None:
     analyzer = Analyzer(compile_program(load_ruleset_from_folder(FOLDER)), host_name=b"gate")
-    lines, arrivals = AlertLineEncoder(Context(manager_name="gate")), stream()
+    lines, arrivals = RecordFormatter(SinkPlan(), Context(manager_name="gate")), stream()
 
     def judge_all() -> None:
         for arrival in arrivals:
             verdict = analyzer.analyze(arrival)
             if verdict is not None and verdict.is_alert:
-                lines.encode_alert(verdict, "1.1")
+                lines.format_alert(verdict, "1.1")
 
     judge_all()  # patterns and indexes are built at their first use
     with cProfile.Profile() as profile:

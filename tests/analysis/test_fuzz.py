@@ -17,12 +17,13 @@ import orjson
 import pytest
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, build_alert_object, build_archive_object
+from garrison.alerts.record import Context
 from garrison.analysis.decoders.tree import iter_decoder_nodes
 from garrison.analysis.event import Arrival
 from garrison.analysis.patterns.work_limit import MAX_S
 from garrison.analysis.run import Analyzer
 from tests.support.cost import slowdown
+from tests.support.records import build_alert_object, build_archive_object
 from tests.support.reference import full_program, reference_path
 
 EVENTS = int(os.environ.get("FUZZ_EVENTS", "400"))

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, build_alert_object, build_archive_object
+from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.event import Arrival
@@ -18,6 +18,7 @@ from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.core.errors import RuleError
+from tests.support.records import build_alert_object, build_archive_object
 from tests.support.starter import starter_program
 
 CONTEXT = Context(manager_name="m", cluster_name="c", node_name="n")

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.record import Context, build_alert_object
+from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
@@ -28,6 +28,7 @@ from garrison.core.errors import RuleError
 from garrison.core.times import parse_end_time
 from tests.analysis.lab import AT, Lab, child
 from tests.sigma.lab import windows
+from tests.support.records import build_alert_object
 
 SEVERE = f'<group name="g,">{child(101, "<match>severe</match>")}</group>'
 FORMER = rb"""<group name="silenced,">

@@ -12,12 +12,15 @@ import itertools
 import random
 import shutil
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar, cast
 
+from garrison_core import Verdicts
+
+from garrison.alerts.record import Records, RuleTest
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
@@ -55,8 +58,6 @@ R = TypeVar("R")
 class AlertFiles:
     """Stands in for `AlertSink`. Verdicts reach `on_verdict` FLUSH_S later, unless the node dies before."""
 
-    format_failures = 0
-
     def __init__(self, on_verdict: Callable[[Verdict, bytes], None], history: list[Arrival]) -> None:
         self.written: Callable[[int], None] = lambda count: None
         self.is_dead = False
@@ -75,14 +76,15 @@ class AlertFiles:
     def is_healthy(self) -> bool:
         return True
 
-    def write(self, verdicts: list[tuple[Verdict, bytes]]) -> list[bytes | None]:
-        if verdicts and not self._buffered:
+    def write(self, verdicts: Verdicts, can_respond: RuleTest | None = None) -> Records:
+        if len(verdicts) and not self._buffered:
             asyncio.get_running_loop().call_later(FLUSH_S, self._write_buffered)
-        self._buffered += verdicts
-        return [None] * len(verdicts)
-
-    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
-        self._history += [arrival for arrival, _ in events]
+        for arrival, verdict in verdicts.to_list():
+            self._buffered += [
+                (layer, arrival.id if arrival else b"") for layer in (verdict, *verdict.further)
+            ]
+            self._history += [arrival] if arrival else []
+        return Records({}, [], [], [], [], [], 0)
 
     def set_analyzed_event_count(self, count: int) -> None:
         self._analyzed = count
@@ -136,11 +138,8 @@ class ChildAnalyzer(AlertFiles):
         await asyncio.sleep(LINK_S / 4)
         return result
 
-    def write(self, verdicts: list[tuple[Verdict, bytes]]) -> list[bytes | None]:
+    def write(self, verdicts: Verdicts, can_respond: RuleTest | None = None) -> Records:
         return self._node.files.write(verdicts)
-
-    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
-        self._node.files.spool_for_history(events)
 
 
 class Node:

@@ -7,19 +7,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from garrison_core import MAX_RECORD_EVENTS
 
-from garrison.alerts.event_spool import SpoolEncoder
-from garrison.alerts.spool_record import MAX_RECORD_EVENTS, format_spool_record
+from garrison.alerts.spool_record import format_spool_record
 from garrison.history.event_rows import join_messages, parse_events
 from garrison.history.reader import HistoryReader
 from garrison.history.source_logs import list_log_paths
 from garrison.history.text import from_duckdb_text
 from tests.history.search.written import CONTEXT, NOON, alert
 from tests.history.written import arrived, seal_all, spool
+from tests.support.records import encode_spool
 
 
 def record_of(*logs: bytes, sequence: int = 1) -> bytes:
-    [batch] = SpoolEncoder(CONTEXT).encode([arrived(alert(NOON, log=log)) for log in logs])
+    [batch] = encode_spool([arrived(alert(NOON, log=log)) for log in logs], CONTEXT)
     return format_spool_record(batch, sequence)
 
 
@@ -61,7 +62,7 @@ def test_a_log_with_every_byte_is_read_back(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("count", "size"), [(MAX_RECORD_EVENTS + 1, 1), (100, 60_000)])
 def test_a_large_batch_becomes_several_records_with_all_events(count: int, size: int) -> None:
-    batches = SpoolEncoder(CONTEXT).encode([arrived(alert(NOON, log=b"x" * size))] * count)
+    batches = encode_spool([arrived(alert(NOON, log=b"x" * size))] * count, CONTEXT)
     assert len(batches) > 1 and sum(batch.events for batch in batches) == count
 
 

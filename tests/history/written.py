@@ -8,7 +8,6 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.event_spool import SpoolEncoder
 from garrison.alerts.rotation import EVENT_SPOOL, DayFile
 from garrison.alerts.spool_record import format_spool_record
 from garrison.analysis.event import Arrival, Verdict
@@ -18,17 +17,17 @@ from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS, Kind, Segment
 from garrison.history.source_logs import list_log_paths, read_log_file_metadata
 from tests.history.search.written import CONTEXT, alert, file_of, lines_of
+from tests.support.records import encode_spool
 
 
 def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:
     """Append events to the spool files of their days."""
-    encoder = SpoolEncoder(CONTEXT)
     sequence = 1 + sum(path.stat().st_size for _, path in list_log_paths(logs, "events"))
     for day, events_of_day in groupby(events, lambda event: date.fromtimestamp(event[0].at)):
         path = logs / DayFile(stream=EVENT_SPOOL, day=day).path
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("ab") as file:
-            for batch in encoder.encode(list(events_of_day)):
+            for batch in encode_spool(events_of_day, CONTEXT):
                 file.write(format_spool_record(batch, sequence))
                 sequence += batch.events
 

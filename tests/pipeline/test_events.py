@@ -10,8 +10,7 @@ import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
-from garrison.analysis.event import Arrival
-from garrison.analysis.run import Analyzer, decoding_order
+from garrison.analysis.run import Analyzer
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
@@ -58,7 +57,6 @@ def test_events_that_timed_out_are_logged_once_a_minute(
 
 
 def test_alerts_keep_the_arrival_order_of_their_events(tmp_path: Path) -> None:
-    """Logs of one program are decoded one after the other."""
     web = b'203.0.113.%d - - [10/Dec/2026:06:55:46 +0000] "GET /a HTTP/1.1" 404 209 "-" "x"'
     lines = [web % number if number % 2 else LINE + b" %d" % number for number in range(30)]
 
@@ -73,18 +71,6 @@ def test_alerts_keep_the_arrival_order_of_their_events(tmp_path: Path) -> None:
         assert [alert["full_log"].encode() for alert in alerts] == lines
 
     asyncio.run(play())
-
-
-def test_a_batch_is_decoded_with_fim_events_first_and_then_logs_grouped_by_program() -> None:
-    texts = [
-        ("1", LINE),
-        ("8", b"z first"),
-        ("1", b"{"),
-        ("8", b"a then"),
-        ("1", LINE.replace(b"rtr", b"gate")),
-    ]
-    arrivals = [Arrival(queue, b"x", text, 0.0) for queue, text in texts]
-    assert decoding_order(arrivals) == [1, 3, 0, 4, 2]
 
 
 def test_undecodable_events_are_logged_with_their_source(

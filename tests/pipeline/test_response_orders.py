@@ -11,8 +11,8 @@ from typing import Any, cast
 
 import pytest
 
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.response import ResponseOrder
 from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
 from garrison.core.tasks import Stop, start_task
@@ -59,22 +59,22 @@ def order(target: str) -> ResponseOrder:
 
 def test_active_responses_are_rate_limited_per_triggering_agent(caplog: pytest.LogCaptureFixture) -> None:
     clock, given = FakeClock(), list[ResponseOrder]()
-    lines = AlertLineEncoder(Context(manager_name="gate"))
-    orders = ActiveResponseTrigger(CONFIG, lambda said: lines.encode_alert(said, "1.0"), given.append, clock)
+    lines = RecordFormatter(SinkPlan(), Context(manager_name="gate"))
+    orders = ActiveResponseTrigger(CONFIG, given.append, clock)
     loud, quiet = verdict(event(agent_id=b"001")), verdict(event(agent_id=b"002"))
     with caplog.at_level(logging.WARNING):
         for _ in range(AGENT_BURST + 500):
-            orders.trigger_responses(loud, None)
+            orders.trigger_responses(loud, lines.format_alert(loud, "1.0"))
     assert (len(given), orders.dropped) == (AGENT_BURST, 500)
     assert len(caplog.records) == 1 and "too many at a time for logs of agent 001" in caplog.text
-    orders.trigger_responses(quiet, None)
+    orders.trigger_responses(quiet, lines.format_alert(quiet, "1.0"))
     assert given[-1].target == "002"
     assert json.loads(given[-1].payload)["parameters"]["alert"]["rule"]["level"] == 3
 
 
 def test_an_active_response_added_by_a_config_reload_triggers_on_the_next_alert() -> None:
     given: list[ResponseOrder] = []
-    orders = ActiveResponseTrigger(ManagerConfig(), lambda said: b"{}", given.append, FakeClock())
+    orders = ActiveResponseTrigger(ManagerConfig(), given.append, FakeClock())
     orders.trigger_responses(verdict(), b"{}\n")
     assert given == []
     orders.apply_config(CONFIG)

@@ -12,8 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context, build_alert_object
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.response import ActiveResponseSelector, ResponseOrder
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
@@ -47,6 +46,7 @@ from tests.sigma import lab as sigma
 from tests.support.clock import FakeClock
 from tests.support.json_lines import read_rows
 from tests.support.played import played
+from tests.support.records import build_alert_object
 from tests.support.reference import reference_path, with_stock_set
 from tests.support.starter import starter_program
 
@@ -116,9 +116,9 @@ def test_an_added_alert_names_its_layer_and_the_first_alert_does_not() -> None:
     first, added = judge(layered(takes(5)), [GUESS] * 8)[-2:]
     (alone,) = judge(layered(rule(5700, "<match>never</match>")), [GUESS])
     (base,) = judge(starter_program(), [GUESS])
-    encoder = AlertLineEncoder(context)
+    encoder = RecordFormatter(SinkPlan(), context)
     for verdict, layer in ((first, None), (added, "starter"), (alone, "starter"), (base, None)):
-        alert = json.loads(encoder.encode_alert(verdict, "1.0"))
+        alert = json.loads(encoder.format_alert(verdict, "1.0"))
         assert alert == build_alert_object(verdict, context, "1.0") and alert["rule"].get("layer") == layer
 
 
@@ -390,7 +390,7 @@ def test_an_earlier_starter_count_joins_the_incident_of_the_stock_count_and_orde
     async def play() -> None:
         clock, agent = FakeClock(), Agent(id="001", name="gate", ip="any", key="k")
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="m"), clock)
-        trigger = ActiveResponseTrigger(config, lambda verdict: b"{}", orders.append, clock)
+        trigger = ActiveResponseTrigger(config, orders.append, clock)
         pipeline = EventPipeline(Analyzer(stock_program(), host_name=b"m"), sink, lambda: AT, trigger)
         pipeline.submit_events([AgentEvent(agent, "1", b"/var/log/x", log.encode(), AT) for log in logs])
         await sink.flush()
@@ -412,7 +412,7 @@ def test_the_break_in_of_the_demo_is_one_incident_with_and_without_the_stock_set
     def group(program: Program) -> tuple[object, ...]:
         analyzer, site = Analyzer(program, host_name=b"m"), Site()
         addresses = {"001": "10.0.0.11", "002": "10.0.0.12"}
-        encoder, at = AlertLineEncoder(Context(manager_name="m", agent_ip=addresses.get)), AT
+        encoder, at = RecordFormatter(SinkPlan(), Context(manager_name="m", agent_ip=addresses.get)), AT
         steps_with_alerts = []
         for step in list_attack_steps(HOSTS, datetime.fromtimestamp(AT, UTC)):
             location = f"[00{step.host + 1}] ({HOSTS[step.host]}) any->/var/log/x".encode()
@@ -421,7 +421,7 @@ def test_the_break_in_of_the_demo_is_one_incident_with_and_without_the_stock_set
                 at += 1
                 first = analyzer.analyze(Arrival("1", location, log.encode(), at))
                 raised = [verdict for verdict in (first, *first.further) if verdict.is_alert]
-                lines += [encoder.encode_alert(verdict, f"{int(at)}.0") for verdict in raised]
+                lines += [encoder.format_alert(verdict, f"{int(at)}.0") for verdict in raised]
             steps_with_alerts.append({json.loads(line)["rule"]["id"] for line in lines})
             for signal in collect_signals(lines)[0]:
                 site.grouper.add(signal)

@@ -39,7 +39,7 @@ def play(folder: Path, lab: SigmaLab, count: int, **lookups: Any) -> tuple[list[
     async def send() -> None:
         sink = AlertSink(folder, SinkPlan(archives_json=True), context, clock)
         config = ManagerConfig(responding=RespondingConfig(responses=RESPONSES))
-        orders = ActiveResponseTrigger(config, sink.format_alert_line, given.append, clock)
+        orders = ActiveResponseTrigger(config, given.append, clock)
         pipeline = EventPipeline(lab.analyzer, sink, lambda: clock.now().timestamp(), orders)
         pipeline.submit_syslog_lines("192.0.2.7", [LINE] * count)
         await sink.flush()

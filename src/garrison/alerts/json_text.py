@@ -9,8 +9,8 @@ Such texts are `bytes`, or `str` with `surrogateescape`.
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Sequence
 from typing import Any, Final
 
 import orjson
@@ -25,44 +25,21 @@ _SHORT: Final = {
     b"\r": b"\\r",
     b"\t": b"\\t",
 }
+_TOKEN: Final = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|[][{}]|[^][{}",:\s]+')
 
 
-def make_disallowed_byte_detection_table(allowed_bytes: bytes) -> bytes:
-    """Return a `bytes.translate` table that alters every byte not in `allowed_bytes`.
-
-    Comparing a text with its translation is the fastest test for such bytes.
-    """
-    return bytes([byte if byte in allowed_bytes else byte ^ 1 for byte in range(256)])
-
-
-PRINTABLE_ASCII: Final = bytes(range(0x20, 0x7F))
-_KEEPS_UNESCAPED: Final = make_disallowed_byte_detection_table(_ESCAPED.sub(b"", PRINTABLE_ASCII))
-_dumps: Final = orjson.dumps
-_SEPARATOR: Final = b"\x7f"
-"""A rare byte that JSON does not escape."""
-_QUOTED_SEPARATOR: Final = b'"\x7f"'
-
-MAX_CHECKED_BYTES: Final = 256
-"""Texts longer than this skip the quick test for "needs no escaping" and go directly to orjson."""
-
-
-def escape_json_string(text: bytes) -> bytes:
-    """Escape `text` for use inside a JSON string; the surrounding quotes are not added."""
-    if len(text) <= MAX_CHECKED_BYTES and text.translate(_KEEPS_UNESCAPED) == text:
-        return text
-    try:
-        return _dumps(text.decode())[1:-1]
-    except UnicodeDecodeError:
-        return _encode_string(text)[1:-1]
-
-
-def encode_json_strings(texts: Sequence[bytes]) -> list[bytes]:
-    """Return each text as a JSON string with its quotes. All are escaped in one step."""
-    escaped = escape_json_string(_SEPARATOR.join(texts))
-    strings = (b'"%b"' % escaped.replace(_SEPARATOR, _QUOTED_SEPARATOR)).split(_SEPARATOR)
-    if len(strings) == len(texts):
-        return strings
-    return [b'"%b"' % escape_json_string(text) for text in texts]  # a text holds the separator
+def decode_json(text: bytes) -> Any:
+    """Return the value of valid JSON of any depth. Invalid UTF-8 appears as with `surrogateescape`."""
+    levels: list[list[Any]] = [[]]
+    for token in _TOKEN.findall(text.decode("utf-8", "surrogateescape")):
+        if token in ("[", "{"):
+            levels.append([])
+        elif token in ("]", "}"):
+            items = levels.pop()
+            levels[-1].append(items if token == "]" else dict(zip(items[::2], items[1::2], strict=True)))
+        else:
+            levels[-1].append(json.loads(token))
+    return levels[0][0]
 
 
 def encode_json(value: Any) -> bytes:

@@ -9,19 +9,16 @@ secret marker, and the offset within its own records. The writer replaces each s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
+from garrison_core import Verdicts
 from msgspec import Struct
 
-from garrison.alerts.batch import RecordBatch
-from garrison.alerts.event_spool import SpoolEncoder
 from garrison.alerts.plan import SinkPlan
-from garrison.alerts.record import Context
-from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT
+from garrison.alerts.record import Context, RecordFormatter, Records, RuleTest
+from garrison.alerts.rotation import ALERTS_JSON, OutputStream
 from garrison.alerts.spool_record import SpoolBatch
-from garrison.analysis.event import Arrival, Verdict
 from garrison.core.entropy import Entropy
-from garrison.core.tally import AlertTally
 
 MARKER_DIGITS, PLACE_DIGITS = 18, 12
 """The two parts of a stand-in. The marker never leaves the node, so no log can contain it."""
@@ -64,59 +61,39 @@ class RecordRelay:
     def __init__(self, plan: SinkPlan, context: Context, entropy: Entropy) -> None:
         lowest = 10 ** (MARKER_DIGITS - 1)
         self._marker = lowest + entropy.below(9 * lowest)
-        self._tally = AlertTally()
-        self._batch = RecordBatch(plan, context, None, self._tally)
-        self._counted = self._batch.records.get(ALERTS_TEXT, self._batch.records.get(ALERTS_JSON, []))
-        self._spool_encoder = SpoolEncoder(context) if plan.spool else None
-        self._levels: list[int] = []
-        self._lines: list[bytes] = []
-        self._spool: list[SpoolBatch] = []
+        self._formatter = RecordFormatter(plan, context)
+        self._stand_ins = 1 if plan.custom_layout is None else plan.custom_layout.count(b"$FTELL")
+        """The number of stand-ins in one record of the file that gives the offsets."""
+        self._others = [stream for stream in plan.enabled_streams() if stream != ALERTS_JSON]
+        self._kept: list[Records] = []
+        self._place = 0
         self.written: Callable[[int], None] = lambda count: None
 
-    @property
-    def format_failures(self) -> int:
-        """The number of verdicts whose records could not be formatted."""
-        return self._batch.failures
-
-    def write(self, verdicts: list[tuple[Verdict, bytes]]) -> list[bytes | None]:
-        """Format and keep the records of each (verdict, event id) pair, and return what `AlertSink.write` returns."""
-        self._batch.start_batch(self._marker * 10**PLACE_DIGITS + sum(map(len, self._counted)))
-        lines = self._batch.add_verdicts(verdicts)
-        for (verdict, _), line in zip(verdicts, lines, strict=True):
-            if line is not None:
-                self._levels.append(verdict.level)
-                self._lines.append(line)
-        return lines
-
-    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
-        """Encode and keep analyzed events for the history spool."""
-        if self._spool_encoder is not None:
-            self._spool += self._spool_encoder.encode(events)
-
-    def format_alert_line(self, verdict: Verdict) -> bytes:
-        """Return the alert line of a verdict of the last `write`, with a stand-in in its id."""
-        return self._batch.format_alert_line(verdict)
+    def write(self, verdicts: Verdicts, can_respond: RuleTest | None = None) -> Records:
+        """Format and keep the records of a batch, and return them as `AlertSink.write` does, but with stand-ins."""
+        records = self._formatter.format_batch(
+            verdicts, self._marker * 10**PLACE_DIGITS + self._place, can_respond
+        )
+        self._kept.append(records)
+        self._place += sum(records.sizes)
+        return records
 
     def take_records(self) -> RelayedRecords:
         """Remove and return all kept records."""
-        marker, records = b"%d" % self._marker, self._batch.records
-        taken = RelayedRecords(
-            marker,
-            [(len(record), record.count(marker)) for record in self._counted],
-            self._levels,
-            self._tally.pop_unwritten_event_times(),
-            b"".join(self._lines),
-            {
-                stream.link_path: b"".join(listed)
-                for stream, listed in records.items()
-                if listed and stream != ALERTS_JSON
-            },
-            self._spool,
+        kept, self._kept, self._place = self._kept, [], 0
+
+        def join(stream: OutputStream) -> bytes:
+            return b"".join([records.files[stream] for records in kept])
+
+        return RelayedRecords(
+            b"%d" % self._marker,
+            [(size, self._stand_ins) for records in kept for size in records.sizes if size],
+            [level for records in kept for level in records.levels],
+            [at for records in kept for at in records.times],
+            join(ALERTS_JSON),
+            {stream.link_path: text for stream in self._others if (text := join(stream))},
+            [batch for records in kept for batch in records.spool],
         )
-        self._levels, self._lines, self._spool = [], [], []
-        for listed in records.values():
-            listed.clear()
-        return taken
 
     def set_analyzed_event_count(self, event_count: int) -> None:
         """Pass the count to `written` at once."""

@@ -1,19 +1,7 @@
-"""Formats the text outputs: alerts.log, archives.log and firewall.log. Pure.
+"""Formats the parts of the text files that the core does not know: times, and the lines of a file integrity alert. Pure.
 
-    ** Alert 1795576975.520: - syslog,sshd,authentication_success,
-    2026 Nov 25 03:22:55 gate->/var/log/auth.log
-    Rule: 200110 (level 3) -> 'sshd: login accepted.'
-    Src IP: 203.0.113.9
-    Src Port: 4001
-    User: ana
-    Mar  3 10:00:00 gate sshd[411]: Accepted password for ana from 203.0.113.9 port 4001 ssh2
-    method: password
-                                                              <- an empty line ends the record
-
-Line breaks of a log are kept, because programs that read these files expect them. A line of a log that looks like a line
-of the record gets a tab in front, so that nobody can forge an alert with a log. Control characters, terminal codes and
-changes of text direction are escaped; all other text is unchanged.
-Source: docs/protocol/alerts.md 3, 7.2.
+Control characters are escaped, and a line of a diff that looks like a line of the record gets a tab in front. The core
+does the same for logs. Source: docs/protocol/alerts.md 3, 7.2.
 """
 
 from __future__ import annotations
@@ -21,219 +9,22 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import datetime, tzinfo
-from operator import itemgetter
 from typing import Any, Final
 
-from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, make_disallowed_byte_detection_table
-from garrison.alerts.labels import Labels
 from garrison.alerts.rotation import MONTHS
-from garrison.analysis.event import Event, Verdict
+from garrison.alerts.stored_text import encode_log_text
 from garrison.core.log import FOREIGN_BYTES, printable
 
-KEEPALIVE_LOCATION: Final = b"ossec-keepalive"
-MAX_TOKEN_BYTES: Final = 1023
-"""Maximum length of each value substituted into `custom_alert_output`, as in Wazuh."""
 TEXT_END: Final = b"\n\n"
 LINE_END: Final = b"\n"
 
-_ADDRESS_LINES: Final[tuple[tuple[str, bytes], ...]] = (
-    ("srcip", b"Src IP: "),
-    ("srcport", b"Src Port: "),
-    ("dstip", b"Dst IP: "),
-    ("dstport", b"Dst Port: "),
-    ("dstuser", b"User: "),
-)
-_KEEPS_LINE: Final = make_disallowed_byte_detection_table(PRINTABLE_ASCII + b"\t")
-_get_value: Final = itemgetter(1)
-_PLAIN_LINES: Final = PRINTABLE_ASCII + b"\n\r\t"
-_KEPT_IN_LINE: Final = FOREIGN_BYTES | {"\t"}
 _KEPT_IN_LINES: Final = FOREIGN_BYTES | set("\n\r\t")
 _LONE_RETURN: Final = re.compile(rb"\r(?!\n|\Z)")
 """A lone carriage return: the text after it would hide the beginning of the line on a terminal."""
 _HEADS: Final = rb"\*\* Alert|Rule: \d|Src (?:IP|Port|Location): |Dst (?:IP|Port|Location): |User: "
-_LIKE_FIRST_LINE: Final = re.compile(_HEADS)
 _LIKE_NEXT_LINE: Final = re.compile(
     rb"\n(?=\n|\Z|\d{4} [A-Z][a-z]{2} \d\d |Attributes:|What changed:|Tags:|" + _HEADS + rb")"
 )
-_FIREWALL_FIELDS: Final = ("action", "protocol", "srcip", "srcport", "dstip", "dstport")
-_FIREWALL_WORDS: Final = {b"DROP": b"drb", b"CLOSED": b"ct", b"ALLOW": b"apo"}
-
-
-def encode_alert_json_line(alert: Mapping[str, Any]) -> bytes:
-    """Return one line of alerts.json or archives.json."""
-    return encode_json(alert) + LINE_END
-
-
-def format_timestamp(unix_time: float, zone: tzinfo | None = None) -> bytes:
-    """Format a Unix time like `2026 Nov 25 03:22:55`, in `zone` or else in the system's time zone."""
-    local = datetime.fromtimestamp(unix_time, zone)
-    return f"{local.year:04d} {MONTHS[local.month - 1]} {local:%d %H:%M:%S}".encode()
-
-
-def location_with_host(event: Event) -> bytes:
-    """Return the event's location with its host in front, as the plain-text logs show it: `(web01)
-    10.0.0.5->/var/log/x`, or `gate->/var/log/x`.
-    """
-    return _escape_bytes_to_one_line(
-        event.location if event.location.startswith(b"(") else event.hostname + b"->" + event.location
-    )
-
-
-def _escape_bytes_to_one_line(text: bytes) -> bytes:
-    """Escape the line breaks and control characters in untrusted text, so that it stays on one line."""
-    return (
-        text if text.translate(_KEEPS_LINE) == text else _escape_unprintable_characters(text, _KEPT_IN_LINE)
-    )
-
-
-def _escape_multiline(text: bytes, *, is_written_by_analyzer: bool = False) -> bytes:
-    """Escape control characters in untrusted multi-line text, and indent lines that could forge a record in alerts.log.
-
-    Pass `is_written_by_analyzer` for text that Garrison itself generated; its lines are not indented.
-    """
-    if text.translate(_KEEPS_LINE) == text:
-        return text
-    if not text.translate(None, _PLAIN_LINES).decode("utf-8", "ignore").isprintable():
-        text = _escape_unprintable_characters(text, _KEPT_IN_LINES)
-    if ord("\r") in text:
-        text = _LONE_RETURN.sub(rb"\\x0d", text)
-    return text if is_written_by_analyzer else _LIKE_NEXT_LINE.sub(b"\n\t", text)
-
-
-def _escape_unprintable_characters(text: bytes, allowed_chars: frozenset[str]) -> bytes:
-    shown = printable(text.decode("utf-8", "surrogateescape"), None, allowed_chars=allowed_chars)
-    return shown.encode("utf-8", "surrogateescape")
-
-
-def _escape_full_log(text: bytes, *, is_written_by_analyzer: bool = False) -> bytes:
-    """Escape a log message for alerts.log, and also indent its first line if that could be mistaken for a record
-    header.
-    """
-    shown = _escape_multiline(text, is_written_by_analyzer=is_written_by_analyzer)
-    return b"\t" + shown if _LIKE_FIRST_LINE.match(shown) else shown
-
-
-def format_alert_text(verdict: Verdict, alert_id: str, timestamp: bytes, labels: Labels = ()) -> bytes:
-    """Format one record of alerts.log. `timestamp` is the event's formatted time. The verdict must have a rule."""
-    rule, event = verdict.rule, verdict.event
-    assert rule is not None
-    mail = b" mail " if verdict.is_mailed else b""
-    lines = [
-        b"** Alert %s:%s - %s" % (alert_id.encode(), mail, rule.groups),
-        b"%s %s" % (timestamp, location_with_host(event)),
-    ]
-    for label, shown in labels:
-        lines.append(_escape_bytes_to_one_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
-    numbers = f"{rule.id} (level {rule.level})".encode()
-    lines.append(b"Rule: %s -> '%s'" % (numbers, _escape_bytes_to_one_line(verdict.description)))
-    if static := event.static:
-        for key, head in _ADDRESS_LINES:
-            if key in static:
-                lines.append(head + _escape_bytes_to_one_line(static[key]))
-    lines.append(_escape_full_log(event.full_log, is_written_by_analyzer=event.extra is not None))
-    if event.extra is not None:
-        lines += _format_fim_lines(event.extra)
-    elif event.dynamic:
-        lines += _format_field_lines(event.dynamic)
-    for match in rule.matches:
-        text = f"sigma.{match.id}: level {match.level}: {match.title}"
-        lines.append(
-            _escape_bytes_to_one_line((f"{text} ({match.author})" if match.author else text).encode())
-        )
-    for log in verdict.previous:
-        lines.append(_escape_full_log(log))
-    lines.append(LINE_END)
-    return LINE_END.join(lines)
-
-
-def _format_field_lines(fields: list[tuple[bytes, bytes]]) -> list[bytes]:
-    """Return `name: value` for each field that has a value."""
-    fields = list(filter(_get_value, fields))
-    lines = list(map(b": ".join, fields))
-    if (text := b"".join(lines)).translate(_KEEPS_LINE) != text:
-        for place, line in enumerate(lines):
-            if line.translate(_KEEPS_LINE) != line:
-                name, value = fields[place]
-                lines[place] = b"%s: %s" % (_escape_bytes_to_one_line(name), _escape_multiline(value))
-    return lines
-
-
-def format_archive_line(event: Event, timestamp: bytes) -> bytes:
-    """Return one line of archives.log."""
-    return b"%s %s %s\n" % (
-        timestamp,
-        location_with_host(event),
-        _escape_multiline(event.full_log, is_written_by_analyzer=event.extra is not None),
-    )
-
-
-def should_archive(event: Event) -> bool:
-    """Return True if the event belongs in the archives. Only agent keepalive events are excluded."""
-    return event.location != KEEPALIVE_LOCATION and not event.location.endswith(b"->" + KEEPALIVE_LOCATION)
-
-
-def format_firewall_line(event: Event, timestamp: bytes) -> bytes | None:
-    """Format a firewall event as a line of firewall.log.
-
-    Returns None for other events, and if the action, the protocol, an address or a port is missing.
-    """
-    if event.category != "firewall":
-        return None
-    values = [event.static.get(name) for name in _FIREWALL_FIELDS]
-    if not all(values):
-        return None
-    action, protocol, srcip, srcport, dstip, dstport = (
-        _escape_bytes_to_one_line(value or b"") for value in values
-    )
-    return b"%s %s %s %s %s:%s->%s:%s\n" % (
-        timestamp,
-        location_with_host(event),
-        _normalize_firewall_action(action),
-        protocol,
-        srcip,
-        srcport,
-        dstip,
-        dstport,
-    )
-
-
-def _normalize_firewall_action(action: bytes) -> bytes:
-    lowered = action.lower()
-    for normalized, initials in _FIREWALL_WORDS.items():
-        if lowered[:1] in (initials[n : n + 1] for n in range(len(initials))):
-            return normalized
-    if b"drop" in lowered:
-        return b"DROP"
-    return b"ALLOW" if b"accept" in lowered or b"allow" in lowered else b"UNKNOWN"
-
-
-_TOKEN: Final = re.compile(
-    rb"\$(TIMESTAMP|FTELL|RULEALERT|HOSTNAME|LOCATION|RULEID|RULELEVEL|RULECOMMENT|RULEGROUP|SRCIP|DSTUSER|FULLLOG)"
-)
-
-
-def format_custom_alert(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
-    """Format an alert with the `custom_alert_output` layout. Tokens that appear inside the log text are not expanded."""
-    rule, event = verdict.rule, verdict.event
-    assert rule is not None
-    seconds, _, offset = alert_id.partition(".")
-    values = {
-        b"TIMESTAMP": seconds.encode(),
-        b"FTELL": offset.encode(),
-        b"RULEALERT": b"mail " if verdict.is_mailed else b"",
-        b"HOSTNAME": _escape_bytes_to_one_line(event.hostname) or b"None",
-        b"LOCATION": _escape_bytes_to_one_line(event.location) or b"None",
-        b"RULEID": b"%d" % rule.id,
-        b"RULELEVEL": b"%d" % rule.level,
-        b"RULECOMMENT": _escape_bytes_to_one_line(verdict.description),
-        b"RULEGROUP": rule.groups,
-        b"SRCIP": _escape_bytes_to_one_line(event.static.get("srcip") or b"None"),
-        b"DSTUSER": _escape_bytes_to_one_line(event.static.get("dstuser") or b"None"),
-        b"FULLLOG": _escape_bytes_to_one_line(event.full_log.replace(b"\r", b"\\r").replace(b"\n", b"\\n")),
-    }
-    return _TOKEN.sub(lambda match: values[match[1]][:MAX_TOKEN_BYTES], layout) + LINE_END
-
-
 _ATTRIBUTE_LINES: Final = (
     ("perm_after", "Permissions"),
     ("win_perm_after", "Permissions"),
@@ -260,7 +51,13 @@ _AUDIT_LINES: Final = (
 )
 
 
-def _format_fim_lines(syscheck: Mapping[str, Any]) -> list[bytes]:
+def format_timestamp(unix_time: float, zone: tzinfo | None = None) -> bytes:
+    """Format a Unix time like `2026 Nov 25 03:22:55`, in `zone` or else in the system's time zone."""
+    local = datetime.fromtimestamp(unix_time, zone)
+    return f"{local.year:04d} {MONTHS[local.month - 1]} {local:%d %H:%M:%S}".encode()
+
+
+def format_fim_lines(syscheck: Mapping[str, Any]) -> list[bytes]:
     """Format the attribute, audit, diff and tag lines of a file integrity alert for alerts.log.
 
     `syscheck` is the alert's object of that name.
@@ -282,11 +79,19 @@ def _format_fim_lines(syscheck: Mapping[str, Any]) -> list[bytes]:
         if value := (audit.get(part) or {}).get(key):
             lines.append(_escape_str_to_one_line(f" - (Audit) {title}: {value}"))
     if syscheck.get("diff"):
-        diff = _escape_multiline(str(syscheck["diff"]).encode("utf-8", "surrogateescape"))
+        diff = _escape_diff(str(syscheck["diff"]))
         lines += ["", "What changed:", diff.decode("utf-8", "surrogateescape")]
     if syscheck.get("tags"):
         lines += ["", "Tags:", *(_escape_str_to_one_line(f" - {tag}") for tag in syscheck["tags"])]
-    return [line.encode("utf-8", "surrogateescape") for line in lines]
+    return list(map(encode_log_text, lines))
+
+
+def _escape_diff(diff: str) -> bytes:
+    text = encode_log_text(diff).decode(
+        "utf-8", "surrogateescape"
+    )  # invalid bytes may join to a control character
+    shown = encode_log_text(printable(text, None, allowed_chars=_KEPT_IN_LINES))
+    return _LIKE_NEXT_LINE.sub(b"\n\t", _LONE_RETURN.sub(rb"\\x0d", shown))
 
 
 def _escape_str_to_one_line(text: str) -> str:

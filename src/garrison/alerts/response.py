@@ -86,6 +86,22 @@ class ActiveResponseSelector:
         rule_info = verdict.rule
         if rule_info is None or not verdict.is_recorded or not self._bindings or verdict.log_span_s:
             return ()
+        responses = self._list_responses(rule_info)
+        if verdict.event.queue == AUDIT_QUEUE:
+            return tuple(response for response in responses if rule_info.id in response.rules_id)
+        if verdict.responds_by_id_only:
+            return tuple(
+                response
+                for response in responses
+                if rule_info.id in response.rules_id or (response.takes_added_alerts and verdict.is_alert)
+            )
+        return responses
+
+    def can_respond(self, rule_info: RuleInfo) -> bool:
+        """Return True if some verdict of this rule may trigger an active response."""
+        return bool(self._list_responses(rule_info))
+
+    def _list_responses(self, rule_info: RuleInfo) -> tuple[ResponseConfig, ...]:
         responses = self._responses_by_rule.get(rule_info)
         if responses is None:
             if len(self._responses_by_rule) >= MAX_CACHED_RULES:  # rules of earlier rulesets
@@ -94,14 +110,6 @@ class ActiveResponseSelector:
                 response
                 for response, group_test in self._bindings
                 if rule_triggers_response(rule_info, response, group_test)
-            )
-        if verdict.event.queue == AUDIT_QUEUE:
-            return tuple(response for response in responses if rule_info.id in response.rules_id)
-        if verdict.responds_by_id_only:
-            return tuple(
-                response
-                for response in responses
-                if rule_info.id in response.rules_id or (response.takes_added_alerts and verdict.is_alert)
             )
         return responses
 

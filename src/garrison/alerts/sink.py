@@ -1,4 +1,4 @@
-"""Writes a node's alert, archive and firewall logs: `batch` formats the analysis results as records, and `buffer_store`
+"""Writes a node's alert, archive and firewall logs: `record` formats the analysis results as records, and `buffer_store`
 writes them to disk.
 """
 
@@ -6,20 +6,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from datetime import tzinfo
 from pathlib import Path
 
-from garrison.alerts.batch import RecordBatch
+from garrison_core import Verdicts
+
 from garrison.alerts.buffer_store import Offload, OutputBuffers
-from garrison.alerts.event_spool import SpoolEncoder
 from garrison.alerts.plan import SinkPlan
-from garrison.alerts.record import Context
+from garrison.alerts.record import Context, RecordFormatter, Records, RuleTest
 from garrison.alerts.relay import RelayedRecords
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, EVENT_SPOOL
-from garrison.alerts.spool_record import SpoolBatch, format_spool_record
+from garrison.alerts.spool_record import format_spool_record
 from garrison.alerts.store import Disk, SystemDisk
-from garrison.analysis.event import Arrival, Verdict
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
 
@@ -53,8 +52,7 @@ class AlertSink(OutputBuffers):
         Without that path, those records are lost.
         """
         super().__init__(logs_folder, plan, clock, zone, disk or SystemDisk(), offload, unwritten_path)
-        self._batch = RecordBatch(plan, context, zone, self._tally)
-        self._spool_encoder = SpoolEncoder(context)
+        self._formatter = RecordFormatter(plan, context, zone)
         self._next_sequence = int(clock.now().timestamp() * 1e6) + 1
         self._offset_store = self._stores.get(ALERTS_TEXT) or self._stores.get(ALERTS_JSON)
 
@@ -64,19 +62,15 @@ class AlertSink(OutputBuffers):
             log.warning("alerts.json and alerts.log are both disabled: no alerts are written")
         await super().run(stop)
 
-    def write(self, verdicts: Iterable[tuple[Verdict, bytes]]) -> list[bytes | None]:
-        """Format and buffer the alert, archive and firewall records for each (verdict, event id) pair.
-
-        Returns one entry per pair: its alerts.json line, or None if the event raised no alert.
-        """
-        self._batch.start_batch(self._find_next_offset())
-        lines = self._batch.add_verdicts(verdicts)
-        for stream, records in self._batch.records.items():
-            if records:
-                self._stores[stream].buffer_records(*records)
-                records.clear()
+    def write(self, verdicts: Verdicts, can_respond: RuleTest | None = None) -> Records:
+        """Format and buffer all records of a batch, and return them. `can_respond` selects their `responders`."""
+        records = self._formatter.format_batch(verdicts, self._find_next_offset(), can_respond)
+        for stream, store in self._stores.items():
+            if data := records.files.get(stream):
+                store.buffer_records(data)
                 self._has_work.set()
-        return lines
+        self._count_and_spool(records)
+        return records
 
     def write_relayed(self, records: RelayedRecords) -> Callable[[bytes], bytes]:
         """Buffer the records of an analyzer process. Return the function that gives their texts the true alert ids."""
@@ -85,9 +79,7 @@ class AlertSink(OutputBuffers):
             if data := records.alerts if stream == ALERTS_JSON else records.others.get(stream.link_path):
                 store.buffer_records(fill(data))
                 self._has_work.set()
-        for level, at in zip(records.levels, records.times, strict=True):
-            self._tally.record_accepted_alert(level, at)
-        self._buffer_spool_batches(records.spool)
+        self._count_and_spool(records)
         return fill
 
     def _find_next_offset(self) -> int:
@@ -95,25 +87,10 @@ class AlertSink(OutputBuffers):
             self._rotate_files_if_due(self._clock.now())
         return self._offset_store.offset if self._offset_store else 0
 
-    @property
-    def format_failures(self) -> int:
-        """The number of verdicts whose records could not be formatted."""
-        return self._batch.failures
-
-    def spool_for_history(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
-        """Append analyzed events to the history spool, which is later sealed into Parquet. Call this after `write`."""
-        if self._plan.spool:
-            self._buffer_spool_batches(self._spool_encoder.encode(events))
-
-    def _buffer_spool_batches(self, batches: list[SpoolBatch]) -> None:
-        for batch in batches:
+    def _count_and_spool(self, records: Records | RelayedRecords) -> None:
+        for level, at in zip(records.levels, records.times, strict=True):
+            self._tally.record_accepted_alert(level, at)
+        for batch in records.spool:
             self._stores[EVENT_SPOOL].buffer_records(format_spool_record(batch, self._next_sequence))
             self._next_sequence += batch.events
             self._has_work.set()
-
-    def format_alert_line(self, verdict: Verdict) -> bytes:
-        """Format an analyzed event as an alerts.json line without writing it.
-
-        The verdict must come from the most recent `write` call.
-        """
-        return self._batch.format_alert_line(verdict)

@@ -1,4 +1,4 @@
-"""One record of the history spool: a batch of analyzed events. Pure.
+"""One record of the history spool: a batch of analyzed events, which the core encodes. Pure.
 
     #2 TIME_MS SEQUENCE COUNT STAND_IN CHECKSUM BODY \\n
 
@@ -24,13 +24,11 @@ import msgspec
 from msgspec import Struct
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.stored_text import PlainTexts
+from garrison.alerts.stored_text import PlainTexts, encode_log_text
 from garrison.core.errors import GarrisonError
 
 AGE_FIELD = "garrison.age_ms"
 """The decoded field that holds the age of a late event. It is no column, so that all releases read the same files."""
-MAX_RECORD_EVENTS = 2_000
-"""A larger batch is divided into several records."""
 
 _WINDOWS = "win.eventdata"
 FIELD_COLUMNS = {
@@ -99,16 +97,7 @@ class DamagedRecordError(GarrisonError):
 
 
 _HEAD = re.compile(rb"#2 \d{1,13} (\d{1,18}) (\d{1,4}) (\d{1,3}) ([0-9a-f]{8}) ")
-_encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(SpoolColumns).decode
-
-
-def encode_spool_batch(columns: SpoolColumns) -> SpoolBatch:
-    """Encode the columns of at least one event."""
-    body = _encode(columns)
-    stand_in = next((byte for byte in range(255, 10, -1) if byte not in body), 0)
-    body = body.replace(b"\n", bytes([stand_in])) if stand_in else binascii.b2a_base64(body, newline=False)
-    return SpoolBatch(columns.times_us[0] // 1000, len(columns.times_us), stand_in, zlib.crc32(body), body)
 
 
 def format_spool_record(batch: SpoolBatch, sequence: int) -> bytes:
@@ -133,24 +122,20 @@ def parse_spool_record(line: bytes) -> tuple[int, SpoolColumns]:
         raise DamagedRecordError(int(head[2]) or 1) from error
 
 
-def pick_column_values(fields: Mapping[str, bytes]) -> list[bytes | None]:
-    """Return the values of FIELD_COLUMNS, and then the texts with hashes, from decoded fields by their dotted names."""
+def pick_column_values(fields: Mapping[str, Any]) -> list[bytes | None]:
+    """Return the values of FIELD_COLUMNS, and then the texts with hashes, from fields by their dotted names.
+
+    A value that is no text counts as its JSON.
+    """
     values: list[Any] = [None] * (_HASH_PLACE + 1)
     for name in sorted(_NAMES.intersection(fields), key=_get_rank):
+        if (value := fields[name]) is None:
+            continue
+        if not isinstance(value, bytes):
+            value = encode_log_text(value) if isinstance(value, str) else encode_json(value)
         place = _PLACES[name]
         if values[place] is None:
-            values[place] = fields[name]
+            values[place] = value
         elif place == _HASH_PLACE:
-            values[place] += b" " + fields[name]
+            values[place] += b" " + value
     return values
-
-
-def pick_json_column_values(fields: Mapping[str, Any]) -> list[bytes | None]:
-    """Return the same as `pick_column_values` for JSON values. A value that is no text counts as its JSON."""
-    return pick_column_values(
-        {
-            name: value.encode("utf-8", "surrogateescape") if isinstance(value, str) else encode_json(value)
-            for name in _NAMES.intersection(fields)
-            if (value := fields[name]) is not None
-        }
-    )

@@ -35,6 +35,11 @@ def encode_plain_texts(texts: Sequence[bytes]) -> PlainTexts:
     return PlainTexts(b"1" * len(texts), b"".join(pieces))
 
 
+def encode_log_text(text: str) -> bytes:
+    """Return the bytes of a text that was decoded with `surrogateescape`."""
+    return text.encode("utf-8", "surrogateescape")
+
+
 def to_duckdb_text(text: bytes) -> bytes:
     """Convert a text to valid UTF-8 for DuckDB, by reversibly replacing invalid bytes with private-use characters."""
     try:

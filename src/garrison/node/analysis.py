@@ -79,9 +79,7 @@ class Analysis:
         self.outputs = AlertSink(
             home.logs, build_sink_plan(config), alert_metadata, clock, unwritten_path=home.unwritten_alerts
         )
-        self._rule_orders = ActiveResponseTrigger(
-            config, self.outputs.format_alert_line, listeners.on_response, clock
-        )
+        self._rule_orders = ActiveResponseTrigger(config, listeners.on_response, clock)
         self.pipeline = EventPipeline(
             self.ruleset_reloader.analyzer,
             self.outputs,

@@ -15,10 +15,12 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
+from garrison_core import Verdicts
 from msgspec import Struct
 
 from garrison.alerts.relay import RecordRelay, RelayedRecords
 from garrison.alerts.response import ResponseOrder
+from garrison.alerts.rotation import ALERTS_JSON
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
@@ -212,11 +214,10 @@ class EventPipeline:
     def _write_session_verdicts(self, session: DetectionSession) -> None:
         if session.finished:
             finished, session.finished = session.finished, []
-            self._write_alerts_and_trigger_responses(finished)
-            self._outputs.spool_for_history(finished)
+            self._write_verdicts(Verdicts(finished))
         if session.added:
             added, session.added = session.added, []
-            self._write_verdicts([(verdict, b"") for verdict in added])
+            self._write_verdicts(Verdicts([(None, verdict) for verdict in added]))
         self._count_failed_events()
         count = self.router.find_oldest_position(session.count_finished(self.received))
         if count > self._finished:
@@ -237,8 +238,7 @@ class EventPipeline:
         for request in batch.dump_requests:
             self._on_dump_request(request)
         if self._on_alert is not None:
-            for level, line in zip(records.levels, fill(records.alerts).split(b"\n"), strict=False):
-                self._on_alert(level, line + b"\n")
+            self._pass_to_listener(self._on_alert, records.levels, fill(records.alerts))
 
     def note_progress(self, analyzer: int, taken: int, finished: int) -> None:
         """Note how many events an analyzer process has read and finished. The outputs must have their records."""
@@ -377,9 +377,7 @@ class EventPipeline:
             else session.evaluate(position, arrivals)
         )
         self._count_failed_events()
-        events = verdicts.to_list()
-        self._write_alerts_and_trigger_responses(events)
-        self._outputs.spool_for_history(events)
+        self._write_verdicts(verdicts)
         if session is None:
             self._outputs.set_analyzed_event_count(self.received)
         else:
@@ -395,28 +393,31 @@ class EventPipeline:
         state = self._analyzer.state
         self.failed, state.failed = self.failed + state.failed, 0
 
-    def _write_alerts_and_trigger_responses(self, events: list[tuple[Arrival, Verdict]]) -> None:
-        verdicts: list[tuple[Verdict, bytes]] = []
-        for arrival, verdict in events:
-            verdicts.append((verdict, arrival.id))
-            for further in verdict.further:
-                verdicts.append((further, arrival.id))
-        self._write_verdicts(verdicts)
+    def _write_verdicts(self, verdicts: Verdicts) -> None:
+        orders = self._orders
+        records = self._outputs.write(verdicts, None if orders is None else orders.can_respond)
+        self.failed += records.failures
+        self.alerts += len(records.levels)
+        if orders is not None:
+            for layers in records.responders:
+                self._trigger_responses(orders, layers)
+        if self._on_alert is not None:
+            self._pass_to_listener(self._on_alert, records.levels, records.files[ALERTS_JSON])
 
-    def _write_verdicts(self, verdicts: list[tuple[Verdict, bytes]]) -> None:
-        failed_before = self._outputs.format_failures
-        lines = self._outputs.write(verdicts)
-        self.failed += self._outputs.format_failures - failed_before
-        self.alerts += len(lines) - lines.count(None)
-        layers: tuple[Verdict, ...] = ()
-        for (verdict, _), line in zip(verdicts, lines, strict=True):
-            if verdict not in layers:
-                layers = (verdict, *verdict.further)
+    def _trigger_responses(self, orders: ActiveResponseTrigger, layers: list[tuple[Verdict, bytes]]) -> None:
+        for place, (verdict, line) in enumerate(layers):
             try:
-                if self._orders is not None:
-                    self._orders.trigger_responses(verdict, line, layers[: layers.index(verdict)])
-                if line is not None and self._on_alert is not None:
-                    self._on_alert(verdict.level, line)
+                orders.trigger_responses(verdict, line, [earlier for earlier, _ in layers[:place]])
             except Exception:  # a bug that one alert triggers must not cost the others their responses
                 self.failed += 1
-                log.exception("An alert could not be passed to its responses or listeners.")
+                log.exception("An alert could not be passed to its responses.")
+
+    def _pass_to_listener(
+        self, listener: Callable[[int, bytes], None], levels: list[int], lines: bytes
+    ) -> None:
+        for level, line in zip(levels, lines.split(b"\n"), strict=False):
+            try:
+                listener(level, line + b"\n")
+            except Exception:  # a bug that one alert triggers must not hide the others
+                self.failed += 1
+                log.exception("An alert could not be passed to its listeners.")

@@ -33,17 +33,15 @@ log = logging.getLogger(__name__)
 class ActiveResponseTrigger:
     """Triggers the active responses for the verdicts of one analyzer.
 
-    `format_alert` builds the alert line for a verdict that was not written as an alert.
+    `can_respond` tests if a rule has a response; it is None if none is configured. Each configuration gets a new object.
     """
 
     def __init__(
         self,
         config: ManagerConfig,
-        format_alert: Callable[[Verdict], bytes],
         dispatch: Callable[[ResponseOrder], None],
         clock: Clock,
     ) -> None:
-        self._format_alert = format_alert
         self.dispatch = dispatch
         self._clock = clock
         self._agent_limit = RateLimit(burst=AGENT_BURST, per_s=AGENT_PER_S)
@@ -59,13 +57,14 @@ class ActiveResponseTrigger:
         self._responses = ActiveResponseSelector(
             config.responding, cluster.node_name if cluster.present else ""
         )
+        self.can_respond = self._responses.can_respond if config.responding.responses else None
 
     def trigger_responses(
-        self, verdict: Verdict, alert_line: bytes | None, earlier_verdicts: Sequence[Verdict] = ()
+        self, verdict: Verdict, alert_line: bytes, earlier_verdicts: Sequence[Verdict] = ()
     ) -> None:
         """Trigger the active responses that are configured for a verdict's rule.
 
-        `alert_line` is the verdict's alert, if one was written.
+        `alert_line` is the verdict's JSON line, even if it raises no alert.
 
         Responses that `earlier_verdicts` already triggered for the same event are skipped.
         """
@@ -87,9 +86,7 @@ class ActiveResponseTrigger:
             )
             return
         try:
-            orders = self._responses.build_commands(
-                verdict, ordered, alert_line or self._format_alert(verdict)
-            )
+            orders = self._responses.build_commands(verdict, ordered, alert_line)
         except ResponseRefused as reason:
             self.dropped += len(ordered)
             self._log_dropped_response(f"rule {rule}, agent {agent}: {reason}", "withheld", now)

@@ -6,12 +6,12 @@ import json
 
 import pytest
 
-from garrison.alerts.record import build_predecoder_object
 from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from tests.analysis.decoders.test_decode import analyzers, kid, root
 from tests.analysis.lab import Lab, child, rule
+from tests.support.records import build_predecoder_object
 from tests.support.reference import ABSENT, ROOT, full_program
 
 CASES = ROOT / "cases/logs-of-today.jsonl"

@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.record import Context, build_alert_object
+from garrison.alerts.record import Context
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.dispatch import MAX_SEEN_TEXTS, SeenTexts
 from garrison.analysis.run import Analyzer
+from tests.support.records import build_alert_object
 from tests.support.reference import full_program
 
 AGENT = b"[001] (web01) 10.0.0.5->"

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 import pytest
 
-from garrison.alerts.record import build_data_object
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.modules.stored_windows_event import rebuild_agent_message, to_agent_message
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from tests.sigma.lab import windows
+from tests.support.records import build_data_object
 from tests.support.reference import full_source
 from tests.support.starter import starter_program
 from tests.support.windows_vectors import read_windows_vectors

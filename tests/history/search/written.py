@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ALERTS_JSON, DayFile
 from garrison.analysis.event import Verdict
 from garrison.history.search.messages import (
@@ -54,9 +54,9 @@ def alert(
 
 def lines_of(alerts: Iterable[Verdict]) -> bytes:
     """Return the lines that the node writes for them."""
-    lines, offset, found = AlertLineEncoder(CONTEXT), 0, []
+    lines, offset, found = RecordFormatter(SinkPlan(), CONTEXT), 0, []
     for each in alerts:
-        line = lines.encode_alert(each, f"{int(each.event.at)}.{offset}")
+        line = lines.format_alert(each, f"{int(each.event.at)}.{offset}")
         offset += len(line)
         found.append(line)
     return b"".join(found)

@@ -9,8 +9,8 @@ from typing import Any
 import orjson
 
 from garrison.alerts.json_text import encode_json
+from garrison.alerts.nested_fields import NestedFields
 from garrison.alerts.plain_alert import make_alert_plain
-from garrison.alerts.record import NestedFields
 from garrison.history.segments import Kind
 from garrison.history.text import from_duckdb_text
 

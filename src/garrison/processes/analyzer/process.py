@@ -70,9 +70,7 @@ class BatchAnalyzer:
         # A reloaded configuration may switch the shared detection off, which only a restart does.
         shared = replace(config, internal=replace(config.internal, garrison_shared_detection=1))
         self._analyzer = make_first_analyzer(program, shared, begin.host_name, home, MemoryStore(home.queue))
-        self.responses = ActiveResponseTrigger(
-            config, self._relay.format_alert_line, self._orders.append, clock
-        )
+        self.responses = ActiveResponseTrigger(config, self._orders.append, clock)
         self.pipeline = EventPipeline(
             self._analyzer,
             self._relay,

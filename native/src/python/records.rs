@@ -1,0 +1,164 @@
+//! The writer of records. It keeps the GIL and has no lock, because it asks Python while it works.
+
+use bytes::Bytes;
+use pyo3::call::PyCallArgs;
+use pyo3::prelude::*;
+use pyo3::types::PyBytes;
+
+use super::analyzer::Verdicts;
+use super::values::{Object, Text, from_foreign, read_verdict, to_tuple, write_rule, write_verdict};
+use super::{CoreFault, run};
+use crate::event::Foreign;
+use crate::records::spool::{SpoolBatch, SyscheckFields};
+use crate::records::{Batch, Fallible, Host, Labels, Mitre, Plan, Responder, Writer};
+use crate::verdict::{RuleInfo, Verdict};
+
+/// Passes the writer's questions to a `garrison.alerts.record.RecordSource`.
+struct PythonHost<'a, 'py> {
+    source: &'a Object<'py>,
+    can_respond: Option<&'a Object<'py>>,
+}
+
+impl<'py> PythonHost<'_, 'py> {
+    fn ask<T: FromPyObjectOwned<'py>>(&self, method: &str, arguments: impl PyCallArgs<'py>) -> Fallible<T> {
+        let answer =
+            self.source.call_method1(method, arguments).and_then(|answer| answer.extract().map_err(Into::into));
+        answer.map_err(|error| format!("{method}: {error}"))
+    }
+}
+
+fn to_bytes(text: Text) -> Bytes {
+    text.0
+}
+
+fn to_list(texts: Vec<Text>) -> Vec<Bytes> {
+    texts.into_iter().map(to_bytes).collect()
+}
+
+impl Host for PythonHost<'_, '_> {
+    fn describe_agent(&self, id: &[u8]) -> Fallible<(Option<Bytes>, Option<Labels>)> {
+        let (address, labels): (Option<Text>, Option<Vec<(Text, Text)>>) = self.ask("describe_agent", (id,))?;
+        let labels = labels.map(|labels| labels.into_iter().map(|(name, value)| (name.0, value.0)).collect());
+        Ok((address.map(to_bytes), labels))
+    }
+
+    fn describe_mitre(&self, rule: &RuleInfo) -> Fallible<Option<Mitre>> {
+        let Some(mark) = &rule.mitre else { return Ok(None) };
+        let ids = to_tuple(self.source.py(), &mark.ids).map_err(|error| error.to_string())?;
+        let pairs: Vec<_> = mark.pairs.iter().map(|(tactic, technique)| (&tactic[..], &technique[..])).collect();
+        let answer: Option<(Text, Option<Vec<Text>>)> = self.ask("describe_mitre", (ids, pairs))?;
+        Ok(answer.map(|(json, techniques)| Mitre { json: json.0, techniques: techniques.map(to_list) }))
+    }
+
+    fn can_respond(&self, rule: &RuleInfo) -> Fallible<bool> {
+        let ask = |test: &Object| test.call1((write_rule(test.py(), rule)?,))?.is_truthy();
+        self.can_respond.map_or(Ok(false), ask).map_err(|error| format!("can_respond: {error}"))
+    }
+
+    fn format_time(&self, second: i64) -> Fallible<Bytes> {
+        self.ask("format_time", (second,)).map(to_bytes)
+    }
+
+    fn encode_syscheck(&self, syscheck: &Foreign) -> Fallible<Bytes> {
+        self.ask("encode_syscheck", (from_foreign(self.source.py(), syscheck),)).map(to_bytes)
+    }
+
+    fn format_syscheck_lines(&self, syscheck: &Foreign) -> Fallible<Bytes> {
+        self.ask("format_syscheck_lines", (from_foreign(self.source.py(), syscheck),)).map(to_bytes)
+    }
+
+    fn list_syscheck_fields(&self, syscheck: &Foreign, age_ms: Option<i64>) -> Fallible<SyscheckFields> {
+        let (values, Text(json)): (Vec<Option<Text>>, _) =
+            self.ask("list_syscheck_fields", (from_foreign(self.source.py(), syscheck), age_ms))?;
+        Ok(SyscheckFields { values: values.into_iter().map(|value| value.map(to_bytes)).collect(), json })
+    }
+}
+
+#[derive(FromPyObject)]
+struct Outputs {
+    alerts_json: bool,
+    alerts_text: bool,
+    custom_layout: Option<Text>,
+    archives_json: bool,
+    archives_text: bool,
+    firewall: bool,
+    spool: bool,
+}
+
+#[pyclass(module = "garrison_core")]
+pub struct RecordWriter {
+    writer: Writer,
+    source: Py<PyAny>,
+    /// The test whose answers the writer has.
+    can_respond: Option<Py<PyAny>>,
+}
+
+#[pymethods]
+impl RecordWriter {
+    #[new]
+    fn new(
+        outputs: Outputs,
+        names: (Text, Option<Text>, Option<Text>),
+        columns: Vec<Vec<Text>>,
+        source: Py<PyAny>,
+    ) -> Self {
+        let plan = Plan {
+            manager_name: to_bytes(names.0),
+            cluster_name: names.1.map(to_bytes),
+            node_name: names.2.map(to_bytes),
+            alerts_json: outputs.alerts_json,
+            alerts_text: outputs.alerts_text,
+            custom_layout: outputs.custom_layout.map(to_bytes),
+            archives_json: outputs.archives_json,
+            archives_text: outputs.archives_text,
+            firewall: outputs.firewall,
+            spool_columns: outputs.spool.then(|| columns.into_iter().map(to_list).collect()),
+        };
+        Self { writer: Writer::new(plan), source, can_respond: None }
+    }
+
+    fn write<'py>(
+        &mut self,
+        py: Python<'py>,
+        verdicts: &Verdicts,
+        offset: u128,
+        can_respond: Option<Object<'py>>,
+    ) -> PyResult<Object<'py>> {
+        if self.can_respond.as_ref().map(Py::as_ptr) != can_respond.as_ref().map(Bound::as_ptr) {
+            self.writer.forget_responses();
+            self.can_respond = can_respond.clone().map(Bound::unbind);
+        }
+        let host = PythonHost { source: self.source.bind(py), can_respond: can_respond.as_ref() };
+        run(|| write_batch(py, self.writer.write(&host, &verdicts.outcomes, offset)))?
+    }
+
+    fn format_alert(&mut self, verdict: Object, alert_id: &str) -> PyResult<Text> {
+        let host = PythonHost { source: self.source.bind(verdict.py()), can_respond: None };
+        let verdict = read_verdict(&verdict)?;
+        let line = run(|| self.writer.format_alert(&host, &verdict, alert_id.as_bytes()))?;
+        line.map(|line| Text(line.into())).map_err(CoreFault::new_err)
+    }
+}
+
+fn write_batch<'py>(py: Python<'py>, mut batch: Batch) -> PyResult<Object<'py>> {
+    let files = batch.files.list().map(|file| PyBytes::new(py, file));
+    let write_record = |record: &SpoolBatch| {
+        (record.first_ms, record.events, record.stand_in, record.body_checksum, PyBytes::new(py, &record.body))
+    };
+    let spool: Vec<_> = batch.spool.iter().map(write_record).collect();
+    let (levels, (times, sizes)): (Vec<_>, (Vec<_>, Vec<_>)) =
+        batch.alerts.iter().map(|alert| (alert.level, (alert.at, alert.size_bytes))).unzip();
+    let events = batch.responders.chunk_by(|one, next| one.outcome == next.outcome);
+    let responders = events.map(|layers| write_responders(py, layers)).collect::<PyResult<Vec<_>>>()?;
+    let failures: Vec<_> =
+        batch.failures.iter().map(|(event, fault)| (&event.location[..], &event.full_log[..], fault)).collect();
+    Ok((files, spool, levels, times, sizes, responders, failures).into_pyobject(py)?.into_any())
+}
+
+fn write_responders<'py>(py: Python<'py>, layers: &[Responder]) -> PyResult<Vec<(Object<'py>, Bound<'py, PyBytes>)>> {
+    let write = |responder: &Responder| {
+        let alone = Verdict { further: Vec::new(), ..responder.verdict.clone() };
+        Ok((write_verdict(py, &alone)?, PyBytes::new(py, &responder.line)))
+    };
+    layers.iter().map(write).collect()
+}

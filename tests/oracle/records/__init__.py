@@ -1,0 +1,1 @@
+"""Plain and slow forms of the records that the core writes."""
