@@ -21,12 +21,13 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from garrison_core import Verdicts
+
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
 from garrison.alerts.attack import cached_mitre_object
-from garrison.alerts.event_spool import SpoolEncoder
-from garrison.alerts.line import AlertLineEncoder
-from garrison.alerts.record import Context
+from garrison.alerts.plan import SinkPlan
+from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.alerts.spool_record import format_spool_record
 from garrison.cli.terminal.output import format_table
@@ -85,17 +86,17 @@ def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
     context = Context(
         manager_name="manager", cluster_name="cluster", node_name="m1", mitre=cached_mitre_object
     )
-    lines, encoder, costs = AlertLineEncoder(context), SpoolEncoder(context), Counter[str]()
+    formatter, costs = RecordFormatter(SinkPlan(alerts_text=False, spool=True), context), Counter[str]()
     events, first = day_of_events(reference, BEGIN, count), _file(logs, ALERTS_JSON)
     with first.open("wb") as alerts, _file(logs, EVENT_SPOOL).open("wb") as spool:
         for stream in (ALERTS_JSON, EVENT_SPOOL):
             (logs / stream.link_path).hardlink_to(_file(logs, stream))
         while batch := list(islice(events, BATCH)):
-            for arrival, verdict in batch:
-                if verdict.is_alert:
-                    alerts.write(lines.encode_alert(verdict, f"{int(arrival.at)}.{alerts.tell()}"))
+            verdicts = Verdicts(batch)
             began = time.process_time()
-            for encoded in encoder.encode(batch):
+            records = formatter.format_batch(verdicts, alerts.tell())
+            alerts.write(records.files[ALERTS_JSON])
+            for encoded in records.spool:
                 spool.write(format_spool_record(encoded, costs["sequence"]))
                 costs["sequence"] += encoded.events
             costs.update(spool_s=time.process_time() - began, count=len(batch))

@@ -10,10 +10,14 @@ import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
+from garrison.analysis.compile import compile_program
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
 from garrison.analysis.run import Analyzer
+from garrison.analysis.source import apply_ruleset_file_changes
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
+from garrison.ruleset import FOLDER
 from tests.support.clock import FakeClock
 from tests.support.starter import starter_program
 
@@ -40,14 +44,18 @@ def test_a_syslog_line_gets_its_sender_as_location(tmp_path: Path) -> None:
 def test_events_that_timed_out_are_logged_once_a_minute(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    slow_rule = rb'<group name="a,"><rule id="100" level="5"><regex type="pcre2">^(a+)+\1$</regex>'
+    slow_rule += b"<description>slow</description></rule></group>"
+    source = apply_ruleset_file_changes(load_ruleset_from_folder(FOLDER), {"etc/rules/slow.xml": slow_rule})
+    slow_line = b"a" * 5_000 + b"!"
+
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(starter_program(), host_name=b"gate")
+        analyzer = Analyzer(compile_program(source), host_name=b"gate", max_search_s=0)
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         for expected in (1, 1, 1):
-            analyzer.state.memory.unfinished += 1
-            pipeline.submit_syslog_lines("192.0.2.7", [LINE])
+            pipeline.submit_syslog_lines("192.0.2.7", [slow_line])
             assert caplog.text.count("took too long") == expected
         await clock.advance(61)
         pipeline.submit_syslog_lines("192.0.2.7", [LINE])

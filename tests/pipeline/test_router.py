@@ -57,13 +57,13 @@ def test_only_events_with_the_memory_of_an_agent_leave_the_main_process(
 ) -> None:
     router, analyzer, node = EventRouter(), SilentAnalyzer(), Session("a", FakeClock())
     router.lanes[1], router.owners = Lane(analyzer), [1] * SLOTS
-    arrival = Arrival("1", location, b"line", 1.0)
+    arrival = Arrival("1", location, LINE % 1, 1.0)
     assert (router.divide(0, [arrival]), analyzer.events) == (
         ([], [arrival]) if is_remote else ([arrival], [])
     )
-    decoded = node.analyzer.decode(arrival)
-    assert decoded is not None
-    assert find_owner(router.owners, node.session._name_scope(decoded.event)) == is_remote
+    node.session.evaluate(0, [arrival])
+    [scope] = node.poll().claims
+    assert find_owner(router.owners, scope) == is_remote
 
 
 def test_events_of_a_dead_analyzer_and_held_events_are_written_in_order_before_their_receipt(
