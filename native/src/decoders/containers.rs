@@ -20,6 +20,8 @@ const POD: &str = "kubernetes.pod_name";
 const CONTAINER: &str = "kubernetes.container_name";
 const CONTAINER_ID: &str = "kubernetes.container_id";
 const DOCKER_ID: &str = "docker.container_id";
+/// The fields that come from the path of the file. The log in it cannot forge them.
+pub const PATH_FIELDS: [&str; 5] = [NAMESPACE, POD, CONTAINER, CONTAINER_ID, DOCKER_ID];
 
 static CRI: Fixed = Fixed::anchored(
     r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d) std(?:out|err) ([FP])(?::\S*+)?(?: |\z)",
@@ -41,8 +43,7 @@ pub fn parse_cri_line(line: &Bytes) -> Option<(Bytes, bool)> {
 pub fn add_container_fields(event: &mut Event, is_partial: bool) {
     let location = event.location.clone();
     if let Some(fields) = parse_path(&location) {
-        let names = [NAMESPACE, POD, CONTAINER, CONTAINER_ID, DOCKER_ID];
-        event.dynamic.retain(|(own, _)| !names.iter().any(|name| own.text.eq_ignore_ascii_case(name.as_bytes())));
+        event.dynamic.retain(|(own, _)| !PATH_FIELDS.iter().any(|name| own.text.eq_ignore_ascii_case(name.as_bytes())));
         event
             .dynamic
             .splice(..0, fields.into_iter().map(|(name, value)| (constant(name).into(), location.slice_ref(value))));

@@ -8,7 +8,7 @@
 //! Source: docs/protocol/decoding.md 1, 2; docs/protocol/alerts.md 7.
 
 pub mod audit;
-mod containers;
+pub mod containers;
 mod devices;
 pub mod header;
 pub mod header_forms;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::record::{Record, SEPARATOR, WHOLE_TEXT, to_key};
 use super::sources::Reader;
+use crate::decoders::containers::PATH_FIELDS;
 use crate::event::{Event, Static};
 use crate::patterns::fixed::Fixed;
 use crate::text::partition;
@@ -91,6 +92,12 @@ pub fn collect_decoded_fields<'a>(event: &Event, sources: Vec<&'a str>) -> Recor
     }
     for (name, value) in list_first_fields(event) {
         record.set(to_key(name), value.clone());
+    }
+    // A name in the log may differ from one of these only by marks that a key lacks.
+    for name in PATH_FIELDS {
+        if let Some(value) = event.get_by_text(name) {
+            record.set(to_key(name), value.clone());
+        }
     }
     for (field, value) in &event.statics {
         record.set(to_key(field.name()), value.clone());
