@@ -142,7 +142,7 @@ def _former(folder: Path, logs: Path) -> dict[str, Any]:
 
 
 def job_rows(logs: Path, reference: Path, events: float) -> list[list[str]]:
-    """Return the rows of jobs over the first JOB_EVENTS; after `make compiled`, also with native code."""
+    """Return the rows of jobs over the first JOB_EVENTS."""
     until = BEGIN + DAY_S * min(1, JOB_EVENTS / events)
     command = [
         sys.executable,
@@ -153,22 +153,14 @@ def job_rows(logs: Path, reference: Path, events: float) -> list[list[str]]:
         str(BEGIN),
         str(until),
     ]
-    rows = []
-    for source in filter(Path.is_dir, (ROOT / "src", ROOT / "build/compiled")):
-        run = json.loads(
-            subprocess.check_output(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": str(source)})
-        )
-        goal = "20,000" if run["form"] == "plain" else "35,000"
-        rows += [
-            [f"rehearsal, events a second, {run['form']}", f"{run['rehearsal']['rate']:,.0f}", goal],
-            ["  its start and its memory", f"{run['rehearsal']['start_s']:.1f} s, {run['mb']} MB", "-"],
-            *(
-                [f"  one analysis alone: {name}", f"{cost:.0f} µs", "-"]
-                for name, cost in run["stages"].items()
-            ),
-            ["  hunt for 10,000 indicators, events a second", f"{run['hunt']['rate']:,.0f}", "-"],
-            ["  check for silence, CPU", f"{run['quiet']['all_s']:.1f} s", "-"],
-        ]
+    run = json.loads(subprocess.check_output(command, cwd=ROOT))
+    rows = [
+        ["rehearsal, events a second", f"{run['rehearsal']['rate']:,.0f}", "35,000"],
+        ["  its start and its memory", f"{run['rehearsal']['start_s']:.1f} s, {run['mb']} MB", "-"],
+        *([f"  one pass alone: {name}", f"{cost:.0f} µs", "-"] for name, cost in run["stages"].items()),
+        ["  hunt for 10,000 indicators, events a second", f"{run['hunt']['rate']:,.0f}", "-"],
+        ["  check for silence, CPU", f"{run['quiet']['all_s']:.1f} s", "-"],
+    ]
     return [[what, "-", now, "-", goal] for what, now, goal in rows]
 
 

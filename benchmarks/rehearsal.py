@@ -16,7 +16,7 @@ from pathlib import Path
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
 from garrison.analysis.state import DEFAULT_BYTES
-from garrison.analysis.run import Analyzer, decoding_order, get_build_variant
+from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source
 from garrison.core.garbage import reduce_gc_frequency
 from garrison.history.reader import HistoryReader
@@ -78,17 +78,14 @@ def run_job(
 
 
 def stages(logs: Path, ruleset: Source, period: ReplayPeriod) -> dict[str, float]:
-    """Return the microseconds for each event of one plain analysis, which no rehearsal can be faster than."""
+    """Return the microseconds for each event of one analysis, which no rehearsal can be faster than."""
     analyzer, costs, events = Analyzer(compile_program(ruleset), host_name=b"manager"), Counter[str](), 0
     with HistoryReader(logs, "events", period.since, period.until) as reader:
         began = time.process_time()
         for batch in reader.iter_event_batches():
             read = time.process_time()
-            found = {place: analyzer.decode(batch[place]) for place in decoding_order(batch)}
-            decoded = time.process_time()
-            for place in range(len(batch)):
-                analyzer.apply_rules(found[place])
-            costs.update(read=read - began, decoders=decoded - read, rules=time.process_time() - decoded)
+            analyzer.analyze_batch(batch)
+            costs.update(read=read - began, analysis=time.process_time() - read)
             events, began = events + len(batch), time.process_time()
     return {name: cost / events * 1e6 for name, cost in costs.items()}
 
@@ -105,7 +102,6 @@ def main(logs: str, reference: str, since: str, until: str) -> None:
     hashes = [chance.randbytes(32).hex() for _ in range(INDICATORS // 2 - 1)]
     addresses = [".".join(map(str, chance.randbytes(4))) for _ in range(INDICATORS // 2)]
     found = {
-        "form": get_build_variant(),
         "rehearsal": run_job(
             RehearsalTask(files={"etc/rules/new.xml": RULE}), *given, b'"rule":{"id":109000,'
         ),

@@ -11,68 +11,82 @@ import json
 import random
 import sys
 import time
+from collections.abc import Callable
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import cycle, islice
 from pathlib import Path
 from typing import Any
 
+from garrison.alerts import record
+from garrison.alerts.attack import cached_mitre_object
+from garrison.alerts.rotation import ALERTS_JSON
+from garrison.alerts.sink import SinkPlan
+from garrison.alerts.spool_record import SpoolBatch, format_spool_record
+from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival
+from garrison.analysis.ruleset_reader import load_ruleset_from_folder
+from garrison.analysis.run import Analyzer
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.seal_store import seal_log_file
+from garrison.history.search import messages as requests
+from garrison.history.search.scan import search_history
+from garrison.history.source_logs import read_log_file_metadata
+
 BEGIN, RATE, BATCH = 1793577600, 4_000, 100
 SEALED_EVENTS = 15 * RATE
 """The events of one segment. A node looks for work every 15 seconds."""
 EVENTS, ALERTS, BUCKETS = 3_000_000, 7_000_000, 84
 ABSENT_UUID = "7c9e6679-7425-40de-944b-e07fc1f90ae7"
-IS_BASELINE = find_spec("garrison.ground") is not None
-_NAMES = {
-    "load_ruleset": ("analysis.ruleset_reader:load_ruleset_from_folder", "analysis.load:load_folder"),
-    "mitre": ("alerts.attack:cached_mitre_object", "alerts.attack_load:shown_mitre"),
-    "alert_encoder": ("alerts.line:AlertLineEncoder", "alerts.line:AlertLines"),
-    "spool_encoder": ("alerts.event_spool:SpoolEncoder", "alerts.event_spool:SpoolLines"),
-    "seal": ("history.seal_store:seal_log_file", "history.seal_store:seal"),
-    "read_log": ("history.source_logs:read_log_file_metadata", "history.logs_load:read_log"),
-    "search": ("history.search.scan:search_history", "search.scan_load:search"),
-    "filter": ("history.search.messages:AlertFilter", "search.messages:AlertFilter"),
-}
-"""The place of each object now, and in commit d1c0fcdc."""
+IS_BASELINE = find_spec("garrison.analysis.native") is None
+
+Formatter = Callable[[list[Arrival], int], tuple[bytes, list[SpoolBatch]]]
+"""Returns the alert lines and the spool's batches for some events, whose first alert has the given offset."""
 
 
-def load(name: str) -> Any:
-    """Return an object of _NAMES, or the one at `module:name`."""
-    module, _, member = (_NAMES[name][IS_BASELINE] if name in _NAMES else name).partition(":")
-    return getattr(import_module(f"garrison.{module}"), member)
+def make_formatter(analyzer: Any, context: record.Context) -> Formatter:
+    """Return the formatter of this release."""
+    formatter = record.RecordFormatter(SinkPlan(alerts_text=False, spool=True), context)
+
+    def format_batch(arrivals: list[Arrival], offset: int) -> tuple[bytes, list[SpoolBatch]]:
+        records = formatter.format_batch(analyzer.analyze_batch(arrivals), offset)
+        return records.files[ALERTS_JSON], records.spool
+
+    return format_batch
 
 
-def write_and_seal(messages: Path, ruleset: Path, logs: Path, kind: str) -> None:
+def make_baseline_formatter(analyzer: Any, context: record.Context) -> Formatter:
+    """Return the formatter of release 0.4.0, which has no core."""
+    lines = import_module("garrison.alerts.line").AlertLineEncoder(context)
+    spool = import_module("garrison.alerts.event_spool").SpoolEncoder(context)
+
+    def format_batch(arrivals: list[Arrival], offset: int) -> tuple[bytes, list[SpoolBatch]]:
+        batch = [(arrival, verdict) for arrival in arrivals if (verdict := analyzer.analyze(arrival))]
+        alerts = bytearray()
+        for arrival, verdict in batch:
+            if verdict.is_alert:
+                alerts += lines.encode_alert(verdict, f"{int(arrival.at)}.{offset + len(alerts)}")
+        return bytes(alerts), list(spool.encode(batch))
+
+    return format_batch
+
+
+def write_and_seal(messages: Path, ruleset: Path, logs: Path, kind: Any) -> None:
     """Analyze the events, and seal them or their alerts."""
-    program = load("analysis.compile:compile_program")(load("load_ruleset")(ruleset))
-    analyzer = load("analysis.run:Analyzer")(program, host_name=b"m")
-    context = load("alerts.record:Context")(manager_name="m", mitre=load("mitre"))
-    encode_alert = getattr(load("alert_encoder")(context), "alert" if IS_BASELINE else "encode_alert")
-    encoder = load("spool_encoder")(*((context, 0) if IS_BASELINE else (context,)))
-    arrival_of, chance = load("analysis.event:Arrival"), random.Random(1)
-    lines, path = cycle(messages.read_bytes().split(b"\n")), logs / "source.json"
+    analyzer = Analyzer(compile_program(load_ruleset_from_folder(ruleset)), host_name=b"m")
+    context = record.Context(manager_name="m", mitre=cached_mitre_object)
+    format_batch = (make_baseline_formatter if IS_BASELINE else make_formatter)(analyzer, context)
+    lines, path, chance = cycle(messages.read_bytes().split(b"\n")), logs / "source.json", random.Random(1)
     with path.open("wb") as file:
         for first in range(0, SEALED_EVENTS, BATCH):
-            at, batch = BEGIN + first / RATE, []
+            arrivals = []
             for line in islice(lines, BATCH):
                 (queue, source, log), agent = line.split(b":", 2), chance.randint(1, 1000)
-                arrival = arrival_of(
-                    queue.decode(), b"[%03d] (host-%d) any->%b" % (agent, agent, source), log, at
-                )
-                if verdict := analyzer.analyze(arrival):
-                    batch.append((arrival, verdict))
-            if kind == "alerts":
-                file.writelines(
-                    encode_alert(verdict, f"{int(at)}.{file.tell()}")
-                    for _, verdict in batch
-                    if verdict.is_alert
-                )
-                continue
-            for record in encoder.encode(batch):
-                file.write(
-                    record if IS_BASELINE else load("alerts.spool_record:format_spool_record")(record, first)
-                )
-    list(load("seal")(load("history.folder_store:SegmentFolder")(logs, kind), load("read_log")(path)))
+                location = b"[%03d] (host-%d) any->%b" % (agent, agent, source)
+                arrivals.append(Arrival(queue.decode(), location, log, BEGIN + first / RATE))
+            alerts, spool = format_batch(arrivals, file.tell())
+            file.writelines([alerts] if kind == "alerts" else (format_spool_record(each, first) for each in spool))
+    list(seal_log_file(SegmentFolder(logs, kind), read_log_file_metadata(path)))
 
 
 def multiply_segments(logs: Path, kind: str, records: int) -> None:
@@ -89,7 +103,7 @@ def time_search(logs: Path, request: Any) -> tuple[float, int]:
     times = []
     for _ in range(3):
         began = time.process_time()
-        reply = load("search")(logs, request)
+        reply = search_history(logs, request)
         times.append(time.process_time() - began)
     assert reply.reached == request.filter.since and not (reply.faults or reply.damaged), reply
     return min(times), sum(reply.low + reply.medium + reply.high) if hasattr(reply, "low") else reply.matched
@@ -97,15 +111,15 @@ def time_search(logs: Path, request: Any) -> tuple[float, int]:
 
 def main(stream: str, messages: Path, ruleset: Path, logs: Path) -> None:
     """Print the figures. `fleet` has the search for a UUID, and `mixed` the searches in alerts."""
-    kind = "events" if stream == "fleet" else "alerts"
+    kind: Any = "events" if stream == "fleet" else "alerts"
     write_and_seal(messages, ruleset, logs, kind)
     multiply_segments(logs, kind, EVENTS if kind == "events" else ALERTS)
-    requests, period_s = sys.modules[load("filter").__module__], SEALED_EVENTS / RATE
+    period_s = SEALED_EVENTS / RATE
     since = BEGIN - period_s / 2  # the edge of a bucket cuts each segment
 
     def select(**more: Any) -> dict[str, Any]:
         return {
-            "filter": load("filter")(since=since, until=since + BUCKETS * period_s, kind=kind, **more),
+            "filter": requests.AlertFilter(since=since, until=since + BUCKETS * period_s, kind=kind, **more),
             "within_s": 120,
         }
 

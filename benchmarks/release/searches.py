@@ -11,15 +11,15 @@ from pathlib import Path
 
 from benchmarks.release.builds import Build
 from benchmarks.release.rows import Setup
-from benchmarks.release.streams import Stream
+from benchmarks.release.streams import WITH_STARTER, Stream
 from benchmarks.release.table import Line
 from garrison.core.errors import Refused
 
 SEARCHES = {
-    "uuid": ("an absent UUID in 3 million events", 0.05),
-    "histogram": ("unfiltered histogram of 7 million alerts", 0.3),
-    "rules": ("count by rule of 7 million alerts", None),
-    "address": ("an absent address in 7 million alerts", None),
+    "uuid": "an absent UUID in 3 million events",
+    "histogram": "unfiltered histogram of 7 million alerts",
+    "rules": "count by rule of 7 million alerts",
+    "address": "an absent address in 7 million alerts",
 }
 
 
@@ -39,8 +39,7 @@ async def _probe(build: Build, stream: Stream) -> dict[str, float]:
 
 async def measure_searches(setup: Setup) -> AsyncIterator[Line]:
     """Yield the CPU time of searches in a sealed history."""
-    for stream in map(setup.get_stream, setup.streams):
+    for stream in (setup.get_stream(name) for name in setup.streams if not name.endswith(WITH_STARTER)):
         old, new = await asyncio.gather(*(_probe(build, stream) for build in setup.builds))
         for name in old:
-            label, goal = SEARCHES[name]
-            yield Line(f"{label}, CPU s", old[name], new[name], goal)
+            yield Line(f"{SEARCHES[name]}, CPU s", old[name], new[name])
