@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from garrison_core import Verdicts
 
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ALERTS_JSON
 from garrison.analysis.event import Arrival, RuleInfo
+from garrison.analysis.native import Verdicts
 from garrison.analysis.run import Analyzer
 from tests.alerts.samples import AT, LOG, event, verdict
 from tests.support.records import ALL_FILES, CONTEXT, to_batch

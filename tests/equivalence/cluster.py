@@ -18,10 +18,9 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar, cast
 
-from garrison_core import Verdicts
-
 from garrison.alerts.record import Records, RuleTest
 from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.native import Verdicts
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.coordination.dispatcher import Dispatcher

@@ -102,7 +102,7 @@ def load_ruleset(*, has_stock_rules: bool) -> Source:
 
 @cache
 def compile_rules(*, has_stock_rules: bool) -> Program:
-    """Return the compiled form of `load_ruleset`."""
+    """Return the program of `load_ruleset`."""
     return compile_program(load_ruleset(has_stock_rules=has_stock_rules))
 
 

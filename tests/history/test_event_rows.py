@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from garrison_core import MAX_RECORD_EVENTS
 
 from garrison.alerts.spool_record import format_spool_record
+from garrison.analysis.native import MAX_RECORD_EVENTS
 from garrison.history.event_rows import join_messages, parse_events
 from garrison.history.reader import HistoryReader
 from garrison.history.source_logs import list_log_paths

@@ -9,7 +9,6 @@ from datetime import UTC
 from typing import Any
 
 import pytest
-from garrison_core import Verdicts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -21,6 +20,7 @@ from garrison.alerts.render import format_timestamp
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT
 from garrison.alerts.spool_record import format_spool_record, parse_spool_record
 from garrison.analysis.event import STATIC_FIELDS, Arrival, DecoderInfo, Event, MitreMark, SigmaMatch, Verdict
+from garrison.analysis.native import Verdicts
 from garrison.analysis.run import Analyzer
 from tests.alerts.samples import AT, LOG, event, rule, verdict
 from tests.oracle.records import alert_object, text

@@ -7,14 +7,13 @@ from dataclasses import replace
 from datetime import UTC
 from typing import Any
 
-from garrison_core import Verdicts
-
 from garrison.alerts.json_text import decode_json
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter
 from garrison.alerts.rotation import ARCHIVES_JSON, OutputStream
 from garrison.alerts.spool_record import SpoolBatch
 from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.native import Verdicts
 
 CONTEXT = Context(manager_name="gate")
 ALL_FILES = SinkPlan(archives_json=True, archives_text=True)

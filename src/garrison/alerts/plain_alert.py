@@ -15,6 +15,8 @@ from typing import Any
 
 import orjson
 
+from garrison.alerts.stored_text import encode_log_text
+from garrison.analysis.event import Verdict
 from garrison.core.windows_values import locate_values, may_be_escaped, unescape_values
 
 ESCAPES_MARK = "has_escapes"
@@ -49,6 +51,17 @@ def replace_values(description: str, plain_by_escaped: dict[str, str]) -> str:
     if not quoted:
         return description
     return re.sub("|".join(map(re.escape, quoted)), lambda match: plain_by_escaped[match[0]], description)
+
+
+def make_description_plain(verdict: Verdict) -> bytes:
+    """Return the verdict's description without the escapes of Windows values."""
+    pairs = zip(verdict.event.dynamic, verdict.event.list_plain_fields(), strict=True)
+    changed = {_decode(own): _decode(plain) for (_, own), (_, plain) in pairs if own != plain}
+    return encode_log_text(replace_values(_decode(verdict.description), changed))
+
+
+def _decode(text: bytes) -> str:
+    return text.decode("utf-8", "surrogateescape")
 
 
 def to_plain_line(line: bytes) -> bytes:

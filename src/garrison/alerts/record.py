@@ -13,8 +13,6 @@ from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Any, NamedTuple
 
-from garrison_core import RecordWriter, Verdicts
-
 from garrison.alerts.json_text import decode_json, encode_json
 from garrison.alerts.labels import Labels
 from garrison.alerts.plan import SinkPlan
@@ -30,6 +28,7 @@ from garrison.alerts.rotation import (
 from garrison.alerts.spool_record import AGE_FIELD, FIELD_COLUMNS, HASH_FIELDS, SpoolBatch, pick_column_values
 from garrison.alerts.stored_text import encode_log_text
 from garrison.analysis.event import MitreMark, RuleInfo, Verdict
+from garrison.analysis.native import RecordWriter, Verdicts
 from garrison.core.log import printable
 
 MAX_REPORTED_BYTES = 2_000

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison_core import Verdicts
 from msgspec import Struct
 
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter, Records, RuleTest
 from garrison.alerts.rotation import ALERTS_JSON, OutputStream
 from garrison.alerts.spool_record import SpoolBatch
+from garrison.analysis.native import Verdicts
 from garrison.core.entropy import Entropy
 
 MARKER_DIGITS, PLACE_DIGITS = 18, 12

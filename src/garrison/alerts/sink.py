@@ -10,8 +10,6 @@ from collections.abc import Callable
 from datetime import tzinfo
 from pathlib import Path
 
-from garrison_core import Verdicts
-
 from garrison.alerts.buffer_store import Offload, OutputBuffers
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, RecordFormatter, Records, RuleTest
@@ -19,6 +17,7 @@ from garrison.alerts.relay import RelayedRecords
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, EVENT_SPOOL
 from garrison.alerts.spool_record import format_spool_record
 from garrison.alerts.store import Disk, SystemDisk
+from garrison.analysis.native import Verdicts
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
 

@@ -15,7 +15,6 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
-from garrison_core import Verdicts
 from msgspec import Struct
 
 from garrison.alerts.relay import RecordRelay, RelayedRecords
@@ -24,6 +23,7 @@ from garrison.alerts.rotation import ALERTS_JSON
 from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
+from garrison.analysis.native import Verdicts
 from garrison.analysis.run import Analyzer
 from garrison.analysis.state import DifferenceKey, SeenLine
 from garrison.core.errors import Refused

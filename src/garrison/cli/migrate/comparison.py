@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 
-from garrison.alerts.event_spool import make_description_plain
+from garrison.alerts.plain_alert import make_description_plain
 from garrison.alerts.rotation import ARCHIVES_JSON
 from garrison.analysis.event import FROM_NETWORK, FROM_WINDOWS, Arrival, Verdict
 from garrison.analysis.modules.stored_windows_event import to_agent_message
