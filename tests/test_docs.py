@@ -26,7 +26,7 @@ DECISION = re.compile(r"docs/decisions/([\w-]+\.md)")
 SECTION = re.compile(r"\d+(?:\.\d+)?")
 PROTOCOL = re.compile(rf"docs/protocol/([\w-]+\.md)((?:(?:,|\s+to|\s+and)?[\s#]+{SECTION.pattern}\b)*)")
 SOURCE_FILE = re.compile(
-    r"`([\w./-]+\.(?:py|html|po|js|css))[`:]|(?<= )(?<!--- )((?:src|tests)/[\w./-]+\.py)\b"
+    r"`([\w./-]+\.(?:py|rs|html|po|js|css))[`:]|(?<= )(?<!--- )((?:src|tests)/[\w./-]+\.py)\b"
 )
 TABLE_ROW = re.compile(r"^\| `([a-z_/]+)` \|", re.MULTILINE)
 LAYER = re.compile(r"^(\d+) +((?:[a-z]+ )+) ", re.MULTILINE)
@@ -208,6 +208,7 @@ def test_the_architecture_page_shows_the_layers_of_the_import_contract() -> None
 def test_the_architecture_page_lists_every_package() -> None:
     page = (ROOT / "docs/architecture.md").read_text("utf-8")
     folders = {str(path.parent.relative_to(SOURCE)) for path in SOURCE.rglob("*/__init__.py")}
+    folders |= {str(path.parent.relative_to(ROOT)) for path in ROOT.glob("native/src/*/mod.rs")}
     assert set(TABLE_ROW.findall(page)) == folders | {"ruleset/decoders", "ruleset/rules"}
 
 

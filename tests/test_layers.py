@@ -38,6 +38,8 @@ BY_NAME = {
 }
 
 REVIEWED = {
+    "analysis/sigma/conditions.py": "_build_test_row",
+    "analysis/trace.py": "_read_decoder",
     "analysis/rules/tree.py": "_overwrite_existing_rule*2",
     "access/change.py": (
         "_find_affected_users_and_roles copy_security_with_entity delete_security_entities*2 filter_existing_ids"

@@ -26,10 +26,15 @@ packages = ["src/garrison"]
 
 
 def build(target: Path) -> None:
-    """Write the four files. `garrison-tools` has exactly the folders that the server's wheel excludes."""
+    """Write the four files."""
+    build_python_parts(target)
+    subprocess.run([ROOT / "scripts/build-core", sys.executable, target], check=True)
+
+
+def build_python_parts(target: Path) -> None:
+    """Write all files but the core's wheel. `garrison-tools` has exactly the folders that the server's wheel excludes."""
     hatchling = [sys.executable, "-m", "hatchling", "build", "-d", str(target.resolve())]
     subprocess.run(hatchling, cwd=ROOT, check=True)
-    subprocess.run([ROOT / "scripts/build-core", sys.executable, target], check=True)
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
     with tempfile.TemporaryDirectory() as project:
         for folder in settings["tool"]["hatch"]["build"]["targets"]["wheel"]["exclude"]:

@@ -84,7 +84,7 @@ async def test_a_lost_entry_raises_an_alarm_and_a_missed_deletion_holds(
         async with follow(hub, tmp_path / "absent") as absent:
             for key in ("kept", "revoked"):
                 await bucket.create(key, b"1")
-            await until(lambda: len(absent.items) == 2)
+            await until(lambda: len(absent.items) == len(newest.items) == 2)
         await bucket.delete("revoked")
         await until(lambda: list(newest.items) == ["kept"])
     hub.lose_data() if is_all_lost else hub.go_back(snapshot)

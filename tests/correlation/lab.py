@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from garrison.analysis.event import Verdict
+from typing import Any
+
+from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.correlation.messages import SHARED, Confirm, Load, LoadedScope, Poll, Polled, Receive, Save
@@ -18,11 +20,18 @@ class Session:
     """One node's session. `verdicts` has everything that it has raised."""
 
     def __init__(
-        self, name: str, clock: FakeClock, program: Program | None = None, memory_bytes: int = 8 << 20
+        self,
+        name: str,
+        clock: FakeClock,
+        program: Program | None = None,
+        memory_bytes: int = 8 << 20,
+        **options: Any,
     ) -> None:
         program = program or compile_rules(has_stock_rules=False)
         self.name, self.clock = name, clock
-        self.analyzer = Analyzer(program, host_name=b"manager", memory_bytes=memory_bytes, shares=True)
+        self.analyzer = Analyzer(
+            program, host_name=b"manager", memory_bytes=memory_bytes, shares=True, **options
+        )
         entropy = SeededEntropy(int.from_bytes(name.encode(), "big"))
         self.session = DetectionSession(self.analyzer, name, clock, entropy, lambda: None)
         self.verdicts: list[Verdict] = []
@@ -49,8 +58,10 @@ class Session:
         self._evaluate(Line(0, sender, sigma.windows(**fields)))
 
     def _evaluate(self, line: Line, event_id: bytes = b"", at: float = 0.0) -> None:
-        arrival = line.to_arrival(at or self.clock.now().timestamp(), event_id)
-        self.verdicts += [verdict for _, verdict in self.session.evaluate(0, [arrival]).to_list()]
+        self.evaluate([line.to_arrival(at or self.clock.now().timestamp(), event_id)])
+
+    def evaluate(self, arrivals: list[Arrival]) -> None:
+        self.verdicts += [verdict for _, verdict in self.session.evaluate(0, arrivals).to_list()]
         self.session.end_batch()
 
     def poll(self) -> Polled:

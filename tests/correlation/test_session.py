@@ -113,9 +113,10 @@ async def test_syslog_lines_on_two_nodes_raise_one_brute_force_in_place_of_their
 @played
 async def test_ignore_holds_for_the_cluster_or_for_each_agent(ignores_each_sender: bool) -> None:
     clock = FakeClock()
-    worker, master = Session("w", clock).load("001"), make_master(clock).load("002")
+    worker, master = (Session(name, clock, ignores_each_sender=ignores_each_sender) for name in "wm")
+    worker.load("001")
+    master.load(SHARED).load("002")
     for node, agent in ((worker, "001"), (master, "002")) * 2:
-        node.analyzer.ignores_each_sender = ignores_each_sender
         node.send(agent, "tampered")
         await exchange(worker, master)
     assert (worker.list_rules(), master.list_rules()) == ([TAMPERED], [TAMPERED] * ignores_each_sender)

@@ -31,10 +31,10 @@ def test_server_and_tools_wheels_together_hold_all_files_and_a_missing_tools_whe
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
         return done.returncode, done.stdout + done.stderr
 
-    wheels.build(tmp_path)
+    wheels.build_python_parts(tmp_path)
     server, tools = sorted(tmp_path.glob("*.whl"))
     shutil.unpack_archive(server, tmp_path, "zip")
-    assert garrison("--version")[1].startswith(f"garrison {GARRISON} (plain, Python 3.")
+    assert garrison("--version")[1].startswith(f"garrison {GARRISON} (Python 3.")
     for words in (["demo", "--keep"], ["bench", "steady", "--agents", "5"]):
         status, text = garrison(*words)
         assert status == 1 and "needs the wheel garrison_tools" in text

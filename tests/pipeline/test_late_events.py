@@ -39,16 +39,11 @@ async def analyze(events: Iterable[tuple[int, str, float]]) -> list[Verdict]:
     worker, master = Session("w", clock), make_master(clock)
     for agent in AGENTS:
         worker.load(agent)
-    worker.session.begin_batch()
+    arrivals = []
     for agent, log, age_s in events:
         queue, location = "f" if log.startswith("{") else "1", b"[%03d] (h%d) any->log" % (agent, agent)
-        decoded = worker.analyzer.decode(
-            Arrival(queue, location, log.encode(), clock.now().timestamp(), b"", age_s)
-        )
-        assert decoded is not None
-        if verdict := worker.session.evaluate(0, decoded):
-            worker.verdicts.append(verdict)
-    worker.session.end_batch()
+        arrivals.append(Arrival(queue, location, log.encode(), clock.now().timestamp(), b"", age_s))
+    worker.evaluate(arrivals)
     await exchange(worker, master)
     worker.list_rules()
     master.list_rules()
@@ -163,13 +158,10 @@ async def test_the_span_of_a_brute_force_moves_to_the_next_node_with_the_agent()
     checkpoints: list[bytes] = []
     for logs in ([sshd(second=22 * place) for place in range(8)], [sshd("Accepted", 160)]):
         node = Session("w", clock).load("001", checkpoints)
-        for log in logs:
-            decoded = node.analyzer.decode(
-                Arrival("1", b"[001] (h) any->log", log.encode(), clock.now().timestamp())
-            )
-            assert decoded is not None
-            verdict = node.session.evaluate(0, decoded)
+        now = clock.now().timestamp()
+        node.evaluate([Arrival("1", b"[001] (h) any->log", log.encode(), now) for log in logs])
         checkpoints = node.save("001")
         await clock.advance(1)
-    assert verdict is not None and verdict.rule is not None
+    verdict = node.verdicts[-1]
+    assert verdict.rule is not None
     assert (verdict.rule.id, verdict.log_span_s) == (LOGIN_AFTER, 154)

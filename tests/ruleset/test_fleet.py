@@ -122,6 +122,5 @@ def test_the_equivalence_scenario_raises_each_rule_once() -> None:
 )
 def test_only_the_use_of_a_password_becomes_a_fact(text: str, facts: int) -> None:
     node = Session("w", FakeClock()).load(AGENTS[0])
-    decoded = node.analyzer.decode(Line(0, AGENTS[0], text).to_arrival(1e9))
-    assert decoded is not None and node.session.evaluate(0, decoded) is not None
-    assert len(node.analyzer.facts) == facts
+    node.evaluate([Line(0, AGENTS[0], text).to_arrival(1e9)])
+    assert node.verdicts and node.poll().is_waiting == bool(facts)

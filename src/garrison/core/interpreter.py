@@ -1,4 +1,7 @@
-"""Finds out whether the interpreter of a script exists. The kernel only says "No such file" about the script."""
+"""Finds the program of a command, and the interpreter of a script.
+
+If that interpreter is missing, the kernel only says "No such file" about the script.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,12 @@ from garrison.core.log import printable
 
 HEAD_BYTES = 256
 """The kernel reads this much of a script to find its interpreter."""
+
+
+def find_program(name: str, home: Path) -> Path | None:
+    """Return the executable file for the first word of a command. A relative path begins in the home folder."""
+    path = shutil.which(home.absolute() / name if "/" in name else name)
+    return Path(path).absolute() if path else None
 
 
 def read_interpreter_words(script: Path) -> list[str]:

@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import os
-import shutil
 import signal
 from contextlib import suppress
 from pathlib import Path
 
 from garrison.config.sections.local import CommandWodleConfig
 from garrison.core.clock import Clock
-from garrison.core.interpreter import find_interpreter_problem
+from garrison.core.interpreter import find_interpreter_problem, find_program
 from garrison.core.log import ProgramAdapter, printable
 from garrison.core.process import close_pipes_and_wait, describe_exit_code, die_with_parent
 from garrison.core.tasks import Stop
@@ -25,12 +24,6 @@ LONG_RUN_S = 600.0
 """The node's status reports a command without `<timeout>` that has run for this time."""
 
 log = ProgramAdapter(__name__, "wazuh-modulesd:command")
-
-
-def find_program(name: str, home: Path) -> Path | None:
-    """Return the executable file for the first word of a command. A relative path begins in the home folder."""
-    path = shutil.which(home.absolute() / name if "/" in name else name)
-    return Path(path).absolute() if path else None
 
 
 class ScheduledCommand:

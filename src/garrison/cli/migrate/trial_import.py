@@ -27,9 +27,8 @@ from garrison.config.model import ManagerConfig
 from garrison.config.reader import load_manager_config
 from garrison.config.unused import find_unsupported_sources
 from garrison.core.errors import ConfigError, RuleError, StoreError
-from garrison.core.interpreter import read_interpreter_words
+from garrison.core.interpreter import find_program, read_interpreter_words
 from garrison.core.log import printable
-from garrison.local.command import find_program
 from garrison.wire.client_keys import decode_key_file
 
 NEW_HOME = "NEW_HOME"

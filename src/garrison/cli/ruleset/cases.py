@@ -102,7 +102,12 @@ def _compare_last_verdict(test_case: RuleCase, last: Verdict) -> list[str]:
 
 
 def _read_event_field(event: Event, name: str) -> str | None:
-    static = {"user": event.static.get("dstuser", event.static.get("srcuser")), **event.static}
-    is_builtin = name in ("log", "program_name", "hostname", "location")
-    value = getattr(event, name) if is_builtin else static.get(name, event.by_name.get(name.encode().lower()))
+    named = {
+        "log": event.log,
+        "program_name": event.program_name,
+        "hostname": event.hostname,
+        "location": event.location,
+    }
+    named |= {"user": event.static.get("dstuser", event.static.get("srcuser")), **event.static}
+    value = named.get(name, event.by_name.get(name.encode().lower()))
     return None if value is None else value.decode("utf-8", "replace")

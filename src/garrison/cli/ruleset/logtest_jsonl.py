@@ -26,12 +26,13 @@ from garrison.analysis.run import Analyzer
 from garrison.analysis.trace import Trace, TracingAnalyzer
 from garrison.cli.ruleset.logtest_client import LOCAL_CONTEXT
 from garrison.pipeline.logtest import is_windows_event
+from garrison.wire.audit_event import AUDIT_QUEUE
 
 HOST = b"manager"
-QUEUES = ("1", "2", *DECODERS)
+QUEUES = ("1", "2", *sorted([*DECODERS, "e", FROM_WINDOWS]), AUDIT_QUEUE)
 """The event queue codes that a request may name: log lines, network syslog and agent modules.
 
-`f` is the Windows event channel.
+`e` is CIS-CAT, and `f` the Windows event channel.
 """
 
 

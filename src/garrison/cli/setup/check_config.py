@@ -37,9 +37,8 @@ from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.config.xml import decode_xml
 from garrison.core.clock import SystemClock
 from garrison.core.errors import ConfigError, Diagnostic
-from garrison.core.interpreter import find_interpreter_problem
+from garrison.core.interpreter import find_interpreter_problem, find_program
 from garrison.core.log import printable
-from garrison.local.command import find_program
 from garrison.node.certificate_watch import list_certificate_problems
 
 
