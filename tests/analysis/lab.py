@@ -9,10 +9,11 @@ Rule 1 is the root (level 0, silent), 100 takes all of program `tst` (level 5, g
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from typing import Any
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.analysis.state import DEFAULT_BYTES
@@ -92,6 +93,12 @@ class Lab:
         assert verdict is not None
         return verdict
 
+    def reload(self, rules: str, **texts: Any) -> Lab:
+        """Return a lab with another ruleset, which goes on with this memory and this clock."""
+        new = Lab(rules, **texts)
+        new.analyzer, new.at = Analyzer(new.program, host_name=b"manager", state=self.analyzer.state), self.at
+        return new
+
     def id(self, text: str, **event: str) -> int | None:
         """Return the id of the matching rule."""
         verdict = self.analyze(text, **event)
@@ -123,3 +130,36 @@ def rule(number: int, inside: str, attributes: str = 'level="5"') -> str:
 def child(number: int, inside: str, attributes: str = 'level="5"', parent: str = "100") -> str:
     """Return one rule below `parent`."""
     return rule(number, f"<if_sid>{parent}</if_sid>{inside}", attributes)
+
+
+def count_evicted(analyzer: Analyzer) -> int:
+    """Return the entries that the memory has dropped before their expiry."""
+    return sum(analyzer.state.memory.count_evicted().values())
+
+
+def decode_with_plugin(plugin: str, log: bytes, options: str = "") -> Event:
+    """Return the event of a log that this plugin has read."""
+    decoded = _build_plugin_analyzer(plugin, options).decode(
+        Arrival("1", b"x", b"Dec 10 10:00:00 host tst: " + log, AT)
+    )
+    assert decoded is not None
+    return decoded.event
+
+
+@cache
+def _build_plugin_analyzer(plugin: str, options: str) -> Analyzer:
+    inside = f"<program_name>^tst</program_name><plugin_decoder>{plugin}</plugin_decoder>{options}"
+    return Lab("", decoders=f'<decoder name="tst">{inside}</decoder>').analyzer
+
+
+def decode_header(message: bytes, *, is_strict: bool = False) -> Event:
+    """Return the event of a log that no decoder takes. A strict ruleset reads only the headers of Wazuh 4.x."""
+    decoded = _build_header_analyzer(is_strict).decode(Arrival("1", b"x", message, AT))
+    assert decoded is not None
+    return decoded.event
+
+
+@cache
+def _build_header_analyzer(is_strict: bool) -> Analyzer:
+    decoders = '<decoder name="none"><program_name>^none$</program_name></decoder>'
+    return Lab("", decoders=decoders, thresholds=Thresholds(is_strict=is_strict)).analyzer

@@ -1,4 +1,4 @@
-"""The analysis does no more work for an event than before. Calls are counted, because a clock varies by processor."""
+"""A batch of ordinary events stays in the core. Calls are counted, because a clock varies by processor."""
 
 from __future__ import annotations
 
@@ -6,8 +6,6 @@ import cProfile
 import json
 from pathlib import Path
 
-from garrison.alerts.plan import SinkPlan
-from garrison.alerts.record import Context, RecordFormatter
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
@@ -15,8 +13,6 @@ from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
 
 SAMPLES = Path(__file__).resolve().parents[1] / "ruleset/samples"
-CALLS = 332
-"""Calls for each event of the plain form. Raise it with a change that is meant to cost more."""
 
 
 def stream() -> list[Arrival]:
@@ -34,19 +30,12 @@ def stream() -> list[Arrival]:
     ]
 
 
-def test_an_event_needs_at_most_a_fifth_more_calls_than_recorded() -> None:
-    analyzer = Analyzer(compile_program(load_ruleset_from_folder(FOLDER)), host_name=b"gate")
-    lines, arrivals = RecordFormatter(SinkPlan(), Context(manager_name="gate")), stream()
-
-    def judge_all() -> None:
-        for arrival in arrivals:
-            verdict = analyzer.analyze(arrival)
-            if verdict is not None and verdict.is_alert:
-                lines.format_alert(verdict, "1.1")
-
-    judge_all()  # patterns and indexes are built at their first use
-    with cProfile.Profile() as profile:
-        judge_all()
-    calls = sum(entry.callcount for entry in profile.getstats())
-    assert len(arrivals) > 300
-    assert calls / len(arrivals) <= CALLS * 1.2
+def test_a_batch_makes_no_python_call_for_each_event() -> None:
+    analyzer, arrivals = (
+        Analyzer(compile_program(load_ruleset_from_folder(FOLDER)), host_name=b"gate"),
+        stream(),
+    )
+    with cProfile.Profile(builtins=False) as profile:
+        verdicts = analyzer.analyze_batch(arrivals)
+    assert len(verdicts) == len(arrivals) > 300
+    assert sum(entry.callcount for entry in profile.getstats()) < 10

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from garrison.analysis.decoders import file as decoder_file
-from garrison.analysis.decoders.plugins import PLUGINS
 from garrison.analysis.event import Arrival
+from garrison.analysis.program import PLUGINS
 from garrison.analysis.rules import cdb, conditions, options
 from garrison.analysis.rules import file as rule_file
 from garrison.analysis.rules.text import CORRELATION_OPTIONS
@@ -228,7 +228,7 @@ def test_every_supported_rule_option_is_covered_by_a_test_case() -> None:
         *rule_file.ATTRIBUTES,
         *options.FLAGS,
         *cdb.LOOKUPS,
-        *conditions.COMPILED_RULE_TESTS,
+        *conditions.COMPILED_RULES,
     }
     tables = (CONDITIONS, CHOICES, COMPARISONS, GEOIP, SEQUENCES, PROPERTIES, WITHOUT_EFFECT)
     assert known.difference(*tables) == {"options", "throttle", "adds_alert"}, (

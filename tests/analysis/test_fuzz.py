@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
 import statistics
 import time
 from collections.abc import Callable, Iterator
@@ -20,15 +21,15 @@ from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.decoders.tree import iter_decoder_nodes
 from garrison.analysis.event import Arrival
-from garrison.analysis.patterns.work_limit import MAX_S
-from garrison.analysis.run import Analyzer
+from garrison.analysis.rules.conditions import LOG, PatternCheck
+from garrison.analysis.run import MAX_SEARCH_S, Analyzer
 from tests.support.cost import slowdown
 from tests.support.records import build_alert_object, build_archive_object
 from tests.support.reference import full_program, reference_path
 
 EVENTS = int(os.environ.get("FUZZ_EVENTS", "400"))
 MAX_BYTES = 65_000
-MAX_EVENT_S = 4 * MAX_S
+MAX_EVENT_S = 4 * MAX_SEARCH_S
 """Wall time, as much of the processor's, and what was under way when both were over."""
 
 CONTEXT = Context(manager_name="m", cluster_name="c", node_name="n")
@@ -63,14 +64,19 @@ def wanted_texts() -> list[bytes]:
         for node in iter_decoder_nodes(program.list_root_decoders())
         for pattern in (node.prematch, node.regex)
     ]
-    patterns += [each.pattern for rule in program.rules for each in rule.conditions if each.subject == "log"]
-    return sorted(
-        {text for pattern in patterns if pattern is not None for text in pattern.required_substrings()}
-    )
+    checks = (condition.check for rule in program.rules for condition in rule.conditions)
+    patterns += [check.pattern for check in checks if isinstance(check, PatternCheck) and check.field == LOG]
+    sources = (re.sub(rb"\\.", b"|", pattern.source) for pattern in patterns if pattern is not None)
+    return sorted({text for source in sources for text in re.findall(rb"[^|()^$*+?]{3,}", source)})
 
 
 def mutated(dice: random.Random) -> bytes:
-    log = bytearray(dice.choice(logs()))
+    return damage(dice.choice(logs()), dice.choice(logs()), dice)
+
+
+def damage(original: bytes, other: bytes, dice: random.Random) -> bytes:
+    """Return a log with a few random changes. Its end may become that of `other`."""
+    log = bytearray(original)
     for _ in range(dice.randrange(1, 6)):
         place = dice.randrange(len(log) + 1)
         kind = dice.randrange(5)
@@ -79,7 +85,7 @@ def mutated(dice: random.Random) -> bytes:
         elif kind == 1:
             del log[place:]
         elif kind == 2:
-            log[place:] = dice.choice(logs())[dice.randrange(20) :]
+            log[place:] = other[dice.randrange(20) :]
         elif kind == 3:
             log = bytearray(bytes(log).swapcase())
         else:

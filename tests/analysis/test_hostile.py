@@ -12,12 +12,11 @@ from hypothesis import strategies as st
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
-from garrison.analysis.decoders.decode import EventDecoder
 from garrison.analysis.event import Arrival
-from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.core.errors import RuleError
+from tests.analysis.lab import count_evicted
 from tests.support.records import build_alert_object, build_archive_object
 from tests.support.starter import starter_program
 
@@ -63,7 +62,7 @@ def test_correlation_state_stays_within_its_memory_limit_under_an_event_flood() 
         address = f"10.{dice.randrange(256)}.{dice.randrange(256)}.{dice.randrange(256)}"
         log = f"Dec 10 06:55:46 h sshd[{number}]: Failed password for root from {address} port 1 ssh2"
         analyze(analyzer, log.encode())
-    assert analyzer.state.memory.measure()[1] <= 1 << 20 and analyzer.evicted_count > 0
+    assert analyzer.state.memory.measure()[1] <= 1 << 20 and count_evicted(analyzer) > 0
 
 
 @settings(max_examples=300, deadline=None)
@@ -97,12 +96,3 @@ def test_all_errors_are_reported_at_once_with_file_line_and_rule() -> None:
         (7, "rule 200002: <regex> does not compile as osregex: '|' inside parentheses"),
         (8, "rule 200002: unknown element <nonsense>"),
     ]
-
-
-def test_oversized_program_names_and_ip_addresses_are_not_cached() -> None:
-    decoding = EventDecoder(starter_program().decoders)
-    for number in range(50):
-        decoding._root_decoders_for_program(b"p%d" % number + b"x" * 60_000)
-        assert conditions._parse_address(b"%d" % number + b"1" * 60_000) is None
-    assert not decoding._by_program
-    assert conditions._parse_address(b"10.0.0.1") == (4, 0x0A000001)

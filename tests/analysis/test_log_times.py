@@ -6,13 +6,24 @@ from datetime import UTC, datetime
 
 import pytest
 
-from garrison.analysis.log_times import find_excess_span
+from garrison.analysis.event import Arrival
+from tests.analysis.lab import Lab, rule
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
 
 
+COUNT = rule(
+    101, "<if_matched_sid>100</if_matched_sid><global_frequency/>", 'level="9" frequency="2" timeframe="120"'
+)
+BASE = f'<group name="g,">{rule(1, "")}{rule(100, "<if_sid>1</if_sid>")}</group>'
+
+
 def find_span(first: str, second: str, second_sender: bytes = b"001") -> int:
-    return find_excess_span([(b"001", first.encode()), (second_sender, second.encode())], 120, NOW)
+    analyzer = Lab(COUNT, base=BASE).analyzer
+    analyzer.analyze(Arrival("1", b"[001] (a) any->x", first.encode(), NOW))
+    verdict = analyzer.analyze(Arrival("1", b"[%b] (a) any->x" % second_sender, second.encode(), NOW))
+    assert verdict is not None and verdict.level == 9
+    return verdict.log_span_s
 
 
 @pytest.mark.parametrize(

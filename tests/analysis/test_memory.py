@@ -79,7 +79,7 @@ def test_a_newline_in_an_fts_key_is_escaped_without_colliding_with_a_space() -> 
         True,
         False,
     ]
-    assert all(b"\n" not in line for line in lab.analyzer.state.first_seen.take_changes())
+    assert [b"\n" in line for _, line in lab.analyzer.state.memory.list_lines()] == [False, False]
 
 
 def test_a_check_diff_rule_fires_only_if_the_log_differs_from_the_previous_log() -> None:

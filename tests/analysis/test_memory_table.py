@@ -8,59 +8,81 @@ from itertools import pairwise
 import pytest
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.memory_table import NEVER, THROTTLES, WINDOWS, MemoryTable
 from garrison.analysis.run import Analyzer
 from garrison.pipeline.gaps import memory_eviction_problems
-from tests.analysis.lab import AT, Lab, child, rule
+from tests.analysis.lab import AT, Lab, child, count_evicted, rule
 from tests.support.starter import starter_program
 
-TOPIC = (WINDOWS, b"rule 1", b"")
-OTHER_TOPIC = (THROTTLES, b"ssh", b"")
+RULES = rule(
+    101,
+    "<if_matched_sid>100</if_matched_sid><same_id /><global_frequency />",
+    'level="9" frequency="2" timeframe="50"',
+)
+RULES += child(201, '<throttle timeframe="600">id</throttle>', parent="200")
 
 
-def fill(
-    table: MemoryTable, sender: bytes, count: int, topic: tuple = TOPIC, expires_at: float = NEVER
-) -> None:
-    for number in range(count):
-        table.put((topic, sender, number), number + 1, sender, 100, AT, expires_at)
+def make_lab(memory_bytes: int) -> Lab:
+    return Lab(RULES, is_log_test=False, memory_bytes=memory_bytes)
+
+
+def send(lab: Lab, agent: str, key: str, program: str = "tst", padding: int = 0) -> bool:
+    """Write the entry `key`, a count or for the program `oth` a series. Return True if the memory had it."""
+    verdict = lab.analyze(f'{{"id":"{key}"}}' + " " * padding, agent=agent, program=program)
+    return verdict.level == 9 or not verdict.is_alert
+
+
+def fill(lab: Lab, agent: str, count: int, program: str = "tst") -> list[bool]:
+    return [send(lab, agent, f"{agent}-{number}", program) for number in range(count)]
+
+
+def measure(lab: Lab) -> tuple[int, int]:
+    return lab.analyzer.state.memory.measure()
+
+
+def list_cut_senders(lab: Lab) -> set[bytes]:
+    return {cut.sender for cut in lab.analyzer.state.list_cuts()}
 
 
 def test_an_event_flood_evicts_only_state_entries_of_the_flooding_agent_and_flooded_rule() -> None:
-    table = MemoryTable(100_000)
-    fill(table, b"001", 50)
-    fill(table, b"002", 20, OTHER_TOPIC)
-    fill(table, b"002", 5_000)
-    assert table.size <= 100_000
-    assert all(table.get((TOPIC, b"001", number)) for number in range(50))
-    assert all(table.get((OTHER_TOPIC, b"002", number)) for number in range(20))
-    assert table.get((TOPIC, b"002", 4_999)) and not table.get((TOPIC, b"002", 0))
-    (cut,) = table.list_evictions()
-    assert (cut.sender, cut.subject, cut.entries) == (b"002", b"rule 1", 5_070 - len(table))
-    assert table.forgotten[WINDOWS] == cut.entries
+    lab = make_lab(200_000)
+    fill(lab, "001", 50)
+    fill(lab, "002", 20, "oth")
+    fill(lab, "002", 5_000)
+    print(lab.analyzer.state.list_cuts())
+    (cut,), (entries, size) = lab.analyzer.state.list_cuts(), measure(lab)
+    assert size <= 200_000
+    assert (cut.sender, cut.subject, cut.entries) == (b"002", b"rule 100", 5_070 - entries)
+    assert lab.analyzer.state.get_drop_counts()["events"] == cut.entries
+    assert all(fill(lab, "001", 50) + fill(lab, "002", 20, "oth"))
+    assert send(lab, "002", "002-4999") and not send(lab, "002", "002-0")
 
 
 def test_a_full_table_evicts_entries_of_the_largest_sender_to_admit_a_new_sender() -> None:
-    table = MemoryTable(100_000)
-    fill(table, b"002", 5_000)
-    fill(table, b"001", 100)
-    assert {cut.sender for cut in table.list_evictions()} == {b"002"}
+    lab = make_lab(200_000)
+    fill(lab, "002", 5_000)
+    fill(lab, "001", 100)
+    assert list_cut_senders(lab) == {b"002"}
 
 
 def test_expired_entries_are_removed_before_any_eviction() -> None:
-    table = MemoryTable(100_000)
-    for sender in range(70):
-        fill(table, b"%03d" % sender, 1, expires_at=AT + 1)
-    for number in range(2):
-        table.put((TOPIC, number), 1, b"999", 45_000, AT + 60, NEVER)
-    assert all(table.get((TOPIC, number)) for number in range(2)) and not table.list_evictions()
+    lab = make_lab(100_000)
+    for sender in range(1, 51):
+        fill(lab, f"{sender:03}", 1)
+    lab.wait(120)
+    assert measure(lab)[1] > 20_000
+    for key in "ab":
+        send(lab, "999", key, padding=45_000)
+    assert send(lab, "999", "a") and send(lab, "999", "b") and not list_cut_senders(lab)
 
 
 def test_a_flood_from_spoofed_syslog_addresses_does_not_evict_entries_of_an_agent() -> None:
-    table = MemoryTable(200_000)
-    fill(table, b"001", 200)
-    for number in range(2_000):
-        fill(table, b"10.0.%d.%d" % divmod(number, 256), 1)
-    assert b"001" not in {cut.sender for cut in table.list_evictions()}
+    lab = make_lab(400_000)
+    fill(lab, "001", 200)
+    log = b'Dec 10 10:00:00 host tst: {"id":"%d"}'
+    lab.analyzer.analyze_batch(
+        Arrival("2", b"10.0.%d.%d" % divmod(n, 256), log % n, AT) for n in range(2_000)
+    )
+    assert count_evicted(lab.analyzer) > 0 and b"001" not in list_cut_senders(lab)
 
 
 @pytest.mark.parametrize(("queue", "location"), [("1", b"[001] (gate) any->x"), ("2", b"192.0.2.1")])
@@ -82,18 +104,19 @@ def test_a_brute_force_is_still_detected_during_a_flood_from_many_new_senders(
             verdict = analyzer.analyze(Arrival(queue, location, log, at + 10))
             assert verdict is not None
             levels.append(verdict.level)
-    assert levels[7:] == [10, 12] and analyzer.evicted_count > 1_000
+    assert levels[7:] == [10, 12] and count_evicted(analyzer) > 1_000
 
 
-@pytest.mark.parametrize("max_bytes", [10_000_000, 20_000_000], ids=["full", "half full"])
+@pytest.mark.parametrize("max_bytes", [20_000_000, 40_000_000], ids=["full", "half full"])
 def test_expired_entries_are_purged_in_bounded_batches_per_write(max_bytes: int) -> None:
-    table = MemoryTable(max_bytes)
-    fill(table, b"002", 25_000, expires_at=AT + 1)
-    counts = [len(table)]
-    for _ in range(400):
-        table.put((TOPIC, b"later"), 1, b"001", 200_000, AT + 60, NEVER)
-        counts.append(len(table))
-    assert max(before - after for before, after in pairwise(counts)) < 3_000 and len(table) == 1
+    lab = make_lab(max_bytes)
+    fill(lab, "002", 25_000)
+    lab.wait(120)
+    counts = [measure(lab)[0]]
+    for number in range(400):
+        send(lab, "001", str(number), padding=60_000 if number < 100 else 0)
+        counts.append(measure(lab)[0])
+    assert max(before - after for before, after in pairwise(counts)) < 3_000 and counts[-1] == 400
 
 
 def test_a_syslog_sender_cannot_throttle_the_alerts_of_another_with_the_same_host_name() -> None:
@@ -112,27 +135,27 @@ def test_the_ignore_period_of_a_rule_ends_when_the_clock_jumps_backward() -> Non
 
 
 def test_memory_of_an_entry_shared_by_two_senders_counts_toward_the_sender_that_uses_less() -> None:
-    table = MemoryTable(100_000)
-    fill(table, b"002", 100)
-    for sender in (b"002", b"001", b"002"):
-        table.put((TOPIC, b"spray"), 1, sender, 100, AT, NEVER)
-    fill(table, b"002", 5_000)
-    assert table.get((TOPIC, b"spray"))
+    lab = Lab(RULES.replace('frequency="2"', 'frequency="4"'), is_log_test=False, memory_bytes=200_000)
+    fill(lab, "002", 100)
+    for agent in ("002", "001", "002"):
+        send(lab, agent, "spray")
+    for number in range(3_000):  # these entries are as near to their alert
+        send(lab, "002", f"n{number // 3}")
+    assert count_evicted(lab.analyzer) > 0 and send(lab, "003", "spray")
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_table_size_never_exceeds_its_limit_and_is_zero_once_emptied(seed: int) -> None:
-    dice, table = random.Random(seed), MemoryTable(50_000)
-    keys = [(topic, number) for topic in (TOPIC, OTHER_TOPIC) for number in range(200)]
-    for at in range(3_000):
-        sender = b"%d" % dice.randrange(12)
-        table.put(
-            dice.choice(keys), 1, sender, dice.choice([0, 100, 3_000, 60_000]), at, at + dice.randrange(99)
-        )
-        assert 0 <= table.size <= 50_000
-    for key in keys:
-        table.remove(key)
-    assert (table.size, len(table)) == (0, 0)
+    dice, lab = random.Random(seed), make_lab(50_000)
+    for _ in range(3_000):
+        lab.wait(1)
+        agent, key = f"{dice.randint(1, 12):03}", str(dice.randrange(200))
+        send(lab, agent, key, dice.choice(["tst", "oth"]), dice.choice([0, 100, 3_000, 60_000]))
+        assert measure(lab)[1] <= 50_000
+    lab.analyzer.state.memory.set_limit(0)
+    for _ in range(10):
+        send(lab, "001", "last")
+    assert measure(lab) == (0, 0)
 
 
 KINDS = {
@@ -228,4 +251,4 @@ def test_eviction_keeps_an_ongoing_brute_force_counter_over_single_attempt_entri
         verdict = analyzer.analyze(Arrival("1", b"[001] (gate) any->x", log.encode(), AT + second))
         assert verdict is not None
         levels[second] = verdict.level
-    assert (levels[312], levels[672]) == (10, 12) and analyzer.evicted_count > 100
+    assert (levels[312], levels[672]) == (10, 12) and count_evicted(analyzer) > 100

@@ -2,119 +2,132 @@
 
 from __future__ import annotations
 
-from hypothesis import given, settings
-from hypothesis import strategies as st
+import json
+from random import Random
+from typing import Any
 
+from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
-from garrison.analysis.state import transfer_state
-from tests.analysis.lab import Lab
+from tests.analysis.lab import AT, DECODERS, Lab
 
-NUMBERS = st.integers(101, 107)
-CONDITIONS = st.sampled_from(
-    [
-        "",
-        "<match>a</match>",
-        "<match>b|c</match>",
-        "<match>!a</match>",
-        '<match negate="yes">b</match>',
-        "<regex>^a\\w+</regex>",
-        '<regex type="pcre2">[bc]$</regex>',
-        '<field name="x">^1$</field>',
-        '<field name="x">1|2</field>',
-        '<field name="y" negate="yes">1</field>',
-        "<srcip>10.0.0.0/8</srcip>",
-        "<user>bob</user>",
-        "<action>drop</action>",
-        "<decoded_as>tst</decoded_as>",
-        "<group>late,</group>",
-    ]
+LISTS = {"l": b"bob:admin\n10.1.:office\n10.1.1.0/30:lab\n2001:db8::/32:lab\n1:one\n"}
+STATEFUL_DECODERS = (
+    DECODERS
+    + """
+<decoder name="acc">
+  <program_name>^tstacc</program_name> <accumulate /> <regex type="pcre2">^(\\S*) (\\S*) (\\S*)</regex>
+  <order>id, dstuser, srcip</order> <fts>name, dstuser, srcip, location</fts>
+</decoder>"""
 )
-PARENTS = st.one_of(
-    st.lists(st.integers(100, 107), min_size=1, max_size=3).map(
-        lambda ids: f"<if_sid>{','.join(map(str, ids))}</if_sid>"
-    ),
-    st.sampled_from(
-        [
-            "",
-            "<if_group>g</if_group>",
-            "<if_group>late</if_group>",
-            "<if_level>5</if_level>",
-            "<if_matched_sid>100</if_matched_sid>",
-            "<if_matched_sid>101</if_matched_sid><same_srcip />",
-            "<if_matched_group>g</if_matched_group>",
-            "<if_matched_group>late</if_matched_group>",
-            "<if_sid>100</if_sid><if_matched_regex>a</if_matched_regex>",
+STATEFUL_DECODERS = STATEFUL_DECODERS.replace("<program_name>^tst<", "<program_name>^tst$<")
+
+CONDITIONS = [
+    "<match>a</match>", "<match>b|c</match>", "<match>!a</match>", '<match negate="yes">b</match>',
+    "<regex>^a\\w+</regex>", '<regex type="pcre2">[bc]$</regex>', '<field name="x">^1$</field>',
+    '<field name="x">1|2</field>', '<field name="y" negate="yes">1</field>', "<srcip>10.0.0.0/8</srcip>",
+    '<srcip negate="yes">10.1.1.1</srcip>', "<user>bob</user>", "<action>drop</action>", "<decoded_as>tst</decoded_as>",
+    "<group>late,</group>", "<hostname>^h1</hostname>", "<time>9:50-23:00</time>", "<weekday>wed</weekday>",
+    "<check_diff />", "<if_fts />", "<options>no_log</options>", '<alias name="srcip">y, x</alias>',
+    '<alias name="z">y, dstuser</alias>', '<field name="z">bob</field>', '<list field="user">l</list>',
+    '<list field="x" lookup="not_match_key">l</list>', '<list field="srcip" lookup="address_match_key">l</list>',
+    '<list field="srcip" lookup="address_match_key_value" check_value="lab">l</list>',
+    '<list field="user" lookup="match_key_value" check_value="^adm">l</list>',
+]  # fmt: skip
+THROTTLES = [
+    '<throttle timeframe="9">srcip</throttle>',
+    '<throttle timeframe="20" series="s">srcip|dstuser, x?</throttle>',
+    '<throttle timeframe="5" series="s" opens="no">srcip|dstuser, x?</throttle>',
+    '<throttle timeframe="9" joins="s">srcip|dstuser, x?</throttle>',
+]
+CORRELATIONS = [
+    "", "", "<same_srcip />", "<same_user /><same_location />", "<different_srcip />", "<same_field>x</same_field>",
+    "<different_field>x</different_field>", "<same_srcip /><different_user />", "<distinct>srcip</distinct>",
+    "<distinct>host</distinct>", "<different_user /><different_field>y</different_field>",
+]  # fmt: skip
+ATTRIBUTES = ["", "", "", "", ' noalert="1"', ' accuracy="0"', ' ignore="4"', ' maxsize="9"']
+VALUES = {
+    "x": ["1", "2", "a", ""],
+    "y": ["1", "2", "10.1.1.2:80", "-"],
+    "srcip": ["10.1.1.1", "10.1.1.1", "10.1.9.9", "11.1.1.1", "2001:db8::1"],
+    "dstuser": ["bob", "bob", "eve", ""],
+    "action": ["drop", "pass"],
+}
+SENDERS = [
+    ("1", b"[001] (h1) any->a"),
+    ("1", b"[002] (h2) any->a"),
+    ("2", b"192.0.2.1"),
+    ("2", b"192.0.2.2"),
+    ("1", b"a"),
+]
+
+
+def make_rules(dice: Random, top: int = 100) -> str:
+    """Return up to twelve rules below the rule `top`."""
+    return "".join(make_rule(dice, top, number) for number in range(top + 1, top + dice.randint(2, 13)))
+
+
+def make_rule(dice: Random, top: int, number: int) -> str:
+    earlier = [top, *range(top, number)]
+    attributes, parents = (
+        dice.choice(ATTRIBUTES),
+        ",".join(map(str, dice.sample(earlier, dice.randint(1, 2)))),
+    )
+    options = dice.sample(CONDITIONS, dice.choice([0, 1, 1, 2]))
+    if dice.random() < 0.5:
+        counted = [f"<if_matched_sid>{dice.choice(earlier)}</if_matched_sid>"] * 3
+        counted += [f"<if_matched_group>{group}</if_matched_group>" for group in ("g", "late")]
+        counted += [f"<if_sid>{parents}</if_sid><if_matched_regex>a</if_matched_regex>"]
+        options = [option for option in options if option != "<check_diff />"]
+        options += [
+            dice.choice(counted),
+            dice.choice(CORRELATIONS),
+            dice.choice(["", "<global_frequency />"]),
         ]
-    ),
-)
-ATTRIBUTES = st.sampled_from(
-    ["", "", ' noalert="1"', ' accuracy="0"', ' overwrite="yes"', ' ignore="2"', ' maxsize="9"']
-)
-
-
-def text_of(number: int, level: int, attributes: str, parent: str, conditions: list[str]) -> str:
-    frequency = ' frequency="3" timeframe="9"' if "matched" in parent else ""
-    inside = parent + "".join(conditions) + f"<description>{number}</description>"
-    return f'<rule id="{number}" level="{level}"{attributes}{frequency}>{inside}</rule>'
-
-
-RULES = st.builds(text_of, NUMBERS, st.integers(0, 12), ATTRIBUTES, PARENTS, st.lists(CONDITIONS, max_size=2))
-LOGS = st.sampled_from(
-    [
-        "a",
-        "ab",
-        "bc",
-        "c",
-        "zzz",
-        '{"x":"1"}',
-        '{"x":"2","y":"2"}',
-        '{"x":"a","srcip":"10.1.1.1","action":"drop"}',
-        '{"srcip":"11.1.1.1","dstuser":"bob"}',
-        "a long text with a b c",
-        '{"X":"1","x":"2"}',
-    ]
-)
-
-
-def shown(analyzer: Analyzer, lab: Lab, logs: list[str]) -> list[object]:
-    lab.analyzer = analyzer
-    found: list[object] = []
-    for number, log in enumerate(logs):
-        lab.at += number % 3
-        verdict = lab.analyze(log)
-        rule = verdict.rule
-        found.append((rule.id if rule else None, verdict.is_alert, verdict.fired_times, verdict.previous))
-    return found
-
-
-@settings(max_examples=150, deadline=None)
-@given(st.lists(RULES, min_size=1, max_size=12), st.lists(LOGS, min_size=1, max_size=14))
-def test_matching_optimizations_and_reloads_do_not_change_results_of_random_rulesets(
-    rules: list[str], logs: list[str]
-) -> None:
-    text = "".join(rules)
-    plain, fast, again = (Lab(text, is_log_test=False) for _ in range(3))
-    slow = Analyzer(plain.program, host_name=b"manager", tries_all=True)
-    expected = shown(slow, plain, logs)
-    assert shown(fast.analyzer, fast, logs) == expected
-
-    half = len(logs) // 2
-    first = shown(again.analyzer, again, logs[:half])
-    other = Lab(text, is_log_test=False)
-    state = transfer_state(again.analyzer.state, again.program, other.program, 8192)
-    other.at = again.at
-    new = Analyzer(other.program, host_name=b"manager", state=state)
-    found: list[object] = []
-    other.analyzer = new
-    for number, log in enumerate(logs[half:], half):
-        other.at += number % 3
-        verdict = other.analyze(log)
-        found.append(
-            (
-                verdict.rule.id if verdict.rule else None,
-                verdict.is_alert,
-                verdict.fired_times,
-                verdict.previous,
+        attributes += f' frequency="{dice.randint(2, 5)}" timeframe="{dice.choice([9, 30, 300])}"'
+    else:
+        options += [
+            dice.choice(
+                [f"<if_sid>{parents}</if_sid>"] * 6
+                + ["", "<if_group>late</if_group>", "<if_level>5</if_level>"]
             )
+        ]
+        if number > top + 1 and dice.random() < 0.1:
+            number, attributes = dice.randrange(top + 1, number), attributes + ' overwrite="yes"'
+    options += [dice.choice(THROTTLES)] * (dice.random() < 0.3)
+    description = f"<description>{number} $(srcip) $(z)</description>"
+    return f'<rule id="{number}" level="{dice.randint(0, 12)}"{attributes}>{"".join(options)}{description}</rule>'
+
+
+def make_arrivals(dice: Random, count: int) -> list[Arrival]:
+    """Return events of a few senders. Some series have late events."""
+    arrivals, at = [], AT
+    senders, ages_s = (
+        dice.sample(SENDERS, dice.randint(1, 4)),
+        dice.choice([[0.0], [0.0, 0.0, 3.5, 20.0, 100.0]]),
+    )
+    for _ in range(count):
+        at += dice.choice([0, 0, 0.5, 1, 4]) if dice.random() < 0.99 else 900
+        values = {name: dice.choice(choices) for name, choices in VALUES.items() if dice.random() < 0.8}
+        words = " ".join(values.get(name, "") for name in ("x", "dstuser", "srcip"))
+        text = dice.choice(
+            [f"tst: {json.dumps(values)}"] * 5 + [f"tstacc: {words}", "tst: ab", "tst: c", "oth: a"]
         )
-    assert first + found == expected
+        log = f"Dec 10 10:0{dice.choice('0001')}:00 h{dice.randint(1, 2)} {text}"
+        arrivals.append(Arrival(*dice.choice(senders), log.encode(), at, age_s=dice.choice(ages_s)))
+    return arrivals
+
+
+def show(analyzer: Analyzer, arrivals: list[Arrival]) -> list[object]:
+    verdicts = (verdict for _, verdict in analyzer.analyze_batch(arrivals).to_list())
+    return [(one.rule and one.rule.id, one.is_alert, one.fired_times, one.previous) for one in verdicts]
+
+
+def test_neither_shortcuts_nor_a_reload_change_the_verdicts_of_random_rules() -> None:
+    texts: dict[str, Any] = {"decoders": STATEFUL_DECODERS, "lists": LISTS}
+    for seed in range(100):
+        dice = Random(seed)
+        rules, arrivals = make_rules(dice), make_arrivals(dice, 60)
+        lab = Lab(rules, is_log_test=False, **texts)
+        expected = show(Analyzer(lab.program, host_name=b"manager", tries_all=True), arrivals)
+        first = show(lab.analyzer, arrivals[:30])
+        assert first + show(lab.reload(rules, **texts).analyzer, arrivals[30:]) == expected, seed

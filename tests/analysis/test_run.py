@@ -7,6 +7,7 @@ import time
 import pytest
 
 from garrison.analysis.event import Arrival
+from garrison.analysis.modules import rootcheck
 from tests.analysis.lab import AT, Lab, child, rule
 
 IGNORING = child(101, "<match>a</match>", 'level="8" ignore="4"')
@@ -178,9 +179,9 @@ def test_an_invalid_json_log_is_counted_and_reported_with_its_source_and_reason(
     lab.analyze('{"a": }', agent="001")
     lab.analyze("no json at all", agent="001")
     lab.analyze('{"a": 1}', agent="001")
-    modules = lab.analyzer.state.modules
-    assert (modules.refused, lab.analyzer.state.get_drop_counts()["undecoded"]) == (1, 1)
-    assert modules.refusal == "(agent001) any->x: invalid JSON: expected a value"
+    state = lab.analyzer.state
+    assert state.get_drop_counts()["undecoded"] == 1
+    assert state.describe_last_refusal() == "(agent001) any->x: invalid JSON: expected a value"
 
 
 @pytest.mark.parametrize(("members", "expected"), [(256, 100), (257, 101)])
@@ -190,3 +191,17 @@ def test_an_event_over_the_field_limit_gets_a_dropped_fields_flag_and_is_counted
     lab = Lab(child(101, '<field name="dropped_fields">true</field>'))
     assert lab.id("{" + ",".join(f'"f{number}":1' for number in range(members)) + "}") == expected
     assert lab.analyzer.state.get_drop_counts()["fields"] == expected - 100
+
+
+def test_an_event_whose_decoder_fails_costs_the_batch_no_other_verdict(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(rootcheck, "decode", lambda event: 1 / 0)
+    analyzer = Lab("", is_log_test=False).analyzer
+    good = Arrival("1", b"x", b"Dec 10 10:00:00 host tst: a", AT)
+    verdicts = analyzer.analyze_batch([good, Arrival("9", b"rootcheck", b"a finding", AT), good])
+    assert [(arrival, verdict.fired_times) for arrival, verdict in verdicts.to_list()] == [
+        (good, 1),
+        (good, 2),
+    ]
+    assert analyzer.state.failed == 1 and "ZeroDivisionError" in caplog.text

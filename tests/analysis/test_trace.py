@@ -12,7 +12,7 @@ from garrison.analysis.explain import explain_as_dict, explain_as_lines
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.analysis.trace import CounterState, Trace, TracingAnalyzer, format_debug_lines
-from tests.analysis.patterns.test_prefilter import told
+from tests.analysis.test_shortcuts import told
 from tests.support.reference import full_program, reference_path
 
 DECODERS = b"""

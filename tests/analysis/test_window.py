@@ -8,7 +8,7 @@ import random
 import pytest
 
 from garrison.analysis.source import Thresholds
-from tests.analysis.lab import BASE, Lab, child, rule, told
+from tests.analysis.lab import BASE, Lab, child, count_evicted, rule, told
 
 
 def counted(number: int, attributes: str = 'level="10"', inside: str = "", sid: int = 100) -> str:
@@ -297,7 +297,7 @@ def test_expired_correlation_window_is_freed_and_not_counted_as_eviction() -> No
     for number in range(2_000):
         lab.wait(1)
         lab.analyze(json.dumps({"srcip": str(number)}))
-    assert lab.analyzer.state.memory.measure()[0] < 100 and lab.analyzer.evicted_count == 0
+    assert lab.analyzer.state.memory.measure()[0] < 100 and count_evicted(lab.analyzer) == 0
 
 
 OPTIONS = {

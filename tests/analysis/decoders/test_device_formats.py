@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.decoders.device_formats import parse_cef_or_leef, parse_key_value_pairs
-from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
+from tests.analysis.lab import decode_header, decode_with_plugin
 from tests.support.cost import cost_s
 
 
@@ -13,7 +12,8 @@ from tests.support.cost import cost_s
     "text", [rb'user="a\" src=1" src=2', rb'[user:"a\" src=1"; src:"2"]', rb'n=1|user=a" src\=1|src=2|']
 )
 def test_a_key_value_pair_escaped_inside_a_value_is_not_parsed_as_a_field(text: bytes) -> None:
-    assert list(parse_key_value_pairs(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
+    event = decode_with_plugin("KeyValue_Decoder", text)
+    assert (event.static, event.by_name[b"src"]) == ({"dstuser": b'a" src=1'}, b"2")
 
 
 @pytest.mark.parametrize(
@@ -27,13 +27,12 @@ def test_a_key_value_pair_escaped_inside_a_value_is_not_parsed_as_a_field(text: 
     ],
 )
 def test_cef_and_leef_escapes_and_delimiters_are_parsed(text: bytes) -> None:
-    pairs = parse_cef_or_leef(text)
-    assert pairs is not None
+    pairs = decode_with_plugin("CEF_Decoder", text).dynamic
     assert [pairs[0], *pairs[-2:]] == [(b"device.vendor", b"A|B"), (b"msg", b"a src=1"), (b"src", b"2")]
 
 
 def test_an_incomplete_cef_header_is_rejected() -> None:
-    assert parse_cef_or_leef(b"CEF:0|A|B") is None
+    assert decode_with_plugin("CEF_Decoder", b"CEF:0|A|B").refusal == "incomplete CEF or LEEF header"
 
 
 @pytest.mark.parametrize("unit", [b"a", b" a", b'a="', b"\\", b"|a", b"1"])
@@ -42,9 +41,9 @@ def test_key_value_cef_and_header_parsers_finish_within_half_a_second_on_huge_lo
 
     def read() -> object:
         return (
-            list(parse_key_value_pairs(text)),
-            parse_cef_or_leef(b"CEF:0|||||||" + text),
-            parse_syslog_or_device_header(text),
+            decode_with_plugin("KeyValue_Decoder", text),
+            decode_with_plugin("CEF_Decoder", b"CEF:0|||||||" + text),
+            decode_header(text),
         )
 
     assert cost_s(read, 0.5) < 0.5
@@ -57,6 +56,5 @@ def test_key_value_cef_and_header_parsers_finish_within_half_a_second_on_huge_lo
 def test_syslog_lines_of_network_devices_are_split_into_hostname_and_message(
     header: bytes, host: bytes | None
 ) -> None:
-    found = parse_syslog_or_device_header(header + b"%ASA-4-106023: Deny")
-    assert found is not None
-    assert (found.hostname, found.program_name, found.log) == (host, None, b"%ASA-4-106023: Deny")
+    found = decode_header(header + b"%ASA-4-106023: Deny")
+    assert (found.header_host, found.program_name, found.log) == (host, None, b"%ASA-4-106023: Deny")

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 
 import pytest
 
-from garrison.analysis.decoders.header_forms import parse_syslog_or_device_header
+from tests.support.records import build_predecoder_object
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from tests.analysis.decoders.test_decode import analyzers, kid, root
-from tests.analysis.lab import Lab, child, rule
-from tests.support.records import build_predecoder_object
+from tests.analysis.lab import Lab, child, decode_header, rule
+from tests.support.cost import cost_s
 from tests.support.reference import ABSENT, ROOT, full_program
 
 CASES = ROOT / "cases/logs-of-today.jsonl"
@@ -72,21 +73,25 @@ OTHERS = [
 def test_each_syslog_header_format_is_split_into_timestamp_host_program_and_message(
     message: str, timestamp: str | None, host: str | None, program: str | None, log: str
 ) -> None:
-    header = parse_syslog_or_device_header(message.encode())
-    assert header is not None
+    header = decode_header(message.encode())
     wanted = tuple(None if text is None else text.encode() for text in (timestamp, host, program, log))
-    assert (header.timestamp, header.hostname, header.program_name, header.log) == wanted
+    assert (header.timestamp, header.header_host, header.program_name, header.log) == wanted
 
 
 @pytest.mark.parametrize("message", OTHERS)
-def test_read_header_returns_none_for_a_message_without_a_known_syslog_header(message: str) -> None:
-    assert parse_syslog_or_device_header(message.encode()) is None
+def test_a_message_without_a_known_header_is_read_as_in_wazuh(message: str) -> None:
+    plain, strict = decode_header(message.encode()), decode_header(message.encode(), is_strict=True)
+    assert (plain.timestamp, plain.program_name, plain.log) == (
+        strict.timestamp,
+        strict.program_name,
+        strict.log,
+    )
 
 
 def test_read_header_does_not_hang_on_huge_repetitive_syslog_headers() -> None:
     for piece in (b"1 - - - - - [", b"[", b'["', b"[]", b'[\\"]', b"a", b":", b"1 "):
         for head in (b"<1>1 - - - - - ", b"Dec 29 10:00:01 ", b"<1>1 ", b""):
-            parse_syslog_or_device_header(head + piece * 30_000)
+            assert cost_s(partial(decode_header, head + piece * 30_000), 0.5) < 0.5
 
 
 DECODERS = root("prog", "<program_name>^prog$</program_name>") + kid(

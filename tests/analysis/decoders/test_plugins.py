@@ -11,26 +11,30 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.analysis.decoders import cjson
-from garrison.analysis.decoders.plugins import PLUGINS
-from garrison.analysis.event import FORWARDED, DecoderInfo, Event, ForwardedAlert
-from garrison.analysis.program import DecoderNode
+from garrison.analysis.event import FORWARDED, Event, ForwardedAlert
+from garrison.analysis.run import DROPPED_FIELDS, REPLACED
+from tests.analysis.lab import decode_with_plugin
 
 Fields = dict[str, str]
 
 
+OPTIONS = {
+    "discards_null": "<json_null_field>discard</json_null_field>",
+    "joins_arrays": "<json_array_structure>csv</json_array_structure>",
+}
+
+
 def decoded(plugin: str, log: str | bytes, **options: bool) -> Event:
-    raw = log if isinstance(log, bytes) else log.encode()
-    event = Event(
-        at=0, queue="1", agent_id=b"000", location=b"x", hostname=b"h", full_log=raw, log=raw, size=len(raw)
-    )
-    PLUGINS[plugin](event, raw, DecoderNode(info=DecoderInfo(name=b"d"), written_name=b"d", **options))  # type: ignore[arg-type]
-    return event
+    elements = "".join(OPTIONS[name] for name, is_set in options.items() if is_set)
+    return decode_with_plugin(plugin, log if isinstance(log, bytes) else log.encode(), elements)
 
 
 def fields(plugin: str, log: str | bytes, **options: bool) -> Fields:
     event = decoded(plugin, log, **options)
     static = {name: value.decode() for name, value in event.static.items()}
-    return static | {f"~{name.decode()}": value.decode() for name, value in reversed(event.dynamic)}
+    return static | {
+        f"~{name.decode()}": value.decode() for name, value in reversed(event.dynamic) if name != REPLACED
+    }
 
 
 PF = "PF_Decoder"
@@ -262,7 +266,7 @@ def test_the_json_decoder_keeps_non_utf8_bytes_in_field_names_and_values() -> No
 
 def test_the_json_decoder_keeps_only_the_first_256_dynamic_fields() -> None:
     event = decoded(JSON, "{" + ",".join(f'"k{n}":{n}' for n in range(300)) + ',"srcip":"1"}')
-    assert [name for name, _ in event.dynamic] == [b"k%d" % n for n in range(256)]
+    assert [name for name, _ in event.dynamic] == [*(b"k%d" % n for n in range(256)), DROPPED_FIELDS]
     assert event.static == {"srcip": b"1"}
 
 

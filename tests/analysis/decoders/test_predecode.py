@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.decoders.predecode import Header, predecoder_hostname_for_alert, split_syslog_header
+from garrison.analysis.decoders.predecode import predecoder_hostname_for_alert
+from garrison.analysis.event import Arrival, Event
+from tests.analysis.lab import SHIPPED, Lab, decode_header
 
 NONE = None
 Row = tuple[str, str | None, str | None, str | None, str | None]
@@ -147,8 +151,17 @@ OTHER: list[Row] = [
 ]
 
 
-def said(header: Header) -> tuple[bytes | None, bytes | None, bytes | None, bytes]:
-    return header.timestamp, header.hostname, header.program_name, header.log
+def split_syslog_header(message: bytes) -> Event:
+    return decode_header(message, is_strict=True)
+
+
+def said(event: Event) -> tuple[bytes | None, bytes | None, bytes | None, bytes]:
+    return (
+        event.timestamp,
+        None if event.hostname == b"manager" else event.hostname,
+        event.program_name,
+        event.log,
+    )
 
 
 def encoded(*texts: str | None) -> tuple[bytes | None, ...]:
@@ -202,7 +215,13 @@ BYTE_BEFORE = [
 def test_follows_byte_is_true_only_if_the_header_byte_before_the_log_text_is_left_intact(
     message: bytes, follows: bool
 ) -> None:
-    assert split_syslog_header(message).follows_byte is follows
+    """After an empty match at the start, decoding goes on there if the byte is intact, and else at the log's end."""
+    inside = '<prematch type="pcre2">^</prematch><regex offset="after_prematch" type="pcre2">(.+)</regex><order>id</order>'
+    decoders = f'<decoder name="a">{inside}</decoder><decoder name="b"><program_name>u</program_name>{inside}</decoder>'
+    analyzer = Lab("", decoders=decoders, thresholds=replace(SHIPPED, is_strict=True)).analyzer
+    decoded = analyzer.decode(Arrival("1", b"x", message, 0.0))
+    assert decoded is not None and decoded.event.decoder is not None
+    assert ("id" in decoded.event.static) is follows
 
 
 @pytest.mark.parametrize(
@@ -234,5 +253,5 @@ def test_all_header_parts_are_substrings_of_the_message(
     message = head[: max(length, 1)].replace(b"\0", b"")
     header = split_syslog_header(message)
     assert header.log in message
-    for part in (header.timestamp, header.hostname, header.program_name):
+    for part in said(header):
         assert part is None or part in message

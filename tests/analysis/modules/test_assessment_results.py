@@ -6,11 +6,9 @@ import json
 from typing import Any
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.memory import FirstSeenLines, SeenLine
-from garrison.analysis.memory_table import MemoryTable
 from garrison.analysis.modules.assessment_results import AssessmentResults, DumpRequest
 from garrison.analysis.run import Analyzer
-from garrison.analysis.state import new_state
+from garrison.analysis.state import SeenLine, State
 from garrison.wire.control import encode_assessment_request
 from tests.support.reference import full_program, vectors
 
@@ -20,8 +18,9 @@ class Manager:
 
     def __init__(self, seen: list[SeenLine] | None = None) -> None:
         program = full_program()
-        self.state = new_state(program)
-        self.state.first_seen.restore(seen or [], 0.0)
+        self.state = State()
+        for sender, line in seen or []:
+            self.state.memory.add_line(line, sender, 0.0)
         self._analyzer = Analyzer(program, host_name=b"manager", state=self.state)
         self.alerts: list[int] = []
         self.requests: list[str] = []
@@ -66,7 +65,7 @@ def test_a_restarted_manager_resyncs_sca_results_without_repeating_alerts() -> N
     for at, text, _ in scan:
         first.hear(text, at)
     assert first.alerts == [19008, 19007, 19009]
-    again = Manager(first.state.first_seen.all_lines())
+    again = Manager(first.state.memory.list_lines())
     for at, text, _ in scan:
         again.hear(text, at)
     assert (again.alerts, again.requests) == ([], ["#!-sca-dump:demo_other:0"])
@@ -76,7 +75,7 @@ def test_a_restarted_manager_resyncs_sca_results_without_repeating_alerts() -> N
 
 
 def test_requests_for_all_sca_results_are_limited_in_number_and_skip_invalid_policy_ids() -> None:
-    results = AssessmentResults(FirstSeenLines(MemoryTable()))
+    results = AssessmentResults(State().memory)
     for at in range(0, 3_600, 60):
         results.record_summary(b"001", "cis", ("hash", "file"), True, float(at))
     assert results.take_dump_requests() == [DumpRequest("001", "cis", True)] * 3
@@ -86,7 +85,7 @@ def test_requests_for_all_sca_results_are_limited_in_number_and_skip_invalid_pol
 
 
 def test_stored_results_of_removed_sca_checks_and_policies_are_deleted() -> None:
-    results = AssessmentResults(FirstSeenLines(MemoryTable()))
+    results = AssessmentResults(State().memory)
     for check, scan in (("1", "7"), ("2", "8"), ("3", "8")):
         assert results.record_check_result(b"001", "cis", check, "passed", scan) == (True, None)
     results.finish_full_result_dump(b"001", "cis", "8", 0.0)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.patterns.pcre2_pattern import is_anchored
+from garrison.analysis.patterns import PCRE2, compile_pattern
 
 
 @pytest.mark.parametrize("source", [rb"^a", rb"^(?:a|(b|c))+", rb"(?i)^a|\Ab", rb"^[]|]\|"])
 def test_is_anchored_returns_true_if_every_regex_alternative_is_anchored_at_the_start(source: bytes) -> None:
-    assert is_anchored(source)
+    assert compile_pattern(source, PCRE2).is_anchored
 
 
 @pytest.mark.parametrize(
@@ -25,4 +25,4 @@ def test_is_anchored_returns_true_if_every_regex_alternative_is_anchored_at_the_
     ],
 )
 def test_is_anchored_returns_false_if_any_regex_alternative_is_unanchored(source: bytes) -> None:
-    assert not is_anchored(source)
+    assert not compile_pattern(source, PCRE2).is_anchored

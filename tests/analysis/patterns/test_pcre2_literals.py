@@ -1,49 +1,36 @@
-"""Required texts of PCRE2 patterns: samples, and a property against the real library."""
+"""The texts that a PCRE2 pattern requires never hide a match: samples, and a property against the library."""
 
 from __future__ import annotations
+
+import json
 
 import pcre2
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.patterns.pcre2_literals import extract_exact_match_values, required_literals
+from garrison.analysis.patterns import PCRE2, compile_pattern
+from tests.analysis.lab import Lab, child
 
-SAMPLES: list[tuple[bytes, set[bytes]]] = [
-    (rb"^user (?:root|admin)\d+ login", {b" login"}),
-    (rb"(?:root|admin) in|out", {b"root", b"admin", b"out"}),
-    (rb"\d+", set()),
-    (rb"ab+c", {b"ab"}),
-    (rb"ab?cde", {b"cde"}),
-    (rb"(?i)Foo\.bar{2}x", {b"foo.bar"}),
-    (rb"(?x) a b", set()),
-    (rb"a(?=bcdef)gh", {b"gh"}),
-    (rb"(?!never)gh", {b"gh"}),
-    (rb"[[:alpha:]]]abc", {b"]abc"}),
-    (rb"[]abc]xyz", {b"xyz"}),
-    (rb"[^]abc]xyz", {b"xyz"}),
-    (rb"a{,3}bcd", set()),
-    (rb"x{y}abc", {b"x{y}abc"}),
-    (rb"\Qa.b\E", set()),
-    (rb"(?:abc)?def", {b"def"}),
-    (rb"(abc){2,}d", {b"abc"}),
-    (rb"(abc){0}d", {b"d"}),
-    (rb"(?<name>abcd)\k<name>", set()),
-    (rb"(?<name>abcd)e", {b"abcd"}),
-    (rb"(?(1)abc|def)", set()),
-    (rb"(*UCP)abc", set()),
-    (rb"(?#note)abc", {b"abc"}),
-    (rb"abc|", set()),
-    (rb"(", set()),
-    (rb"a)", set()),
-]
+SAMPLES = [
+    (r"^user (?:root|admin)\d+ login", "user admin1 login"), (r"(?:root|admin) in|out", "out"), (r"\d+", "1"),
+    ("ab+c", "abbc"), ("ab?cde", "acde"), (r"(?i)Foo\.bar{2}x", "fOO.barrx"), ("(?x) a b", "ab"),
+    ("a(?=bcdef)bc", "abcdef"), ("(?!never)gh", "gh"), ("[[:alpha:]]]abc", "x]abc"), ("[]abc]xyz", "]xyz"),
+    ("[^]abc]xyz", "1xyz"), ("a{,3}bcd", "bcd"), ("x{y}abc", "x{y}abc"), (r"\Qa.b\E", "a.b"), ("(?:abc)?def", "def"),
+    ("(abc){2,}d", "abcabcd"), ("(abc){0}d", "d"), (r"(?'name'abcd)\k'name'", "abcdabcd"), ("(?'name'abcd)e", "abcde"),
+    ("(x)?(?(1)abc|def)", "def"), ("(*UCP)abc", "abc"), ("(?#note)abc", "abc"), ("abc|", "x"),
+    ("^(?:4624|Logon)$", "Logon\n"), ("^a|b$", "xb"), ("(?m)^a$", "x\na\nx"), ("^(a|b)+$", "ab"), (r"^a\$", "a$x"),
+]  # fmt: skip
 
 
-@pytest.mark.parametrize(("source", "texts"), SAMPLES)
-def test_required_literals_returns_the_substrings_that_a_pcre2_match_must_contain(
-    source: bytes, texts: set[bytes]
-) -> None:
-    assert required_literals(source) == texts
+@pytest.mark.parametrize(("source", "subject"), SAMPLES)
+def test_a_rule_among_many_matches_the_log_and_the_field(source: str, subject: str) -> None:
+    for option, log in (("regex", subject), ('field name="a"', json.dumps({"a": subject}))):
+        texts = [source, *(f"^other {number}$" for number in range(12))]
+        rules = (
+            child(101 + n, f'<{option} type="pcre2">{text}</{option[:5]}>') for n, text in enumerate(texts)
+        )
+        assert Lab("".join(rules)).id(log) == 101
 
 
 atoms = st.sampled_from(
@@ -81,20 +68,10 @@ patterns = st.recursive(
 
 @settings(max_examples=500, deadline=None)
 @given(patterns, st.text("aAbBfoOx.=(1 ", max_size=14).map(str.encode))
-def test_every_text_matching_a_pcre2_pattern_contains_a_literal_extracted_from_that_pattern(
-    source: bytes, subject: bytes
-) -> None:
+def test_a_long_subject_matches_as_in_the_library(source: bytes, subject: bytes) -> None:
+    subject += b"~" * 1_100  # only a long subject is tested for the texts first
     try:
-        found = pcre2.compile(source).search(subject)
+        is_match = pcre2.compile(source).search(subject) is not None
     except pcre2.LibraryError:
         return
-    texts = required_literals(source)
-    if found is not None and texts:
-        assert any(text in subject.lower() for text in texts), (source, texts)
-
-
-def test_exact_match_values_are_extracted_only_from_fully_anchored_literal_alternations() -> None:
-    assert extract_exact_match_values(rb"^(?:4624|Logon)$") == {b"4624", b"4624\n", b"logon", b"logon\n"}
-    assert extract_exact_match_values(rb"(?i)\AA b\z") == {b"a b", b"a b\n"}
-    others = (rb"^a|b$", rb"^a", rb"a$", rb"^a.b$", rb"(?m)^a$", rb"^(a|b)+$", rb"^(a)|(b)$", rb"^a\$")
-    assert [source for source in others if extract_exact_match_values(source) is not None] == []
+    assert compile_pattern(source, PCRE2).test(subject) == is_match

@@ -1,67 +1,40 @@
-"""The time of one event: first wall time, then the same amount of processor time."""
+"""A search that reaches a limit is no match, and the event is counted."""
 
 from __future__ import annotations
 
-from garrison.analysis.patterns.work_limit import WorkLimit
+import pytest
+
+from garrison.analysis.run import Analyzer
+from tests.analysis.lab import Lab, child
+
+LONG = "x" * 1_100 + " and xx1y 1"
 
 
-class Clocks:
-    def __init__(self) -> None:
-        self.wall = 100.0
-        self.cpu = 5.0
+def make_lab(language: str, source: str, max_search_s: float) -> Lab:
+    lab = Lab(child(101, f'<regex type="{language}">{source}</regex>'))
+    lab.analyzer = Analyzer(lab.program, host_name=b"manager", max_search_s=max_search_s)
+    return lab
 
 
-def effort_of(clocks: Clocks) -> WorkLimit:
-    return WorkLimit(1.0, clock=lambda: clocks.wall, cpu_clock=lambda: clocks.cpu)
+@pytest.mark.parametrize(
+    ("language", "source"),
+    [("pcre2", "x.+y"), ("pcre2", "(?=x)x+1y"), ("osregex", r"x\w+ \d")],
+)
+def test_only_costly_searches_stop_when_the_time_is_over(language: str, source: str) -> None:
+    patient, hasty = make_lab(language, source, 60), make_lab(language, source, 0)
+    assert (patient.ids(LONG), patient.analyzer.state.memory.unfinished) == ([101], 0)
+    assert (hasty.ids(LONG, "xx1y 1", LONG), hasty.analyzer.state.memory.unfinished) == ([100, 101, 100], 2)
 
 
-def test_the_time_limit_applies_only_while_an_event_is_being_analyzed() -> None:
-    clocks = Clocks()
-    work_limit = effort_of(clocks)
-    clocks.wall += 1_000
-    assert not work_limit.is_exceeded()
-    work_limit.begin_event()
-    clocks.wall += 0.9
-    assert not work_limit.is_exceeded()
-    work_limit.end_event()
-    clocks.wall += 1_000
-    assert not work_limit.is_exceeded()
+@pytest.mark.parametrize(
+    ("source", "log"), [("^(a+)+$", "a" * 60 + "!"), (r"^(\w+\s?)*$", "word " * 60 + "!")]
+)
+def test_exponential_backtracking_is_no_match_and_is_counted(source: str, log: str) -> None:
+    lab = make_lab("pcre2", source, 60)
+    assert (lab.ids(log, "aa"), lab.analyzer.state.memory.unfinished) == ([100, 101], 1)
 
 
-def test_excluded_time_extends_both_parts_of_the_limit() -> None:
-    clocks = Clocks()
-    work_limit = effort_of(clocks)
-    work_limit.begin_event()
-    for _ in range(2):
-        began = work_limit.read_clock()
-        clocks.wall, clocks.cpu = clocks.wall + 5, clocks.cpu + 5
-        work_limit.exclude_time_since(began)
-        assert not work_limit.is_exceeded()
-        clocks.wall += 1.1
-        assert not work_limit.is_exceeded()
-    clocks.cpu += 1.1
-    assert work_limit.is_exceeded()
-
-
-def test_a_wall_clock_jump_without_cpu_time_does_not_exceed_the_per_event_time_limit() -> None:
-    clocks = Clocks()
-    work_limit = effort_of(clocks)
-    work_limit.begin_event()
-    clocks.wall += 3_600
-    assert not work_limit.is_exceeded()
-    clocks.cpu += 0.9
-    assert not work_limit.is_exceeded()
-    clocks.cpu += 0.2
-    assert work_limit.is_exceeded()
-    work_limit.begin_event()
-    assert not work_limit.is_exceeded()
-
-
-def test_the_count_of_aborted_regex_searches_is_reset_for_each_event() -> None:
-    work_limit = effort_of(Clocks())
-    work_limit.begin_event()
-    work_limit.record_abort()
-    work_limit.record_abort()
-    assert work_limit.end_event() == 2
-    work_limit.begin_event()
-    assert work_limit.end_event() == 0
+def test_a_stopped_search_leaves_the_next_event_its_whole_time() -> None:
+    lab = make_lab("pcre2", r"(?=a)\w+a\w+o", 0.05)
+    assert lab.ids("o " + "a" * 60_000, " " * 1_100 + "aaaao") == [100, 101]
+    assert lab.analyzer.state.memory.unfinished == 1

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.rules.options import extract_ip_address
 from tests.analysis.lab import Lab, child, told
 
 
@@ -30,10 +31,11 @@ def test_a_field_alias_copies_the_first_valid_source_field_but_never_overwrites_
         (b"cafe", None),
     ],
 )
-def test_extract_ip_address_returns_the_bare_ip_or_nothing_for_text_that_is_not_an_address(
+def test_an_alias_for_an_address_takes_the_bare_ip_or_nothing_for_text_that_is_not_an_address(
     text: bytes, address: bytes | None
 ) -> None:
-    assert extract_ip_address(text) == address
+    lab = Lab(child(101, '<alias name="srcip">a</alias>'))
+    assert lab.analyze(json.dumps({"a": text.decode()})).event.static.get("srcip") == address
 
 
 @pytest.mark.parametrize(
@@ -48,6 +50,6 @@ def test_applying_an_alias_does_not_modify_an_earlier_copy_of_the_event() -> Non
     analyzer = Lab(child(101, '<alias name="b">a</alias>')).analyzer
     decoded = analyzer.decode(Arrival("1", b"x", b'Dec 10 10:00:00 host tst: {"a":"1"}', 0.0))
     assert decoded is not None
-    copy = decoded.copy()
-    assert analyzer.apply_rules(decoded).event.by_name[b"b"] == b"1"
-    assert copy.event.dynamic == list(copy.event.by_name.items()) == [(b"a", b"1")]
+    verdict, _ = analyzer.core.analyze(decoded)
+    assert verdict is not None and verdict.event.by_name[b"b"] == b"1"
+    assert decoded.event.dynamic == list(decoded.event.by_name.items()) == [(b"a", b"1")]

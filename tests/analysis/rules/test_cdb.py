@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
-from garrison.analysis.patterns import MatchPattern
 from garrison.analysis.rules.cdb import (
     CdbList,
     describe_new_lines,
     find_idle_line_warnings,
-    list_ip_prefix_lookup_keys,
 )
+from garrison.analysis.source import Thresholds
+from tests.analysis.lab import Lab, child
 
 
 @pytest.mark.parametrize(
@@ -45,10 +47,29 @@ def test_the_first_value_wins_for_a_duplicate_key_in_a_cdb_list() -> None:
     assert CdbList(b"a:1\nb:2\na:3").values == {b"a": b"1", b"b": b"2"}
 
 
+def make_lab(
+    text: bytes,
+    attributes: str = 'lookup="address_match_key"',
+    field: str = "srcip",
+    *,
+    is_strict: bool = False,
+) -> Lab:
+    rules = child(107, f'<list field="{field}" {attributes}>etc/lists/a</list>')
+    return Lab(rules, lists={"etc/lists/a": text}, thresholds=Thresholds(is_strict=is_strict))
+
+
+def get_list(lab: Lab) -> CdbList:
+    return lab.program.lists["etc/lists/a"]
+
+
+def holds(lab: Lab, value: str) -> bool:
+    return lab.id(json.dumps({"srcip": value, "other": value})) == 107
+
+
 def test_an_ip_is_looked_up_by_its_full_address_and_then_its_octet_prefixes() -> None:
-    assert list_ip_prefix_lookup_keys(b"10.1.2.3") == [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10."]
-    assert list_ip_prefix_lookup_keys(b"::1") == [b"::1"]
-    assert list_ip_prefix_lookup_keys(b"a.") == [b"a.", b"a."]
+    keys = [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10.", b"10.1.2", b"10", b"1.2.3"]
+    assert [holds(make_lab(key + b":"), "10.1.2.3") for key in keys] == [True] * 4 + [False] * 3
+    assert holds(make_lab(b'"::1":'), "::1") and holds(make_lab(b"a.:"), "a.")
 
 
 @pytest.mark.parametrize(
@@ -77,11 +98,9 @@ def test_an_ip_is_looked_up_by_its_full_address_and_then_its_octet_prefixes() ->
 def test_lines_of_feeds_match_and_are_named_but_stay_idle_when_strict(
     line: str, inside: str, outside: str, value: str
 ) -> None:
-    new, strict = CdbList(line.encode()), CdbList(line.encode(), is_strict=True)
-    holds, held = (
-        one.compile_lookup(7, "address_match_key", None, tests_address=True) for one in (new, strict)
-    )
-    assert holds(inside.encode()) and not holds(outside.encode()) and not held(inside.encode())
+    lab, strict_lab = make_lab(line.encode()), make_lab(line.encode(), is_strict=True)
+    assert holds(lab, inside) and not holds(lab, outside) and not holds(strict_lab, inside)
+    new, strict = get_list(lab), get_list(strict_lab)
     assert value.encode() in new.values.values()
     assert (new.list_new_lines(), new.list_idle_lines()) == ([1], [])
     assert (strict.list_new_lines(), strict.list_idle_lines()) == ([], [1])
@@ -91,11 +110,9 @@ def test_lines_of_feeds_match_and_are_named_but_stay_idle_when_strict(
     ("address", "value"), [("10.1.2.3", "c"), ("10.1.9.9", "b"), ("10.9.9.9", "a"), ("10.1.2.9", "d")]
 )
 def test_the_narrowest_line_gives_the_value(address: str, value: str) -> None:
-    cdb_list = CdbList(b"10.:a\n10.1.0.0/16:b\n10.1.2.:c\n10.1.2.8/30:d")
-    differs = cdb_list.compile_lookup(
-        7, "address_match_key_value", MatchPattern(value.encode()), tests_address=True
-    )
-    assert not differs(address.encode())
+    text = b"10.:a\n10.1.0.0/16:b\n10.1.2.:c\n10.1.2.8/30:d"
+    labs = {one: make_lab(text, f'lookup="address_match_key_value" check_value="{one}"') for one in "abcd"}
+    assert [one for one, lab in labs.items() if not holds(lab, address)] == [value]
 
 
 def test_lines_that_cannot_match_are_counted_and_named() -> None:
@@ -105,23 +122,26 @@ def test_lines_that_cannot_match_are_counted_and_named() -> None:
         "C:\\x.exe:", "https://example.org/:", "00:11:22:33:44:55:", "2001:db8::g:",
         "[2001:db8::9]", "fe80::1%eth0", "2a02:1:2::5,spam",
     ]  # fmt: skip
-    lists = {"etc/lists/a": CdbList("\n".join(lines).encode()), "unused": CdbList(b"word\n192.0.2.8")}
-    lists["etc/lists/a"].compile_lookup(7, "address_match_key", None, tests_address=True)
+    lists = {
+        "etc/lists/a": get_list(make_lab("\n".join(lines).encode())),
+        "unused": CdbList(b"word\n192.0.2.8"),
+    }
     (warning,) = find_idle_line_warnings(lists)
     assert str(warning).startswith(
         "etc/lists/a:7: warning: 13 lines of this list can never match (7, 8, 9, 10, 11 and 8 more); write KEY:"
     )
     (notice,) = describe_new_lines(lists)
-    assert notice.startswith("etc/lists/a: 1 line (6) can match here") and notice.endswith(": 7.")
+    assert notice.startswith("etc/lists/a: 1 line (6) can match here") and notice.endswith(": 107.")
 
 
 @pytest.mark.parametrize(("tests_address", "idle"), [(True, [1, 2]), (False, [])])
 def test_a_lookup_by_key_finds_addresses_and_reads_a_network_as_text(
     tests_address: bool, idle: list[int]
 ) -> None:
-    cdb_list = CdbList(b"192.0.2.0/25:\n1.2.3:\n2001:db8::6:\n192.0.2.200")
-    holds = cdb_list.compile_lookup(7, "match_key", None, tests_address=tests_address)
-    assert all(map(holds, (b"192.0.2.0/25", b"1.2.3", b"2001:db8:0::6", b"192.0.2.200"))) and not holds(
-        b"192.0.2.9"
+    lab = make_lab(
+        b"192.0.2.0/25:\n1.2.3:\n2001:db8::6:\n192.0.2.200", "", "srcip" if tests_address else "other"
     )
+    assert all(holds(lab, key) for key in ("192.0.2.0/25", "1.2.3", "2001:db8:0::6", "192.0.2.200"))
+    assert not holds(lab, "192.0.2.9")
+    cdb_list = get_list(lab)
     assert (cdb_list.list_idle_lines(), cdb_list.list_new_lines()) == (idle, [3, 4])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Iterator
 
@@ -9,22 +10,17 @@ import pytest
 
 from garrison.analysis.rules.conditions import (
     BadCondition,
-    build_network_predicate,
     parse_network,
     parse_time_condition,
     parse_weekday_condition,
-    static_field_getter,
 )
-from tests.analysis.lab import Lab
+from tests.analysis.lab import AT, Lab, child
 
 
-def event(value: str = "", at: float = 0.0):  # type: ignore[no-untyped-def]
-    lab = Lab("")
+def holds(condition: str, address: str = "", at: float = AT) -> bool:
+    lab = Lab(child(101, condition))
     lab.at = at
-    found = lab.analyze("x").event
-    if value:
-        found.static["srcip"] = value.encode("latin-1")
-    return found
+    return lab.id(json.dumps({"srcip": address} if address else {})) == 101
 
 
 @pytest.mark.parametrize(
@@ -51,10 +47,9 @@ def event(value: str = "", at: float = 0.0):  # type: ignore[no-untyped-def]
 def test_a_cidr_condition_matches_ips_inside_the_range_or_outside_it_when_negated(
     network: str, inside: str, outside: str
 ) -> None:
-    test = build_network_predicate(static_field_getter("srcip"), [parse_network(network)], negated=False)
-    assert (test(event(inside)), test(event(outside)), test(event())) == (True, False, False)
-    inverse = build_network_predicate(static_field_getter("srcip"), [parse_network(network)], negated=True)
-    assert (inverse(event(inside)), inverse(event(outside)), inverse(event())) == (False, True, False)
+    plain, negated = (f"<srcip{attribute}>{network}</srcip>" for attribute in ("", ' negate="yes"'))
+    assert [holds(plain, address) for address in (inside, outside, "")] == [True, False, False]
+    assert [holds(negated, address) for address in (inside, outside, "")] == [False, True, False]
 
 
 @pytest.mark.parametrize(
@@ -114,9 +109,9 @@ def at(clock: str, day: int = 0) -> float:
     ],
 )
 def test_a_time_condition_matches_only_inside_its_range(text: str, yes: str, no: str) -> None:
-    test = parse_time_condition(text)
-    assert [clock for clock in yes.split() if not test(event(at=at(clock)))] == []
-    assert [clock for clock in no.split() if test(event(at=at(clock)))] == []
+    condition = f"<time>{text}</time>"
+    assert [clock for clock in yes.split() if not holds(condition, at=at(clock))] == []
+    assert [clock for clock in no.split() if holds(condition, at=at(clock))] == []
 
 
 @pytest.mark.parametrize(
@@ -141,9 +136,9 @@ def test_parsing_a_malformed_time_range_raises_bad_condition(text: str) -> None:
     ],
 )
 def test_a_weekday_condition_matches_by_local_time(text: str, days: list[int]) -> None:
-    test = parse_weekday_condition(text)
+    condition = f"<weekday>{text}</weekday>"
     for clock in ("0:00", "23:59"):
-        assert [day for day in range(7) if test(event(at=at(clock, day)))] == days
+        assert [day for day in range(7) if holds(condition, at=at(clock, day))] == days
 
 
 @pytest.mark.parametrize("text", ["", " ", "!monday", "mond", "mondays", "monday;friday"])
@@ -153,8 +148,6 @@ def test_parsing_a_malformed_weekday_list_raises_bad_condition(text: str) -> Non
 
 
 def test_a_rule_with_several_time_elements_uses_only_the_last() -> None:
-    from tests.analysis.lab import AT, child
-
     local = time.localtime(AT)
     now, never = (
         f"{local.tm_hour}:00-{local.tm_hour}:59",

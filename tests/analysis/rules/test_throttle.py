@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from garrison.analysis.program import COUNT_FIELD
-from garrison.analysis.state import transfer_state
 from tests.analysis.lab import Lab, child, told
 
 SERIES = '<throttle timeframe="60" series="s">srcip</throttle>'
@@ -95,9 +94,11 @@ def test_a_rule_that_cannot_activate_its_throttle_is_suppressed_only_after_anoth
 
 
 def test_throttle_state_survives_a_reload_but_is_evicted_when_memory_is_full() -> None:
-    lab = Lab(RULES)
+    lab = Lab(RULES, is_log_test=False)
     lab.analyze(log())
-    lab.analyzer.state = transfer_state(lab.analyzer.state, lab.program, lab.program, 2_000)
+    lab = lab.reload(RULES)
+    memory = lab.analyzer.state.memory
+    memory.set_limit(memory.measure()[1] + 100)
     assert alerts(lab, log(), log(address="b"), log()) == [False, True, True]
 
 

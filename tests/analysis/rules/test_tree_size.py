@@ -8,7 +8,6 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.patterns import prefilter
 from garrison.analysis.program import find_shared_rules, list_rule_nodes
 from garrison.analysis.rules import tree
 from garrison.analysis.run import Analyzer
@@ -94,14 +93,9 @@ def test_variables_cannot_blow_a_file_up() -> None:
     assert (fault.line, fault.found) == (53, "variables add too much text to this file")
 
 
-def test_patterns_beyond_the_limit_of_the_prefilter_are_always_tried(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(prefilter, "MAX_TEXTS", 30)
-    rules = "".join(child(1000 + n, f"<match>first|second|note {n}:</match>") for n in range(COUNT))
-    filtered = [
-        one for one in compile_program(source(rules)).rules if one.prefilter_id != prefilter.NO_PREFILTER
-    ]
-    assert len(filtered) <= 10
-    assert Lab(rules).ids("note 0:", "note 39:", "other") == [1000, 1039, 100]
+def test_each_of_many_rules_with_many_texts_is_found() -> None:
+    rules = "".join(child(1000 + n, f"<match>first|second|note {n}:</match>") for n in range(3_000))
+    assert Lab(rules).ids("note 0:", "note 2999:", "other") == [1000, 3999, 100]
 
 
 def test_children_of_many_decoders_with_one_name_have_a_limit() -> None:

@@ -11,8 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.patterns import compile_pattern
-from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter, RequiredTexts
+from garrison.analysis.native import TextFinder
 from garrison.analysis.run import Analyzer
 from tests.support.reference import ROOT, full_program, reference_path
 
@@ -51,19 +50,19 @@ def judge_both_ways(logs: Iterable[bytes]) -> Iterator[tuple[bytes, object, obje
         yield log, told(short.analyze(arrival)), told(long.analyze(arrival))
 
 
-def test_corpus_logs_get_the_same_results_with_and_without_the_prefilter() -> None:
+def test_corpus_logs_get_the_same_results_with_and_without_shortcuts() -> None:
     for log, short, long in judge_both_ways(corpus()):
         assert short == long, log
 
 
 @pytest.mark.parametrize("name", [path.name for path in sorted((ROOT / "logs").glob("*.log"))] or ["any.log"])
-def test_real_logs_get_the_same_results_with_and_without_the_prefilter(name: str) -> None:
+def test_real_logs_get_the_same_results_with_and_without_shortcuts(name: str) -> None:
     lines = reference_path(f"logs/{name}").read_bytes().splitlines()
     for log, short, long in judge_both_ways(lines[:1000]):
         assert short == long, log
 
 
-def test_fuzzed_logs_get_the_same_results_with_and_without_the_prefilter() -> None:
+def test_fuzzed_logs_get_the_same_results_with_and_without_shortcuts() -> None:
     for log, short, long in judge_both_ways(mangled(corpus(), random.Random(4), 1500)):
         assert short == long, log
 
@@ -87,39 +86,6 @@ def mangled(logs: list[bytes], dice: random.Random, count: int) -> Iterator[byte
         yield bytes(log)
 
 
-def test_patterns_with_equal_required_literals_share_one_prefilter_entry() -> None:
-    book = RequiredTexts()
-    numbers = [
-        book.add(compile_pattern(source, language).required_substrings())
-        for source, language in [
-            (b"error", "osmatch"),
-            (b"^ERROR$", "osmatch"),
-            (b"!error", "osmatch"),
-            (b"(?i)error", "pcre2"),
-            (b"^", "osmatch"),
-            (rb"\d+", "osregex"),
-            (rb"one|two", "osregex"),
-        ]
-    ]
-    assert numbers == [0, 0, NO_PREFILTER, 0, NO_PREFILTER, NO_PREFILTER, 1]
-
-
-def test_a_prefilter_scan_returns_the_ids_of_literal_sets_found_in_the_log() -> None:
-    book = RequiredTexts()
-    for texts in ({b"failed"}, {b"root", b"admin"}, {b"x" * 80}, {b"never"}):
-        book.add(frozenset(texts))
-    scanner = Prefilter(book.text_sets).create_scanner()
-    assert scanner.scan(b"nothing of it") == set()
-    assert scanner.scan(b"FAILED for Admin") == {0, 1}
-    assert scanner.scan(b"x" * 80) == {2}
-    assert scanner.scan(b"") == set()
-    assert scanner.failures == 0
-
-
-def test_a_prefilter_without_literals_returns_no_matches() -> None:
-    assert Prefilter(()).create_scanner().scan(b"any") == set()
-
-
 @settings(max_examples=400, deadline=None)
 @given(
     st.lists(
@@ -127,14 +93,9 @@ def test_a_prefilter_without_literals_returns_no_matches() -> None:
     ),
     st.data(),
 )
-def test_a_prefilter_scan_agrees_with_a_naive_case_insensitive_substring_search(
+def test_the_search_for_many_texts_agrees_with_a_naive_case_insensitive_substring_search(
     texts: list[bytes], data: st.DataObject
 ) -> None:
-    lowered = [text.lower() for text in texts]
-    book = RequiredTexts()
-    for text in lowered:
-        book.add(frozenset({text}))
     pieces = st.one_of(st.sampled_from(texts), st.binary(max_size=40))
     log = b"".join(data.draw(st.lists(pieces, max_size=30)))
-    wanted = {number for number, (text,) in enumerate(map(tuple, book.text_sets)) if text in log.lower()}
-    assert Prefilter(book.text_sets).create_scanner().scan(log) == wanted
+    assert TextFinder(texts).occurs_in(log) == any(text.lower() in log.lower() for text in texts)
