@@ -1,11 +1,11 @@
-"""Measures the analysis: events per CPU-second in one process, alerts encoded, and where the time goes.
+"""Measures the analysis: events per CPU-second in one process, in batches as a node analyzes them.
 
     python -m benchmarks.analysis [--reference DIR] [--rounds 5] [--json FILE]
 
 Reads the full reference ruleset, the mixed corpus and the logs from the reference folder. Each stream is judged by one
 analyzer: once to warm up, as a node that has just begun does not count, then `--rounds` times; the median counts. CPU
-seconds, not wall time, so that a busy machine disturbs less. The shares are measured stage by stage, each by itself.
-`make bench-compiled` measures the compiled form (docs/decisions/019-compiled-form.md).
+seconds, not wall time, so that a busy machine disturbs less.
+The time has no alert lines; `garrison bench` measures a whole node.
 """
 
 from __future__ import annotations
@@ -24,15 +24,12 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.line import AlertLineEncoder
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
-from garrison.analysis.decoders.decode import EventDecoder
-from garrison.analysis.decoders.predecode import Header, split_syslog_header
-from garrison.analysis.event import LOCAL_AGENT, Arrival, Event
+from garrison.analysis.event import Arrival
 from garrison.analysis.modules.stored_windows_event import is_agent_message, to_agent_message
 from garrison.analysis.program import Program
-from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.analysis.run import Analyzer
 from tests.support.reference import load_full_ruleset
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
@@ -42,11 +39,10 @@ ALERTING = 0.58
 A_SECOND = 1_000
 """How many events come in a second of the arrivals' own time: a busy node, not one event a second."""
 
+BATCH_EVENTS = 500
+
 MIN_EVENTS = 2_000
 """Shorter streams are repeated, so that a round is long enough to be measured."""
-
-BEST_OF = 3
-"""Runs of each stage; the quickest one counts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,7 +55,6 @@ class Result:
     alerts_percent: float
     events_per_cpu_s: int
     us_per_event: float
-    shares_percent: dict[str, int]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -85,7 +80,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         lambda: compile_program(load_full_ruleset(wanted.reference))
     )
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    print(f"the analysis is {get_build_variant()}")
     print(f"{len(program.rules)} rules compiled in {cpu_s:.2f} CPU-seconds, {memory_mb:.0f} MB resident")
     gc.collect()
     gc.freeze()
@@ -98,7 +92,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     print(table(results))
     if wanted.json:
         figures = {
-            "form": get_build_variant(),
             "compile_cpu_s": cpu_s,
             "memory_mb": memory_mb,
             "streams": [asdict(each) for each in results],
@@ -151,15 +144,15 @@ def _timed(work: Callable[[], Any]) -> tuple[Any, float]:
 
 
 def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Result:
-    """The stream judged `rounds` times, and once more for the shares."""
+    """The stream judged `rounds` times."""
     logs = logs * max(1, -(-MIN_EVENTS // len(logs)))
     arrivals = [
         Arrival(choose_queue(log), b"/var/log/x", log, 1.7e9 + number / A_SECOND)
         for number, log in enumerate(logs)
     ]
-    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLineEncoder(CONTEXT)
-    alerts = _judge_all(analyzer, lines, arrivals)
-    seconds = [_timed(lambda: _judge_all(analyzer, lines, arrivals))[1] for _ in range(rounds)]
+    analyzer = Analyzer(program, host_name=b"manager")
+    alerts = sum(verdict.is_alert for _, verdict in analyzer.analyze_batch(arrivals).to_list())
+    seconds = [_timed(lambda: _judge_all(analyzer, arrivals))[1] for _ in range(rounds)]
     median = statistics.median(seconds)
     return Result(
         stream=name,
@@ -168,87 +161,22 @@ def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Resu
         alerts_percent=round(100 * alerts / len(arrivals), 1),
         events_per_cpu_s=round(len(arrivals) / median),
         us_per_event=round(1e6 * median / len(arrivals), 1),
-        shares_percent=_shares(program, arrivals),
     )
 
 
-def _judge_all(analyzer: Analyzer, lines: AlertLineEncoder, arrivals: Sequence[Arrival]) -> int:
-    alerts = 0
-    for number, arrival in enumerate(arrivals):
-        verdict = analyzer.analyze(arrival)
-        if verdict is not None and verdict.is_alert:
-            lines.encode_alert(verdict, f"{int(arrival.at)}.{number}")
-            alerts += 1
-    return alerts
-
-
-def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
-    """Return each stage's share of the time in percent. Stages run alone; the remainder counts for the rules."""
-    analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLineEncoder(CONTEXT)
-    _judge_all(analyzer, lines, arrivals)
-    whole = _least(lambda: _judge_all(analyzer, lines, arrivals))
-    headers = [split_syslog_header(each.message) for each in arrivals]
-    gates: list[set[int] | None] = [None] * len(headers)
-    spent = {
-        "header": _least(lambda: [split_syslog_header(each.message) for each in arrivals]),
-        "prefilter": 0.0,
-    }
-    if program.prefilter is not None:
-        scan = program.prefilter.create_scanner().scan
-        gates = [scan(each.log) for each in headers]
-        spent["prefilter"] = _least(lambda: [scan(each.log) for each in headers])
-    decoding = EventDecoder(program.decoders)
-    waiting = [
-        [_event_of(each, header) for each, header in zip(arrivals, headers, strict=True)]
-        for _ in range(BEST_OF)
-    ]
-    spent["decode"] = _least(lambda: _decode_all(decoding, waiting.pop(), gates, headers))
-    verdicts = [verdict for each in arrivals if (verdict := analyzer.analyze(each)) is not None]
-    alerts = [verdict for verdict in verdicts if verdict.is_alert]
-    spent["encode"] = _least(lambda: [lines.encode_alert(verdict, "1.1") for verdict in alerts])
-    shares = {stage: round(100 * seconds / whole) for stage, seconds in spent.items()}
-    return {**shares, "rules": 100 - sum(shares.values())}
-
-
-def _least(work: Callable[[], object]) -> float:
-    """CPU-seconds of the quickest of a few runs."""
-    return min(_timed(work)[1] for _ in range(BEST_OF))
-
-
-def _event_of(arrival: Arrival, header: Header) -> Event:
-    return Event(
-        at=arrival.at,
-        queue=arrival.queue,
-        agent_id=LOCAL_AGENT,
-        location=arrival.location,
-        hostname=header.hostname or b"",
-        full_log=arrival.message,
-        log=header.log,
-        size=len(header.log),
-        timestamp=header.timestamp,
-        program_name=header.program_name,
-    )
-
-
-def _decode_all(
-    decoding: EventDecoder,
-    events: Sequence[Event],
-    gates: Sequence[set[int] | None],
-    headers: Sequence[Header],
-) -> None:
-    for event, hits, header in zip(events, gates, headers, strict=True):
-        decoding.decode(event, hits, follows_byte=header.follows_byte)
+def _judge_all(analyzer: Analyzer, arrivals: Sequence[Arrival]) -> None:
+    for start in range(0, len(arrivals), BATCH_EVENTS):
+        analyzer.analyze_batch(arrivals[start : start + BATCH_EVENTS])
 
 
 def table(results: Sequence[Result]) -> str:
     """The results for a terminal."""
-    head = f"{'stream':<22}{'events':>8}{'bytes':>7}{'alerts':>8}{'events/CPU-s':>14}{'us':>7}   where"
+    head = f"{'stream':<22}{'events':>8}{'bytes':>7}{'alerts':>8}{'events/CPU-s':>14}{'us':>7}"
     rows = [head]
     for each in results:
-        where = ", ".join(f"{stage} {share} %" for stage, share in each.shares_percent.items())
         rows.append(
             f"{each.stream:<22}{each.events:>8}{each.mean_bytes:>7}{each.alerts_percent:>7}%"
-            f"{each.events_per_cpu_s:>14,}{each.us_per_event:>7}   {where}"
+            f"{each.events_per_cpu_s:>14,}{each.us_per_event:>7}"
         )
     return "\n".join(rows)
 

@@ -25,9 +25,9 @@ import psutil
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.state import DEFAULT_BYTES
 from garrison.analysis.ruleset_reader import load_ruleset_from_folder
-from garrison.analysis.run import Analyzer, get_build_variant
+from garrison.analysis.run import Analyzer
+from garrison.analysis.state import DEFAULT_BYTES
 from garrison.ruleset import FOLDER
 
 EVENTS, AGENTS, ATTACKS, SECONDS = 10_000_000, 10_000, 1_000, 2_500
@@ -77,12 +77,12 @@ def main() -> int:
     places = [b"[%03d] (host%d) any->/var/log/syslog" % (n, n) for n in range(1, agents + 1)]
     program = compile_program(load_ruleset_from_folder(FOLDER))
     analyzer = Analyzer(program, host_name=b"manager", memory_bytes=int(DEFAULT_BYTES * options.scale))
-    table, process = analyzer.state.table, psutil.Process()
+    memory, process = analyzer.state.memory, psutil.Process()
     levels: dict[int, set[int]] = defaultdict(set)
     gc.freeze()
     idle_bytes, peak_bytes, peak_estimate, began = process.memory_info().rss, 0, 0, time.process_time()
     for second in range(SECONDS):
-        at = float(BEGIN + second)
+        at, batch = float(BEGIN + second), []
         for number in range(events // SECONDS):
             agent = dice.randrange(agents)
             place, line = places[agent], dice.choice(lines if agent < exposed else calm_lines)
@@ -91,22 +91,22 @@ def main() -> int:
                 place, line = places[-1], sshd_line(b"Failed", address)
             elif number % 4 == 0:
                 line = _ADDRESS.sub(address, line)
-            analyzer.analyze(Arrival("1", place, bytes(bytearray(line)), at))  # each event has its own bytes
+            batch.append(Arrival("1", place, line, at))
+        analyzer.analyze_batch(batch)
         for attack, line in plan.get(second, ()):
             verdict = analyzer.analyze(Arrival("1", places[attack % len(places)], line, at))
             if verdict is not None and verdict.is_alert:
                 levels[attack].add(verdict.level)
         peak_bytes = max(peak_bytes, process.memory_info().rss - idle_bytes)
-        peak_estimate = max(peak_estimate, table.size)
+        peak_estimate = max(peak_estimate, memory.measure()[1])
     complete = sum({10, 12} <= seen for seen in levels.values())
-    print(f"{events:,} events of {agents:,} agents in {SECONDS:,} s of their time; {get_build_variant()}")
+    print(f"{events:,} events of {agents:,} agents in {SECONDS:,} s of their time")
     print(f"attacks with alerts of level 10 and 12: {complete:,} of {attacks:,}")
     print(
         f"peak growth of the process: {peak_bytes / 1e6:.0f} MB; the table's estimate: {peak_estimate / 1e6:.0f} MB"
     )
-    print(
-        f"cut entries: {sum(table.forgotten.values()):,}, of {len({cut.sender for cut in table.list_evictions()})} senders"
-    )
+    senders = {cut.sender for cut in analyzer.state.list_cuts()}
+    print(f"cut entries: {sum(memory.count_evicted().values()):,}, of {len(senders)} senders")
     print(f"CPU time: {(time.process_time() - began) / events * 1e6:.0f} µs an event")
     return int(complete < attacks or peak_bytes > MAX_MB * 1e6 * max(options.scale, 1))
 

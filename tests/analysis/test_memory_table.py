@@ -18,7 +18,7 @@ RULES = rule(
     "<if_matched_sid>100</if_matched_sid><same_id /><global_frequency />",
     'level="9" frequency="2" timeframe="50"',
 )
-RULES += child(201, '<throttle timeframe="600">id</throttle>', parent="200")
+RULES += rule(201, "<if_matched_sid>200</if_matched_sid><same_id />", 'level="9" frequency="2"')
 
 
 def make_lab(memory_bytes: int) -> Lab:
@@ -26,9 +26,9 @@ def make_lab(memory_bytes: int) -> Lab:
 
 
 def send(lab: Lab, agent: str, key: str, program: str = "tst", padding: int = 0) -> bool:
-    """Write the entry `key`, a count or for the program `oth` a series. Return True if the memory had it."""
+    """Write the entry `key` of the program's count. Return True if the memory had it."""
     verdict = lab.analyze(f'{{"id":"{key}"}}' + " " * padding, agent=agent, program=program)
-    return verdict.level == 9 or not verdict.is_alert
+    return verdict.level == 9
 
 
 def fill(lab: Lab, agent: str, count: int, program: str = "tst") -> list[bool]:
@@ -48,7 +48,6 @@ def test_an_event_flood_evicts_only_state_entries_of_the_flooding_agent_and_floo
     fill(lab, "001", 50)
     fill(lab, "002", 20, "oth")
     fill(lab, "002", 5_000)
-    print(lab.analyzer.state.list_cuts())
     (cut,), (entries, size) = lab.analyzer.state.list_cuts(), measure(lab)
     assert size <= 200_000
     assert (cut.sender, cut.subject, cut.entries) == (b"002", b"rule 100", 5_070 - entries)

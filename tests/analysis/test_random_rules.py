@@ -98,12 +98,12 @@ def make_rule(dice: Random, top: int, number: int) -> str:
     return f'<rule id="{number}" level="{dice.randint(0, 12)}"{attributes}>{"".join(options)}{description}</rule>'
 
 
-def make_arrivals(dice: Random, count: int) -> list[Arrival]:
-    """Return events of a few senders. Some series have late events."""
+def make_arrivals(dice: Random, count: int, *, has_late: bool) -> list[Arrival]:
+    """Return events of a few senders."""
     arrivals, at = [], AT
     senders, ages_s = (
         dice.sample(SENDERS, dice.randint(1, 4)),
-        dice.choice([[0.0], [0.0, 0.0, 3.5, 20.0, 100.0]]),
+        [0.0, 0.0, 3.5, 20.0, 100.0] if has_late else [0.0],
     )
     for _ in range(count):
         at += dice.choice([0, 0, 0.5, 1, 4]) if dice.random() < 0.99 else 900
@@ -126,7 +126,7 @@ def test_neither_shortcuts_nor_a_reload_change_the_verdicts_of_random_rules() ->
     texts: dict[str, Any] = {"decoders": STATEFUL_DECODERS, "lists": LISTS}
     for seed in range(100):
         dice = Random(seed)
-        rules, arrivals = make_rules(dice), make_arrivals(dice, 60)
+        rules, arrivals = make_rules(dice), make_arrivals(dice, 60, has_late=seed % 2 == 1)
         lab = Lab(rules, is_log_test=False, **texts)
         expected = show(Analyzer(lab.program, host_name=b"manager", tries_all=True), arrivals)
         first = show(lab.analyzer, arrivals[:30])

@@ -5,8 +5,6 @@ A usual run takes samples. `ORACLE_SCALE=50` in the environment asks for fifty t
 
 from __future__ import annotations
 
-from garrison.analysis.starter import AUDIT_FILES, NAMES
-
 import json
 import lzma
 import os
@@ -27,6 +25,7 @@ from garrison.analysis.patterns import OSREGEX, PCRE2, compile_pattern
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import SourceFile, Thresholds
+from garrison.analysis.starter import AUDIT_FILES, NAMES
 from garrison.core.osregex import BadOsRegex, SearchGivenUp
 from tests.analysis.lab import AT, source
 from tests.analysis.patterns.test_languages import PATTERNS, SHARED, SUBJECTS
@@ -40,7 +39,9 @@ from tests.support.reference import full_program, reference_path, with_stock_set
 from tests.support.starter import starter_program
 from tests.support.windows_vectors import read_windows_vectors
 
-STARTER_FILE = f"ruleset/rules/{max(name for name in NAMES if name.endswith('.xml') and name not in AUDIT_FILES)}"
+STARTER_FILE = (
+    f"ruleset/rules/{max(name for name in NAMES if name.endswith('.xml') and name not in AUDIT_FILES)}"
+)
 SCALE = int(os.environ.get("ORACLE_SCALE", "1"))
 
 
@@ -149,6 +150,15 @@ def test_recorded_events_and_damaged_copies_get_the_same_verdicts(
     assert count_equal_alerts(PROGRAMS[ruleset](), spread_in_time(whole + damaged)) > 0
 
 
+def send_as_backlog(arrivals: list[Arrival]) -> list[Arrival]:
+    """Return the events with their times of reading, but received at one moment.
+
+    A late event or a log test may meet an expired entry until the core has swept it. In a backlog, none expires.
+    """
+    end = arrivals[-1].at
+    return [one._replace(at=end, age_s=end - one.at + one.age_s) for one in arrivals]
+
+
 @pytest.mark.parametrize("has_starter_layer", [False, True])
 def test_generated_rules_give_the_same_verdicts_on_generated_events(has_starter_layer: bool) -> None:
     alerts = 0
@@ -162,7 +172,11 @@ def test_generated_rules_give_the_same_verdicts_on_generated_events(has_starter_
             files = replace(files, rules=(SourceFile(path=STARTER_FILE, text=text.encode()), *files.rules))
         program = compile_program(files)
         assert (program.starter is not None) == (has_starter_layer and not thresholds.is_strict)
-        alerts += count_equal_alerts(program, make_arrivals(dice, 150), is_log_test=seed % 5 == 4)
+        is_log_test, has_late = seed % 5 == 4, seed % 2 == 1
+        arrivals = make_arrivals(dice, 150, has_late=has_late)
+        if is_log_test or has_late:
+            arrivals = send_as_backlog(arrivals)
+        alerts += count_equal_alerts(program, arrivals, is_log_test=is_log_test)
     assert alerts > 1_000
 
 
@@ -171,7 +185,10 @@ PADDINGS = st.sampled_from([b"", b"", b"a", b"1", b"~", b" ", b"a1 ", b"\n"])
 
 def assert_equal_searches(text: bytes, language: str, subjects: list[bytes], padding: bytes) -> None:
     """Compare the last index and the captures. Padding makes the subjects long, so that other engines search first."""
-    pattern, long = compile_pattern(text, language), (padding * 1_100)[: 330 if language == OSREGEX else 1_100]
+    pattern, long = (
+        compile_pattern(text, language),
+        (padding * 1_100)[: 330 if language == OSREGEX else 1_100],
+    )
     for subject in {form for one in subjects for form in (one, one + long + one)}:
         for wants_captures in (False, True):
             try:

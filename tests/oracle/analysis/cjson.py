@@ -46,6 +46,12 @@ class NotJson(ValueError):
     """The text does not begin with a JSON value."""
 
 
+class Number(float):
+    """A number with its `text` as written."""
+
+    text = ""
+
+
 def parse(text: bytes) -> Any:
     """Parse the JSON value at the start of `text`, ignoring anything after it. Raises `NotJson`."""
     return _JsonParser(text).parse_first_value()
@@ -135,7 +141,9 @@ class _JsonParser:
         match = _NUMBER.match(self._text, self._offset)
         if match is None:
             raise NotJson("expected a value")
-        target.append(float(match[0]))
+        number = Number(match[0])
+        number.text = match[0].decode()
+        target.append(number)
         self._offset = match.end()
 
     def _parse_string(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
@@ -285,6 +286,8 @@ def _append_event(window: Window, plan: WindowPlan, recorded_event: RecordedEven
         (is_distinct or not values) and len(window) > depth
     ):
         del window[0]
+    if values and not is_distinct and len(window) % (2 * depth) == 0:
+        _drop_events_no_rule_can_count(window, depth)
 
 
 def _insert_late_event(
@@ -343,3 +346,17 @@ def _get_different_option_values(correlation: Correlation, event: Event) -> Valu
 
 def _all_values_differ(values: Values, other_values: Values) -> bool:
     return all(value is None or value != other_values[index] for index, value in enumerate(values))
+
+
+def _drop_events_no_rule_can_count(window: Window, depth: int) -> None:
+    """Remove each event before which every search finds `depth` newer ones. Only a late event could tell."""
+    kept: Window = []
+    for sighting, values in reversed(window):
+        newer = [others for _, others in kept]
+        skipped = 0
+        for index, value in enumerate(values):
+            counts = Counter(others[index] for others in newer if others[index] not in (None, value))
+            skipped += max(counts.values(), default=0)
+        if newer.count(values) < depth and len(kept) - skipped < depth:
+            kept.append((sighting, values))
+    window[:] = reversed(kept)

@@ -17,7 +17,8 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-import orjson
+from tests.oracle.analysis.cjson import Members, Number, parse
+from tests.oracle.analysis.fields import to_original_bytes
 
 _HEAD = re.compile(rb' ?(?:@cee: ?)?(\{ ?"ID": ?"(\d++\.\d++:\d++)")')
 _NAME = re.compile(r"[\w-]++", re.ASCII)
@@ -34,13 +35,13 @@ def convert_laurel_event(log: bytes) -> bytes | None:
     if head is None:
         return None
     try:
-        event = orjson.loads(log[head.start(1) :])
+        event = parse(log[head.start(1) :])
     except ValueError:  # the JSON decoder reports it
         return None
     records = []
-    for kind, content in event.items():
+    for kind, content in event:
         for record in content if type(content) is list else [content]:
-            if type(record) is dict and _NAME.fullmatch(kind) and kind != "PARENT_INFO":
+            if type(record) is Members and _NAME.fullmatch(kind) and kind != "PARENT_INFO":
                 fields = list(_format_fields(kind, record))
                 if kind == "SYSCALL":
                     if program := _find_parent_program(event, record):
@@ -49,23 +50,23 @@ def convert_laurel_event(log: bytes) -> bytes | None:
     return b" ".join(records) or None
 
 
-def _find_parent_program(event: dict[str, Any], call: dict[str, Any]) -> str:
+def _find_parent_program(event: Members, call: Members) -> str:
     """Return the path of the parent's program, or an empty text. Its place depends on laurel's version."""
     for owner, name in ((call, "PPID"), (call, "SPAWNED_BY"), (event, "PARENT_INFO")):
-        if program := _as_text(_get_object(owner, name).get("exe")):
+        if program := _as_text(_get_member(_get_object(owner, name), "exe")):
             return program
     return ""
 
 
-def _format_fields(kind: str, record: dict[str, Any]) -> Iterator[bytes]:
+def _format_fields(kind: str, record: Members) -> Iterator[bytes]:
     """Yield the fields of one record. Programs outside of the kernel put theirs into `msg`."""
-    for name, value in (*record.items(), *_get_object(record, "msg").items()):
+    for name, value in (*record, *_get_object(record, "msg")):
         if name == "ARGV" and type(value) is list:
             yield from _format_arguments(kind, [_as_text(argument) for argument in value])
-        elif name == "ARGV_STR" and "ARGV" not in record:
+        elif name == "ARGV_STR" and "ARGV" not in dict(record):
             yield from _format_arguments(kind, _as_text(value).split(" "))
         elif name == "msg" and type(value) is str:  # laurel 0.5 leaves it as the kernel wrote it
-            message = _CONTROL.sub(b" ", unquote_to_bytes(value))
+            message = _CONTROL.sub(b" ", unquote_to_bytes(to_original_bytes(value)))
             yield b"msg='%b'" % message.replace(b" type=", b" subtype=")
         elif name == "denied":  # the permissions of an SELinux record
             yield b"denied"
@@ -93,16 +94,22 @@ def _format_field(name: str, text: str) -> bytes:
 
 def _encode_value(text: str, *, is_quoted: bool) -> bytes:
     """Return a text as the kernel writes it. laurel writes `%`, `+` and unprintable bytes in percent encoding."""
-    value = unquote_to_bytes(text)
+    value = unquote_to_bytes(to_original_bytes(text))
     if not _PLAIN.fullmatch(value):
         return value.hex().upper().encode()
     return b'"%b"' % value if is_quoted else value
 
 
-def _get_object(record: dict[str, Any], name: str) -> dict[str, Any]:
-    member = record.get(name)
-    return member if type(member) is dict else {}
+def _get_member(record: Members, name: str) -> Any:
+    return next((value for own, value in record if own == name), None)
+
+
+def _get_object(record: Members, name: str) -> Members:
+    member = _get_member(record, name)
+    return member if type(member) is Members else Members()
 
 
 def _as_text(value: Any) -> str:
-    return str(value) if type(value) in (str, int) else ""
+    if isinstance(value, Number):
+        return value.text if value.text.lstrip("-").isdigit() else ""
+    return value if isinstance(value, str) else ""
