@@ -41,9 +41,9 @@ _LEVELS = {"1": "CRITICAL", "2": "ERROR", "3": "WARNING", "4": "INFORMATION", "5
 _AUDIT_FAILURE, _AUDIT_SUCCESS = 0x10000000000000, 0x20000000000000
 _EMPTY_VALUES = frozenset({"", "-", "(NULL)"})
 
-_TAG = re.compile(r"""<(/?)([^\W\d][^\s<>/]*+)((?>(?:[^<>'"]++|'[^<']*+'|"[^<"]*+")*))>""")
+_TAG = re.compile(r"""<(/?)([^\W\d][^ \t-\r<>/]*+)((?>(?:[^<>'"]++|'[^<']*+'|"[^<"]*+")*))>""")
 """No part reads beyond the next `<`, so the search takes linear time. Any other `<` is text."""
-_ATTRIBUTE = re.compile(r"""(?<!\S)([^\s=]++)\s*+=\s*+('[^']*+'|"[^"]*+")""")
+_ATTRIBUTE = re.compile(r"""(?<!\S)([^\s=]++)\s*+=\s*+('[^']*+'|"[^"]*+")""", re.ASCII)
 _RARE_CONTROL = re.compile(r"[\x00-\x07\x0b\x0e-\x1f]")
 
 Fields = list[tuple[str, str]]
@@ -161,10 +161,8 @@ def _name_severity(level: str, keywords: str) -> str:
     """Return the severity, such as `ERROR`. For level 0, the bit mask `keywords` tells the result of an audit."""
     if level not in ("0", ""):
         return _LEVELS.get(level, "UNKNOWN")
-    try:
-        bits = int(keywords[:20], 16)
-    except ValueError:
-        return "UNKNOWN"
+    digits = re.fullmatch(r"\s*(?:0[xX])?\+?([0-9A-Fa-f]+)\s*", keywords[:20], re.ASCII)
+    bits = int(digits[1], 16) if digits else 0
     if bits & _AUDIT_FAILURE:
         return "AUDIT_FAILURE"
     return "AUDIT_SUCCESS" if bits & _AUDIT_SUCCESS else "UNKNOWN"
@@ -194,7 +192,7 @@ def _complete_event_data(values: Fields) -> Fields:
         fields.append(("category", category))
         if subcategory := SUBCATEGORIES.get((codes["categoryId"], codes["subcategoryId"])):
             fields.append(("subcategory", subcategory))
-    changes = codes.get("auditPolicyChanges", "").replace(",", " ").split()
+    changes = re.split(r"[,\s]", codes.get("auditPolicyChanges", ""), flags=re.ASCII)
     if words := [CHANGES[code] for code in changes if code in CHANGES]:
         fields.append(("auditPolicyChanges", ", ".join(words)))
     if unnamed := [text for name, text in values if not name]:
