@@ -25,7 +25,6 @@ from garrison.analysis.patterns import OSREGEX, PCRE2, compile_pattern
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import SourceFile, Thresholds
-from garrison.analysis.starter import AUDIT_FILES, NAMES
 from garrison.core.osregex import BadOsRegex, SearchGivenUp
 from tests.analysis.lab import AT, source
 from tests.analysis.patterns.test_languages import PATTERNS, SHARED, SUBJECTS
@@ -39,9 +38,7 @@ from tests.support.reference import full_program, reference_path, with_stock_set
 from tests.support.starter import starter_program
 from tests.support.windows_vectors import read_windows_vectors
 
-STARTER_FILE = (
-    f"ruleset/rules/{max(name for name in NAMES if name.endswith('.xml') and name not in AUDIT_FILES)}"
-)
+STARTER_FILE = "ruleset/rules/8100-sshd.xml"
 SCALE = int(os.environ.get("ORACLE_SCALE", "1"))
 
 
