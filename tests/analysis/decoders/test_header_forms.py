@@ -7,12 +7,12 @@ from functools import partial
 
 import pytest
 
-from tests.support.records import build_predecoder_object
 from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from tests.analysis.decoders.test_decode import analyzers, kid, root
 from tests.analysis.lab import Lab, child, decode_header, rule
 from tests.support.cost import cost_s
+from tests.support.records import build_predecoder_object
 from tests.support.reference import ABSENT, ROOT, full_program
 
 CASES = ROOT / "cases/logs-of-today.jsonl"
