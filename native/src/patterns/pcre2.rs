@@ -84,15 +84,18 @@ impl Pcre2 {
             None if is_anchored(&self.source) || !has_repetition(&self.source) => return search(0, false),
             None => {}
         }
+        // A verb such as (*SKIP) decides on the later starts, and \G holds only at the first one. For such a pattern,
+        // the loop only shows that the library's own search over all starts ends in time.
+        let links_starts = ["\\G", "(*SKIP", "(*COMMIT"].iter().any(|word| self.source.contains_str(word));
         for start in 0..=text.len() {
             if !limit.allows_search() {
                 return Err(LimitReached);
             }
-            if let Some(groups) = search(start, true)? {
+            if let Some(groups) = search(start, true)?.filter(|_| !links_starts) {
                 return Ok(Some(groups));
             }
         }
-        Ok(None)
+        if links_starts { search(0, false) } else { Ok(None) }
     }
 }
 

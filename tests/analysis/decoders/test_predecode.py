@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.decoders.predecode import predecoder_hostname_for_alert
 from garrison.analysis.event import Arrival, Event
 from tests.analysis.lab import SHIPPED, Lab, decode_header
+from tests.support.records import build_predecoder_object
 
 NONE = None
 Row = tuple[str, str | None, str | None, str | None, str | None]
@@ -237,7 +237,17 @@ def test_follows_byte_is_true_only_if_the_header_byte_before_the_log_text_is_lef
 def test_the_hostname_shown_in_alerts_is_parsed_from_the_syslog_header_of_the_full_log(
     full_log: bytes, shown: bytes | None
 ) -> None:
-    assert predecoder_hostname_for_alert(full_log) == shown
+    event = Event(
+        at=0.0,
+        queue="1",
+        agent_id=b"001",
+        location=b"log",
+        hostname=b"h",
+        full_log=full_log,
+        log=full_log,
+        size=0,
+    )
+    assert build_predecoder_object(event).get("hostname") == (shown and shown.decode())
 
 
 HEADS = st.sampled_from([row[0].encode() for row in DATED + OTHER] + [b"M\xc3\xa4r 02 17:30:52 h p: x"])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from garrison.analysis.native import Pattern
 from garrison.analysis.run import Analyzer
 from tests.analysis.lab import Lab, child
 
@@ -38,3 +39,19 @@ def test_a_stopped_search_leaves_the_next_event_its_whole_time() -> None:
     lab = make_lab("pcre2", r"(?=a)\w+a\w+o", 0.05)
     assert lab.ids("o " + "a" * 60_000, " " * 1_100 + "aaaao") == [100, 101]
     assert lab.analyzer.state.memory.unfinished == 1
+
+
+@pytest.mark.parametrize("padding", [10, 2_000])
+@pytest.mark.parametrize(
+    ("source", "end", "is_match"),
+    [
+        (rb'"[^"]*"(*SKIP)(*F)|key', b'"key"', False),
+        (rb'"[^"]*"(*SKIP)(*F)|key', b'"a" key', True),
+        (rb"a+(*COMMIT)b", b"ac ab", False),
+        (rb"\Gkey+", b"key", False),
+    ],
+)
+def test_a_verb_decides_on_later_starts_in_a_long_log_too(
+    source: bytes, end: bytes, is_match: bool, padding: int
+) -> None:
+    assert Pattern(source, "pcre2").test(b"-" * padding + end) == is_match
