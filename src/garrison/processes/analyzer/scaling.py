@@ -12,7 +12,7 @@ from garrison.correlation.messages import MAIN
 HIGH_LOAD, HIGH_LOAD_S = 0.9, 5.0
 """A node adds an analyzer when one that has agents is this busy for this long."""
 
-MIN_ANALYSIS_LOAD = 0.3
+MIN_ANALYSIS_LOAD = 0.15
 """With less CPU time for events, the main process is busy with other work, which no analyzer can take."""
 
 LOW_LOAD, LOW_LOAD_S = 0.6, 120.0
