@@ -54,6 +54,14 @@ def list_sigma_source_keys() -> dict[str, list[bytes] | None]:
     """Return each Sigma log source, with the normalized names of its fields; None if its events can have any."""
 
 @final
+class Opener:
+    """Opens the envelopes of one agent. The keys have 32 and 47 bytes."""
+
+    def __new__(cls, aes_key: bytes, blowfish_key: bytes) -> Opener: ...
+    def open(self, envelope: bytes) -> tuple[bytes, bool, tuple[int, int], int]:
+        """Return the message, True for AES, its counters and its random number. Raises `ValueError(number, reason)`."""
+
+@final
 class Pattern:
     """A pattern in the language `osmatch`, `osregex`, `pcre2` or `string`. An invalid one raises `ValueError`."""
 

@@ -1,6 +1,7 @@
 //! The path of an event through a Garrison manager. Python compiles and decides; this core repeats.
 //!
 //! ```text
+//! envelope ─▶ message
 //! arrival ─▶ decoders ─▶ analyzer ─▶ verdicts ─▶ records
 //!               │       │   │   └ sigma
 //!           patterns  rules memory ─▶ sharing: waiting events and checkpoints
@@ -12,6 +13,7 @@
 pub mod analyzer;
 pub mod calendar;
 pub mod decoders;
+pub mod envelope;
 pub mod event;
 pub mod failure;
 pub mod json;

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import json
 import sys
+import zlib
 from pathlib import Path
 
 from garrison.analysis.modules.stored_windows_event import to_agent_message
+from garrison.wire.agent_message import add_checksum_and_counter_header
+from garrison.wire.counters import Counters
 from tests.correlation.lab import Session
 from tests.ruleset.test_hostile_logs import patterns
 from tests.ruleset.test_samples import expanded, samples
@@ -23,6 +26,7 @@ def collect_inputs() -> dict[str, list[bytes]]:
         node.send("001", action)
     return {
         "checkpoints": node.save(),
+        "envelopes": [zlib.compress(add_checksum_and_counter_header(log, Counters(1, 2), 3)) for log in logs],
         "headers": logs,
         "json": objects,
         "patterns": [b"%b\n%b" % (source, log) for (_, source), log in zip(patterns(), logs, strict=False)],

@@ -3,6 +3,7 @@
 //! Invariant: no lock is held while Python code runs. So a thread that holds the GIL may wait for a lock.
 
 mod analyzer;
+mod envelope;
 mod memory;
 mod patterns;
 mod records;
@@ -15,6 +16,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
+
+/// An event makes many small objects of all sizes, for which the system's allocator took a twelfth of a node's time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 create_exception!(
     garrison_core,
@@ -52,6 +57,7 @@ fn garrison_core(module: &Bound<PyModule>) -> PyResult<()> {
     module.add_class::<analyzer::Decoded>()?;
     module.add_class::<analyzer::Ruleset>()?;
     module.add_class::<analyzer::Verdicts>()?;
+    module.add_class::<envelope::Opener>()?;
     module.add_class::<memory::Memory>()?;
     module.add_class::<records::RecordWriter>()?;
     module.add_class::<session::Session>()?;

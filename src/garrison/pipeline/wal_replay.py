@@ -24,6 +24,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, wait_for_first
+from garrison.ingest.protocol.agent_key import AgentKey
 from garrison.ingest.protocol.message_reader import parse_agent_batch, parse_agent_event
 from garrison.ingest.wal import (
     LeftoverSegment,
@@ -350,12 +351,12 @@ def _find_replay_batch_end(events: Sequence[Event], start_index: int) -> int:
 
 def _decrypt_envelopes(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[tuple[bytes | None, int]]:
     """Yield the decrypted message of each envelope, or None if it cannot be decrypted, with its encrypted size."""
-    key = agent_message.derive_channel_key(agent.entry) if agent is not None else None
+    key = AgentKey(agent.entry) if agent is not None else None
     for envelope in envelopes:
         try:
             classified = agent_message.classify_envelope(envelope)
             if not isinstance(classified, agent_message.ClearPing):
                 sealed = classified.rest
-                yield agent_message.decrypt_envelope(sealed, key).message if key else None, len(sealed)
+                yield key.decrypt_envelope(sealed).message if key else None, len(sealed)
         except agent_message.OpenFailure:
             yield None, 0

@@ -6,9 +6,10 @@ Source: docs/protocol/agent-channel.md 3.6, 7.1.
 
 from __future__ import annotations
 
+from garrison.ingest.protocol.agent_key import AgentKey
 from garrison.ingest.protocol.effects import Effect, SendMessage
 from garrison.wire import agent_message, control
-from garrison.wire.agent_message import ChannelKey, ClearPing, OpenFailure
+from garrison.wire.agent_message import ClearPing, OpenFailure
 
 
 def make_replay_challenge(counter: str, first_message: bytes) -> list[Effect]:
@@ -25,7 +26,7 @@ def make_replay_challenge(counter: str, first_message: bytes) -> list[Effect]:
     return [SendMessage(control.ACK), request] if is_hello else [request]
 
 
-def read_challenge_response(envelope: bytes, key: ChannelKey, counter: str) -> bytes | None:
+def read_challenge_response(envelope: bytes, key: AgentKey, counter: str) -> bytes | None:
     """Return the body of the agent's response to the challenge with this counter, or None if the envelope holds
     anything else.
     """
@@ -33,7 +34,7 @@ def read_challenge_response(envelope: bytes, key: ChannelKey, counter: str) -> b
         classified = agent_message.classify_envelope(envelope)
         if isinstance(classified, ClearPing):
             return None
-        message = agent_message.decrypt_envelope(classified.rest, key).message
+        message = key.decrypt_envelope(classified.rest).message
     except OpenFailure:
         return None
     response = control.decode_from_agent(message) if control.is_control_message(message) else None

@@ -23,6 +23,7 @@ from enum import Enum, auto
 from typing import Final
 
 from garrison.ingest.protocol import presence, refusals
+from garrison.ingest.protocol.agent_key import AgentKey
 from garrison.ingest.protocol.effects import (
     AdmitAgent,
     AgentEnded,
@@ -46,7 +47,7 @@ from garrison.registry.model import Agent
 from garrison.wire import agent_message, control, counters, node_probe
 from garrison.wire.address import is_source_address_allowed
 from garrison.wire.agent_frame import FrameReader, FrameTooBig
-from garrison.wire.agent_message import ById, ChannelKey, CipherMethod, ClearPing, OpenedMessage, OpenFailure
+from garrison.wire.agent_message import ById, CipherMethod, ClearPing, OpenedMessage, OpenFailure
 from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
@@ -92,7 +93,7 @@ class ChannelSession:
     last_valid_at: float = field(default=0.0, init=False)
     reported: Keepalive | None = field(default=None, init=False)
     """The last keepalive whose full content was recorded in the agent's status. `StatusReporter` sets this field."""
-    _key: ChannelKey | None = field(default=None, init=False)
+    _key: AgentKey | None = field(default=None, init=False)
     _prefix: bytes = field(default=b"", init=False)
     _reader: FrameReader = field(default_factory=FrameReader, init=False)
     messages: MessageReader = field(init=False)
@@ -123,7 +124,7 @@ class ChannelSession:
         self.messages = MessageReader(self._rules)
 
     @property
-    def key(self) -> ChannelKey:
+    def key(self) -> AgentKey:
         """The keys that encrypt and decrypt the messages of this session's agent."""
         assert self._key is not None, "a message to an unknown peer cannot be encrypted"
         return self._key
@@ -387,7 +388,7 @@ class ChannelSession:
             kind = agent_message.classify_envelope(envelope)
             if isinstance(kind, ClearPing):
                 return False
-            message = agent_message.decrypt_envelope(kind.rest, self._key).message
+            message = self._key.decrypt_envelope(kind.rest).message
         except OpenFailure:
             return False
         return message.startswith(control.PREFIX) and isinstance(
@@ -453,9 +454,9 @@ class ChannelSession:
         Process the message if the connection is bound to its agent; otherwise hold it and start the binding.
         """
         if self._key is None or self.agent is not agent:
-            self._key = agent_message.derive_channel_key(agent.entry)
+            self._key = AgentKey(agent.entry)
         try:
-            opened = agent_message.decrypt_envelope(ciphertext, self._key)
+            opened = self._key.decrypt_envelope(ciphertext)
         except OpenFailure as failure:
             refusal = refusals.describe_decryption_failure(agent, self._source, ciphertext, failure)
             return self._close_with_error(refusal, is_undecrypted=True)
