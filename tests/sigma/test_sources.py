@@ -179,6 +179,15 @@ def test_rules_for_an_unknown_decoder_get_a_warning(name: str, warnings: int) ->
     assert len(compile_program(Source(rules=(rules,))).warnings) == warnings
 
 
+def test_a_log_cannot_hide_the_pod_of_its_file_behind_a_similar_name() -> None:
+    lab = SigmaLab(rule("{kubernetes.pod_name: web}"), options=SourceOptions(decoder="json"))
+    location = b"/var/log/pods/shop_web_0a1b2c3d-0a1b-0a1b-0a1b-0a1b2c3d4e5f/nginx/0.log"
+    line = b'2026-11-25T10:00:00Z stdout F {"kubernetes":{"podName":"other"}}'
+    verdict = lab.analyzer.analyze(Arrival("1", location, line, 1e9))
+    assert verdict is not None and verdict.event.by_name[b"kubernetes.podname"] == b"other"
+    assert verdict.find_further("sigma") is not None
+
+
 def test_laurel_event_matches_when_another_ruleset_has_decoded_it_as_json() -> None:
     source, selection, _ = CASES["laurel"]
     sigma = compile_program(Source(rules=(set_file(converted(rule(selection, source))),))).sigma

@@ -13,8 +13,7 @@ use bstr::ByteSlice;
 use bytes::Bytes;
 use indexmap::IndexMap;
 
-use super::record::{Record, SEPARATOR, WHOLE_TEXT, to_key};
-use super::sources::Reader;
+use super::record::{Reader, Record, SEPARATOR, WHOLE_TEXT, to_key};
 use crate::decoders::{audit, laurel};
 use crate::event::Event;
 use crate::patterns::fixed::Fixed;

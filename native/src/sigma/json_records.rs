@@ -14,8 +14,7 @@ use bytes::Bytes;
 use indexmap::IndexSet;
 
 use super::json_products::{Completion, PRODUCTS, Product};
-use super::record::{Record, SEPARATOR, WHOLE_TEXT, to_key};
-use super::sources::Reader;
+use super::record::{Reader, Record, SEPARATOR, WHOLE_TEXT, to_key};
 use crate::event::Event;
 use crate::json::{self, Json};
 use crate::text::{constant, format_number, parse};

@@ -13,6 +13,8 @@ use std::cell::OnceCell;
 use bytes::Bytes;
 use indexmap::IndexMap;
 
+use crate::event::Event;
+
 /// Marks both ends of each folded value. It is invalid in UTF-8, so no rule has it, and folding replaces it in events.
 pub const EDGE: u8 = 0xff;
 /// Separates the values of one field. No value has it, because decoding replaces NUL bytes.
@@ -120,4 +122,22 @@ fn fold(text: &[u8]) -> Vec<u8> {
 pub fn split_folded(folded: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut start = 1;
     memchr::memchr_iter(EDGE, folded).skip(1).map(move |end| &folded[std::mem::replace(&mut start, end + 1)..end])
+}
+
+/// Converts the events of one log format.
+pub(super) struct Reader {
+    /// Returns no records for an event of another format.
+    pub read: fn(&Event) -> Vec<Record<'static>>,
+    pub list_sources: fn() -> Vec<&'static str>,
+    /// The names of all fields, with spaces between them; None if they vary by event.
+    pub field_names: Option<&'static str>,
+    /// True if the reader also gets the events of an agent's modules.
+    pub reads_modules: bool,
+}
+
+impl Reader {
+    /// Return a reader of logs whose fields vary by event.
+    pub const fn new(read: fn(&Event) -> Vec<Record<'static>>, list_sources: fn() -> Vec<&'static str>) -> Self {
+        Self { read, list_sources, field_names: None, reads_modules: false }
+    }
 }

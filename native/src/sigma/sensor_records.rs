@@ -8,8 +8,7 @@
 //! The reader uses the fields of the JSON decoder, so other logs cost it only a few lookups.
 //! Source: Falco's "Supported fields"; osquery's "Logging" and the schema of its process tables.
 
-use super::record::{Record, WHOLE_TEXT, to_key};
-use super::sources::Reader;
+use super::record::{Reader, Record, WHOLE_TEXT, to_key};
 use super::text_records::list_first_fields;
 use crate::event::{Event, Static};
 

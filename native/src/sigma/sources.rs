@@ -5,29 +5,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::record::{Record, WHOLE_TEXT, to_key};
+use super::record::{Reader, Record, WHOLE_TEXT, to_key};
 use super::{audit_records, json_records, sensor_records, text_records, windows_records};
 use crate::event::{Event, queue};
 
 const DECODER_SOURCE: &str = "decoder/";
-
-/// Converts the events of one log format.
-pub(super) struct Reader {
-    /// Returns no records for an event of another format.
-    pub read: fn(&Event) -> Vec<Record<'static>>,
-    pub list_sources: fn() -> Vec<&'static str>,
-    /// The names of all fields, with spaces between them; None if they vary by event.
-    pub field_names: Option<&'static str>,
-    /// True if the reader also gets the events of an agent's modules.
-    pub reads_modules: bool,
-}
-
-impl Reader {
-    /// Return a reader of logs whose fields vary by event.
-    pub const fn new(read: fn(&Event) -> Vec<Record<'static>>, list_sources: fn() -> Vec<&'static str>) -> Self {
-        Self { read, list_sources, field_names: None, reads_modules: false }
-    }
-}
 
 static READERS: [Reader; 9] = [
     windows_records::WINDOWS,

@@ -6,8 +6,7 @@
 use bstr::ByteSlice;
 use bytes::Bytes;
 
-use super::record::{Record, SEPARATOR, WHOLE_TEXT, to_key};
-use super::sources::Reader;
+use super::record::{Reader, Record, SEPARATOR, WHOLE_TEXT, to_key};
 use crate::decoders::containers::PATH_FIELDS;
 use crate::event::{Event, Static};
 use crate::patterns::fixed::Fixed;

@@ -13,8 +13,7 @@ use bstr::ByteSlice;
 use bytes::Bytes;
 use indexmap::IndexMap;
 
-use super::record::{Record, to_key};
-use super::sources::Reader;
+use super::record::{Reader, Record, to_key};
 use crate::decoders::windows::read_sections;
 use crate::decoders::windows_values::unescape_value;
 use crate::event::Event;
