@@ -166,6 +166,25 @@ def test_a_partly_written_record_is_rewritten_in_full_if_its_file_was_deleted(tm
     assert subject.pending_bytes == 0
 
 
+@pytest.mark.parametrize(("stream", "end"), [(ALERTS_JSON, b"\n"), (ALERTS_TEXT, b"\n\n")])
+@pytest.mark.parametrize("cut_bytes", [0, 2, 4])
+def test_written_records_of_a_batch_are_not_repeated_after_the_full_file_was_moved(
+    tmp_path: Path, stream: OutputStream, end: bytes, cut_bytes: int
+) -> None:
+    first, rest = b"aaaa" + end, b"bbbb" + end + b"cccc" + end
+    disk = FragileDisk(free_bytes=len(first) + cut_bytes)
+    subject = store(tmp_path, disk, stream)
+    subject.buffer_records(first + rest)
+    with pytest.raises(StoreError):
+        flush(subject)
+    assert subject.count_pending_records() == 2
+    (day_file,) = (tmp_path / FOLDER).iterdir()
+    day_file.rename(tmp_path / "moved")
+    disk.free_bytes = 100
+    flush(subject)
+    assert (day_file.read_bytes(), subject.pending_bytes) == (rest, 0)
+
+
 def test_a_failed_open_of_the_alert_file_is_retried_on_the_next_flush(tmp_path: Path) -> None:
     disk = FragileDisk()
     disk.can_open = False

@@ -264,6 +264,17 @@ class OutputStreamWriter:
             with self._batch_lock:
                 batch.offset += whole_bytes
                 del records[:count]
+                if self._partial_bytes:
+                    self._remove_written_start(batch)
+
+    def _remove_written_start(self, batch: _Batch) -> None:
+        """Remove the written records from the batch's first text, which may hold many. A new file would repeat them."""
+        text = batch.records[0]
+        if (position := text.rfind(self._record_end, 0, self._partial_bytes)) >= 0:
+            size = position + len(self._record_end)
+            batch.records[0] = text[size:]
+            batch.offset += size
+            self._partial_bytes -= size
 
     def _discard_descriptor(self) -> None:
         """Close the file after a failure, so that it is opened anew.
