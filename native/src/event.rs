@@ -39,6 +39,11 @@ pub const FORWARDED: Bytes = constant("forwarded-alert");
 
 /// The default of Wazuh 4.x. An event with more gets the field `dropped_fields`.
 pub const MAX_DYNAMIC_FIELDS: usize = 256;
+/// An event takes no long field that would bring its names and values above this size, and gets `dropped_fields`.
+/// Names repeat their parents and arrays are indented, so a forged log of 60 kB would have fields of 15 MB.
+pub const MAX_FIELDS_BYTES: usize = 1 << 20;
+/// Fields up to this size always fit, so an ordinary event is never measured.
+const MAX_SHORT_FIELD_BYTES: usize = 1_024;
 
 /// A value of the embedding language, which the core only passes on.
 pub type Foreign = Arc<dyn Any + Send + Sync>;
@@ -250,10 +255,14 @@ impl Event {
 
     /// Append a dynamic field, or note that the event lacks it.
     pub fn add(&mut self, name: impl Into<Name>, value: Bytes) {
-        if self.is_full() {
+        let field = (name.into(), value);
+        let measure = |(name, value): &(Name, Bytes)| name.text.len() + value.len();
+        let is_too_long = measure(&field) > MAX_SHORT_FIELD_BYTES
+            && self.dynamic.iter().chain([&field]).map(measure).sum::<usize>() > MAX_FIELDS_BYTES;
+        if self.is_full() || is_too_long {
             self.lacks_fields = true;
         } else {
-            self.dynamic.push((name.into(), value));
+            self.dynamic.push(field);
         }
     }
 

@@ -55,6 +55,24 @@ def test_analysis_of_huge_events_terminates(message: bytes) -> None:
     analyze(Analyzer(starter_program(), host_name=b"m"), message)
 
 
+MEMBERS = b",".join(b'"k%d":1' % number for number in range(200))
+INDENTED = b"[" * 900 + b"{" + b",".join([MEMBERS] * 10) + b"}" + b"]" * 900
+
+
+@pytest.mark.parametrize(
+    "member",
+    [b'"%b":{%b}' % (b"a" * 30_000, MEMBERS), b'"list":' + INDENTED, b'"data":' + INDENTED],
+    ids=["long parent", "indented array", "indented array in a static field"],
+)
+def test_fields_that_outgrow_their_log_are_dropped_and_short_ones_stay(member: bytes) -> None:
+    analyzer = Analyzer(starter_program(), host_name=b"m")
+    verdict = analyzer.analyze(Arrival("1", b"/x", b'{%b,"last":"kept"}' % member, 1e9))
+    assert verdict is not None
+    fields = [*verdict.event.dynamic, *verdict.event.static.items()]
+    assert sum(len(name) + len(value) for name, value in fields) < 1_100_000
+    assert verdict.event.dynamic[-2:] == [(b"last", b"kept"), (b"dropped_fields", b"true")]
+
+
 def test_correlation_state_stays_within_its_memory_limit_under_an_event_flood() -> None:
     analyzer = Analyzer(starter_program(), host_name=b"m", memory_bytes=1 << 20)
     dice = random.Random(1)

@@ -58,6 +58,25 @@ def test_text_in_a_laurel_event_cannot_pose_as_an_audit_field(text: str) -> None
     assert judge_all([(b"laurel", json.dumps(event).encode())])[0].event.log == expected.encode()
 
 
+@pytest.mark.parametrize(
+    "event",
+    [
+        {"ID": "1" * 1_000 + ".0:2", "PATH": [{}] * 300},
+        {"ID": "1.0:2", "A" * 1_000: [{}] * 300},
+        {"ID": "1.0:2", "PARENT_INFO": {"exe": "a" * 1_000}, "SYSCALL": [{}] * 300},
+    ],
+    ids=["id", "type", "parent"],
+)
+def test_laurel_event_that_repeats_a_long_text_in_many_records_stays_json(event: dict[str, object]) -> None:
+    (verdict,) = judge_all([(b"x", json.dumps(event).encode())])
+    assert b"msg=audit" not in verdict.event.log and b"id" in verdict.event.by_name
+
+
+def test_laurel_event_with_many_empty_arguments_still_becomes_records() -> None:
+    event = {"ID": "1.0:2", "EXECVE": {"ARGV_STR": "id" + " " * 20_000}}
+    assert judge_all([(b"x", json.dumps(event).encode())])[0].event.log.startswith(b"type=EXECVE")
+
+
 def find_rule(log: object) -> int | None:
     text = log if isinstance(log, str) else json.dumps(log)
     (verdict,) = judge_all([(b"x", text.encode())])

@@ -21,11 +21,15 @@ static HEAD: Fixed = Fixed::anchored(r#" ?(?:@cee: ?)?(\{ ?"ID": ?"(\d++\.\d++:\
 
 const QUOTED: &str = "acct apparmor cmd comm cwd exe key name operation parent_exe path profile AUID ID UID";
 
+/// Each record repeats the id, the type and the parent's program. A log whose records are this many times as long stays
+/// JSON, because a forged one of 60 kB would become 600 MB.
+const MAX_GROWTH: usize = 16;
+
 /// Return the audit records of a laurel event, joined in one line; None for any other log.
 pub fn convert_event(log: &Bytes) -> Option<Bytes> {
     let head = HEAD.find(log)?;
     let event = json::parse(&log.slice(head.end() - head.group(1).len()..)).ok()?.value;
-    let mut records = Vec::new();
+    let (mut records, mut room_bytes) = (Vec::new(), MAX_GROWTH * log.len());
     for (kind, content) in event.members().iter().filter(|(kind, _)| is_name(kind) && kind != "PARENT_INFO") {
         let listed = if let Json::Array(listed) = content { listed } else { std::slice::from_ref(content) };
         for record in listed.iter().filter(|record| matches!(record, Json::Object(_))) {
@@ -33,7 +37,9 @@ pub fn convert_event(log: &Bytes) -> Option<Bytes> {
             if kind == "SYSCALL" {
                 fields.extend(find_parent_program(&event, record).map(|program| format_field(b"parent_exe", program)));
             }
-            records.push([b"type=", &kind[..], b" msg=audit(", head.group(2), b"): ", &fields.join(&b' ')].concat());
+            let text = [b"type=", &kind[..], b" msg=audit(", head.group(2), b"): ", &fields.join(&b' ')].concat();
+            room_bytes = room_bytes.checked_sub(text.len())?;
+            records.push(text);
         }
     }
     (!records.is_empty()).then(|| records.join(&b' ').into())

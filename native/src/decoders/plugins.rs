@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use super::{audit, devices, laurel};
-use crate::event::{Event, FORWARDED, ForwardedAlert, SYSLOG, Static};
+use crate::event::{Event, FORWARDED, ForwardedAlert, MAX_FIELDS_BYTES, SYSLOG, Static};
 use crate::json::{self, Json, format_field_number};
 use crate::patterns::fixed::Fixed;
 use crate::patterns::literal::Subject;
@@ -113,7 +113,9 @@ fn add_members(event: &mut Event, object: Json, prefix: &mut Vec<u8>, options: J
             other => format_value(&other),
         };
         let is_new_user = name == "user" && event.get_static(Static::Dstuser).is_none();
-        if !prefix.is_empty() {
+        if value.len() > MAX_FIELDS_BYTES {
+            event.lacks_fields = true;
+        } else if !prefix.is_empty() {
             // A full event must not pay for long names.
             event.add(if event.is_full() { name } else { [&prefix[..], &name].concat().into() }, value);
         } else if let Some(field) = find_static_field(&name).or(is_new_user.then_some(Static::Dstuser)) {

@@ -14,6 +14,9 @@ MAX_DYNAMIC_FIELDS: Final = 256
 An event with more gets the field `dropped_fields`.
 """
 
+MAX_FIELDS_BYTES, MAX_SHORT_FIELD_BYTES = 1 << 20, 1_024
+"""A field that is not short is dropped if it brings the names and values of an event above the first size."""
+
 
 @dataclass(slots=True, eq=False)
 class Event(events.Event):
@@ -29,12 +32,15 @@ class Event(events.Event):
 
 
 def add_dynamic_field(event: Event, name: bytes, value: bytes) -> None:
-    """Append a dynamic field to the event, unless it already has MAX_DYNAMIC_FIELDS.
+    """Append a dynamic field to the event, unless it already has MAX_DYNAMIC_FIELDS or MAX_FIELDS_BYTES.
 
     For duplicate names, lookups return the first value.
     """
     dynamic = event.dynamic
-    if len(dynamic) < MAX_DYNAMIC_FIELDS:
+    is_too_long = len(name) + len(value) > MAX_SHORT_FIELD_BYTES and (
+        sum(len(text) for field in (*dynamic, (name, value)) for text in field) > MAX_FIELDS_BYTES
+    )
+    if len(dynamic) < MAX_DYNAMIC_FIELDS and not is_too_long:
         dynamic.append((name, value))
         event.by_name.setdefault(name.lower(), value)
     else:

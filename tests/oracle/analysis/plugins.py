@@ -22,6 +22,7 @@ from tests.oracle.analysis.audit_text import (
 from tests.oracle.analysis.cjson import Members
 from tests.oracle.analysis.device_formats import FieldPair, parse_cef_or_leef, parse_key_value_pairs
 from tests.oracle.analysis.fields import (
+    MAX_FIELDS_BYTES,
     Event,
     add_dynamic_field,
     to_original_bytes,
@@ -76,7 +77,9 @@ def _flatten_into_fields(event: Event, root: Members, decoder: DecoderNode) -> N
         if isinstance(member, Members):
             waiting += [(f"{name}.{inner}", value) for inner, value in reversed(member)]
         elif (text := _format_json_value_as_field_text(member, decoder)) is not None:
-            if name in _JSON_STATIC:
+            if len(to_original_bytes(text)) > MAX_FIELDS_BYTES:
+                event.lacks_fields = True
+            elif name in _JSON_STATIC:
                 event.static[_JSON_STATIC[name]] = to_original_bytes(text)
             elif name == "user" and "dstuser" not in event.static:
                 event.static["dstuser"] = to_original_bytes(text)

@@ -20,6 +20,8 @@ from urllib.parse import unquote_to_bytes
 from tests.oracle.analysis.cjson import Members, Number, parse
 from tests.oracle.analysis.fields import to_original_bytes
 
+MAX_GROWTH = 16
+
 _HEAD = re.compile(rb' ?(?:@cee: ?)?(\{ ?"ID": ?"(\d++\.\d++:\d++)")')
 _NAME = re.compile(r"[\w-]++", re.ASCII)
 _PLAIN = re.compile(rb"[!#-&(-~]*+")
@@ -38,7 +40,7 @@ def convert_laurel_event(log: bytes) -> bytes | None:
         event = parse(log[head.start(1) :])
     except ValueError:  # the JSON decoder reports it
         return None
-    records = []
+    records, room_bytes = [], MAX_GROWTH * len(log)
     for kind, content in event:
         for record in content if type(content) is list else [content]:
             if type(record) is Members and _NAME.fullmatch(kind) and kind != "PARENT_INFO":
@@ -47,6 +49,8 @@ def convert_laurel_event(log: bytes) -> bytes | None:
                     if program := _find_parent_program(event, record):
                         fields.append(_format_field("parent_exe", program))
                 records.append(b"type=%b msg=audit(%b): %b" % (kind.encode(), head[2], b" ".join(fields)))
+                if (room_bytes := room_bytes - len(records[-1])) < 0:
+                    return None
     return b" ".join(records) or None
 
 
