@@ -70,6 +70,7 @@ def test_text_in_a_laurel_event_cannot_pose_as_an_audit_field(text: str) -> None
 def test_laurel_event_that_repeats_a_long_text_in_many_records_stays_json(event: dict[str, object]) -> None:
     (verdict,) = judge_all([(b"x", json.dumps(event).encode())])
     assert b"msg=audit" not in verdict.event.log and b"id" in verdict.event.by_name
+    assert verdict.event.by_name[b"dropped_fields"] == b"true"
 
 
 def test_laurel_event_with_many_empty_arguments_still_becomes_records() -> None:

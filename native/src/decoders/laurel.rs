@@ -25,8 +25,11 @@ const QUOTED: &str = "acct apparmor cmd comm cwd exe key name operation parent_e
 /// JSON, because a forged one of 60 kB would become 600 MB.
 const MAX_GROWTH: usize = 16;
 
+/// The records of an event would pass MAX_GROWTH.
+pub struct TooLong;
+
 /// Return the audit records of a laurel event, joined in one line; None for any other log.
-pub fn convert_event(log: &Bytes) -> Option<Bytes> {
+pub fn convert_event(log: &Bytes) -> Option<Result<Bytes, TooLong>> {
     let head = HEAD.find(log)?;
     let event = json::parse(&log.slice(head.end() - head.group(1).len()..)).ok()?.value;
     let (mut records, mut room_bytes) = (Vec::new(), MAX_GROWTH * log.len());
@@ -38,11 +41,12 @@ pub fn convert_event(log: &Bytes) -> Option<Bytes> {
                 fields.extend(find_parent_program(&event, record).map(|program| format_field(b"parent_exe", program)));
             }
             let text = [b"type=", &kind[..], b" msg=audit(", head.group(2), b"): ", &fields.join(&b' ')].concat();
-            room_bytes = room_bytes.checked_sub(text.len())?;
+            let Some(left_bytes) = room_bytes.checked_sub(text.len()) else { return Some(Err(TooLong)) };
+            room_bytes = left_bytes;
             records.push(text);
         }
     }
-    (!records.is_empty()).then(|| records.join(&b' ').into())
+    (!records.is_empty()).then(|| Ok(records.join(&b' ').into()))
 }
 
 fn is_name(text: &[u8]) -> bool {

@@ -150,8 +150,10 @@ fn join_elements(elements: &[Json]) -> Option<Bytes> {
 
 /// Decode an entry of `journalctl -o json` or of Docker, and make its message the log. That of laurel is its records.
 fn unwrap_inner_log(event: &mut Event, text: &Bytes, options: JsonOptions) {
-    let records = laurel::convert_event(text);
-    decode_json(event, &text.slice(records.as_ref().and(text.find_byte(b'{')).unwrap_or(0)..), options);
+    let converted = laurel::convert_event(text);
+    decode_json(event, &text.slice(converted.as_ref().and(text.find_byte(b'{')).unwrap_or(0)..), options);
+    event.lacks_fields |= matches!(converted, Some(Err(laurel::TooLong)));
+    let records = converted.and_then(Result::ok);
     let get_either =
         |first, second| event.get_by_text(first).filter(|value| !value.is_empty()).or(event.get_by_text(second));
     let program_name = get_either("syslog_identifier", "_comm").filter(|_| records.is_none()).cloned();

@@ -38,7 +38,7 @@ fn read(event: &Event) -> Vec<Record<'static>> {
     let log = match HEAD.find(&event.log) {
         Some(_) => Some(event.log.clone()),
         // The log is still laurel's JSON if a decoder of another ruleset has read it.
-        None => event.get_by_text("id").and_then(|_| laurel::convert_event(&event.log)),
+        None => event.get_by_text("id").and_then(|_| laurel::convert_event(&event.log)?.ok()),
     };
     let Some(log) = log else { return Vec::new() };
     let mut records: Vec<Record> = split_records(&log).iter().map(parse_fields).collect();

@@ -140,6 +140,7 @@ def unwrap_inner_log(event: Event, text: bytes | None, decoder: DecoderNode) -> 
     if text is not None and audit_records is not None:
         text = text[text.index(b"{") :]
     decode_json(event, text, decoder)
+    event.lacks_fields |= audit_records == b""
     members = event.by_name
     inner = audit_records or members.get(b"message") or members.get(b"log") or b""
     event.log = inner.rstrip(b"\r\n")

@@ -50,7 +50,7 @@ def convert_laurel_event(log: bytes) -> bytes | None:
                         fields.append(_format_field("parent_exe", program))
                 records.append(b"type=%b msg=audit(%b): %b" % (kind.encode(), head[2], b" ".join(fields)))
                 if (room_bytes := room_bytes - len(records[-1])) < 0:
-                    return None
+                    return b""  # too long
     return b" ".join(records) or None
 
 
