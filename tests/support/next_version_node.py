@@ -9,6 +9,7 @@ import json
 import os
 import sys
 
+from garrison.analysis import native  # noqa: F401  (it compares the versions at its import)
 from garrison.cli.main import main
 from garrison.coordination import presence
 from garrison.core import version
