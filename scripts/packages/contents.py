@@ -204,7 +204,9 @@ def describe(package: Path) -> str:
     with tempfile.TemporaryDirectory(prefix="garrison-contents-") as folder:
         subject = bom.metadata.component = unpack(package, Path(folder))
         for lister in (list_python_distributions, list_go_programs, list_bundled_files, list_debian_packages):
-            bom.components.update(part for part in lister(Path(folder)) if part.purl != subject.purl)
+            for part in lister(Path(folder)):
+                # A wheel finds itself. Only its native libraries are contents.
+                bom.components.update(part.components if part.purl == subject.purl else [part])
     subject.hashes.add(HashType(alg=HashAlgorithm.SHA_256, content=compute_sha256(package)))
     bom.register_dependency(subject, bom.components)
     text = JsonV1Dot6(bom).output_as_string(indent=1)

@@ -65,6 +65,14 @@ def test_the_bundled_scripts_and_data_of_the_checkout_are_known() -> None:
     }
 
 
+def test_the_list_of_a_wheel_names_its_linked_crates_and_no_build_tools(tmp_path: Path) -> None:
+    crates = [{"purl": "pkg:cargo/aes@0.9.2"}, {"purl": "pkg:cargo/cc@1.16.0", "scope": "excluded"}]
+    path = write_wheel(tmp_path / "a.whl")
+    with zipfile.ZipFile(path, "a") as wheel:
+        wheel.writestr("garrison-1.2.3.dist-info/sboms/crates.json", json.dumps({"components": crates}))
+    assert [part["purl"] for part in json.loads(describe(path))["components"]] == ["pkg:cargo/aes@0.9.2"]
+
+
 def test_an_unknown_bundled_script_stops_the_build(tmp_path: Path) -> None:
     wheel = write_wheel(tmp_path / "a.whl", "garrison/console/static/vendor/chart-1.0.min.js")
     with pytest.raises(SystemExit, match=r"chart-1\.0\.min\.js is unknown"):
