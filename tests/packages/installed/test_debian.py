@@ -93,7 +93,7 @@ def test_cli_commands_run_as_root_create_no_root_owned_files(machine: Machine) -
 def test_manuals_and_completion_are_installed(machine: Machine) -> None:
     machine.sh("zgrep drain /usr/share/man/man1/garrison-cluster.1.gz")
     machine.sh(". /usr/share/bash-completion/completions/garrison; complete -p garrison")
-    assert re.search(r"(plain|compiled).*\nnats-server .*, included\)", machine.sh("garrison --version"))
+    assert re.search(r"\(Python 3.*\nnats-server .*, included\)", machine.sh("garrison --version"))
     assert "garrison_tools" in machine.sh("! garrison demo")
     assert machine.sh("dpkg --verify garrison-common garrison-manager garrison-agent") == ""
 

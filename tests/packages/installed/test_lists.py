@@ -27,6 +27,7 @@ def test_the_lists_name_each_locked_library_the_engine_and_the_bundled_files() -
     packaged = read_purls("debian13/*.deb")
     assert packaged == {f"pkg:pypi/{name}" for name in libraries} | {
         "pkg:generic/garrison",
+        "pkg:generic/garrison-core",
         "pkg:generic/mitre/attack-catalog",
         "pkg:generic/mitre/attack-names",
         "pkg:golang/github.com/nats-io/nats-server/v2",

@@ -34,8 +34,9 @@ def test_a_node_installed_with_pip_from_the_sdist_starts_and_raises_an_alert(
     python: str, tmp_path: Path
 ) -> None:
     (sources,) = (ROOT / "dist").glob("garrison-*.tar.gz")
+    (core,) = (ROOT / "dist").glob("garrison_core-*.whl")
     run(python, "-m", "venv", tmp_path)
-    run(tmp_path / "bin/pip", "install", "--no-compile", sources)
+    run(tmp_path / "bin/pip", "install", "--no-compile", sources, core)
     private = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     run(*private, "env", "-C", tmp_path, f"PATH={tmp_path}/bin:{os.environ['PATH']}", "bash", "-ec", NODE)
 
@@ -43,7 +44,7 @@ def test_a_node_installed_with_pip_from_the_sdist_starts_and_raises_an_alert(
 def test_the_pipx_commands_in_the_install_guide_install_a_runnable_garrison_cli() -> None:
     script = "export HOME=/run/user\n" + blocks("Other systems")[0] + "~/.local/bin/garrison bench --help"
     printed = run("env", f"SHARE={ROOT}", SCRIPTS / "enter", tree("build13"), "bash", "-ec", script)
-    assert "(plain" in printed and "throughput" in printed
+    assert "(Python 3." in printed and "throughput" in printed
 
 
 def is_needed(entry: str, python: str) -> bool:
