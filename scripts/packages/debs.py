@@ -85,7 +85,7 @@ class DebianBuild:
         shutil.rmtree(self._stage, ignore_errors=True)
         if not self._python.with_name("pip").exists():
             run(sys.executable, "-m", "venv", self._work / "tools")
-        self._install("".join(locked(self._source, {"hatchling", "maturin"}).values()))
+        self._install("".join(locked(self._source, {"hatchling"}).values()))
         run(self._python, "-m", "hatchling", "build", "-t", "wheel", "-d", self._stage, cwd=self._source)
         (wheel,) = self._stage.glob("*.whl")
         return wheel
@@ -107,6 +107,9 @@ class DebianBuild:
 
     def add_core(self, out: Path) -> None:
         """Build the native core for this release's C library. Add it to the program, and leave its wheel in `out`."""
+        if not (self._source / "native").exists():  # the test of upgrades builds an earlier release
+            return
+        self._install("".join(locked(self._source, {"maturin"}).values()))
         run(
             self._source / "scripts/build-core", self._python, out, CARGO_TARGET_DIR=str(self._work / "cargo")
         )
