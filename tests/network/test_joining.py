@@ -117,7 +117,8 @@ def test_worker_keeps_its_data_on_joining_an_empty_master_but_archives_it_if_mas
     empty = site.manager("empty", "--nodes", site.host("empty").address)
     site.start(empty)
     restart_in(worker, "worker", empty, key=KEY)
-    site.wait(lambda: len(worker.ask("status")["alarms"]) == 3, what="alarms about agents, files and users")
+    about = "alarms about agents, files, users and the configuration"
+    site.wait(lambda: len(worker.ask("status")["alarms"]) == 4, what=about)
     assert data_of(worker) == before["w"]
     assert "1 agents restored from w" in succeed(empty, "cluster", "recover")
 
