@@ -16,6 +16,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from garrison.analysis import native
 from garrison.analysis.source import Source
 from garrison.core import version
 from garrison.core.errors import PeerError, StoreError
@@ -47,7 +48,8 @@ def hash_ruleset(logs: Path, ruleset: Source, host_name: str) -> str:
     settings = ruleset.thresholds, host_name, time.tzname, time.timezone, release_changed_ns
     digest = hashlib.sha256(ascii((settings, len(ruleset.decoders), len(ruleset.rules))).encode())
     files = [(file.path, file.text) for file in (*ruleset.decoders, *ruleset.rules)]
-    for name, text in (*files, *sorted(ruleset.lists.items()), ("", _hash_analysis_code())):
+    code = native.SOURCE_CHECKSUM.encode() + _hash_analysis_code()
+    for name, text in (*files, *sorted(ruleset.lists.items()), ("", code)):
         digest.update(b"%a %d " % (name, len(text)))
         digest.update(text)
     return digest.hexdigest()

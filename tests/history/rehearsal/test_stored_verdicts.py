@@ -392,3 +392,11 @@ def test_an_import_of_events_ends_the_stamp(tmp_path: Path) -> None:
     stamp_ruleset(tmp_path / "own", "a", 0.0)
     assert list(import_file(tmp_path / "own", next((tmp_path / "other/history/events").rglob("*.parquet"))))
     assert find_stamp_time(tmp_path / "own", "a") is None
+
+
+def test_the_stamp_of_another_core_is_not_trusted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    digest = hash_ruleset(tmp_path, Source(), "m")
+    stamp_ruleset(tmp_path, digest, 5.0)
+    assert find_stamp_time(tmp_path, hash_ruleset(tmp_path, Source(), "m")) == 5.0
+    monkeypatch.setattr("garrison.analysis.native.SOURCE_CHECKSUM", "other")
+    assert find_stamp_time(tmp_path, hash_ruleset(tmp_path, Source(), "m")) is None
