@@ -3,8 +3,8 @@ r"""Parses and matches OS_Regex, Wazuh's regular expression dialect for decoders
     ^user=(\w+) from (\d+.\d+.\d+.\d+)|^user (\S+)$
 
 The language has no backtracking. `match_alternative` goes forward over the subject and leaves a repeated class as soon
-as the next item matches. At most four saved points allow it to resume a repetition. The module `osregex_translation`
-finds regular expressions that give the same results faster.
+as the next item matches. At most four saved points allow it to resume a repetition. The agent matches with
+this module, and a manager with the core.
 
 The subject is converted to lower case first. This is safe because literals ignore case, and all classes treat both
 cases alike. Source: docs/protocol/decoding.md 3.2, 3.3.
@@ -102,28 +102,6 @@ class OsRegexAlternative:
         in_order = tuple(runs[:0:-1])
         object.__setattr__(self, "_literal_runs", in_order)
         return in_order
-
-
-class OsRegexMatch:
-    """The result of an OS_Regex match.
-
-    `last` is the index of the last matched byte, as OS_Regex counts it (-1 for none).
-    """
-
-    __slots__ = ("captures", "last")
-
-    def __init__(self, last: int, captures: tuple[bytes, ...] = ()) -> None:
-        self.last = last
-        self.captures = captures
-
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, OsRegexMatch) and (self.last, self.captures) == (other.last, other.captures)
-
-    def __hash__(self) -> int:
-        return hash((self.last, self.captures))
-
-    def __repr__(self) -> str:
-        return f"OsRegexMatch({self.last}, {self.captures})"
 
 
 def parse(source: bytes) -> tuple[OsRegexAlternative, ...]:
@@ -395,8 +373,3 @@ def extract_captures(subject: bytes, group_positions: list[int]) -> tuple[bytes,
             subject[group_positions[first] : max(group_positions[first], group_positions[first + 1])]
         )
     return tuple(captures)
-
-
-def has_capture_groups(alternatives: tuple[OsRegexAlternative, ...]) -> bool:
-    """Return True if any alternative of the pattern has a capture group."""
-    return any(alternative.groups for alternative in alternatives)

@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import pcre2
 
 from garrison.analysis.patterns import OSMATCH, OSREGEX, PCRE2, Pattern
 from garrison.core import osregex
-from garrison.core.osregex import OsRegexMatch
 from tests.support.plain.patterns import osmatch
 
 _parse_osregex = cache(osregex.parse)
+
+
+class OsRegexMatch(NamedTuple):
+    """`last` is the index of the last matched byte, as OS_Regex counts it (-1 for none)."""
+
+    last: int
+    captures: tuple[bytes, ...] = ()
+
+
 _compile_pcre2: Any = cache(pcre2.compile)
 
 
@@ -35,7 +43,7 @@ def search(pattern: Pattern, subject: bytes, *, wants_captures: bool = True) -> 
 
 def _search_osregex(source: bytes, subject: bytes, wants_captures: bool) -> OsRegexMatch | None:
     alternatives = _parse_osregex(source)
-    wants_captures = wants_captures and osregex.has_capture_groups(alternatives)
+    wants_captures = wants_captures and any(alternative.groups for alternative in alternatives)
     for alternative in alternatives:
         if match := osregex.match_alternative(alternative, subject.lower(), captures=wants_captures):
             return OsRegexMatch(
