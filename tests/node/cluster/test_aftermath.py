@@ -93,6 +93,10 @@ def test_a_removal_holds_after_a_snapshot_of_the_only_master_and_later_writes(tm
         revoked = log_in(nodes)
         revoked.get("/security/users/me")
         log_in(nodes).put("/security/user/revoke")
+        nodes.wait(
+            lambda: [row["name"] for row in nodes.ask("m1", "nodes", {"names": []})] == ["m1"],
+            what="the snapshot's entry of w1 expires, because a push asks each listed node",
+        )
         nodes.change("m1", "config_push", {"text": "<alerts><log_alert_level>1</log_alert_level></alerts>"})
         nodes.start("w1")
         nodes.wait(lambda: not has_key(nodes, "m1", "gone"), what="the master removes the agent again")
